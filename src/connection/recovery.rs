@@ -184,7 +184,7 @@ impl RecoveringSession {
                 let was_marked = lease.peek().is_some_and(Session::has_session_state);
                 let first = self.run_first(sql, call, &mut retries, &mut operation);
                 if !matches!(first, Ok(None)) {
-                    self.note_settings(sql, first.is_ok(), true, was_marked);
+                    self.note_settings(sql, first.as_ref().err(), true, was_marked);
                 }
                 match first? {
                     Some(result) => return Ok(result),
@@ -212,7 +212,7 @@ impl RecoveringSession {
                     if !lease.writers().is_empty() {
                         retries.end_turn(lease, sql, was_in_transaction);
                     }
-                    self.note_settings(sql, true, was_in_transaction, had_state);
+                    self.note_settings(sql, None, was_in_transaction, had_state);
                     return Ok(result);
                 }
                 Err(error) => error,
@@ -227,8 +227,8 @@ impl RecoveringSession {
             // Settings that this call would have made are not lost: they were not made, or a retry makes them again.
             self.lost_session_state |=
                 was_marked && (self.lease.is_none() || retries.has_suspect_text);
-            if failed.is_err() {
-                self.note_settings(sql, false, was_in_transaction, had_state);
+            if let Err(error) = &failed {
+                self.note_settings(sql, Some(error), was_in_transaction, had_state);
             }
             failed?;
         }

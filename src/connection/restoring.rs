@@ -50,7 +50,7 @@ impl RecoveringSession {
     pub(super) fn note_settings(
         &mut self,
         sql: &Text<'_>,
-        has_succeeded: bool,
+        error: Option<&Error>,
         was_in_transaction: bool,
         had_state: bool,
     ) {
@@ -58,7 +58,8 @@ impl RecoveringSession {
             return;
         };
         let ran = Ran {
-            has_succeeded,
+            has_succeeded: error.is_none(),
+            is_unknown: error.is_some_and(|error| error.outcome() == Outcome::Unknown),
             was_in_transaction,
             is_in_transaction: session.in_transaction(),
         };

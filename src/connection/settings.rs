@@ -38,6 +38,8 @@ pub(super) struct Settings {
 /// A call that has run on a session with state.
 pub(super) struct Ran {
     pub(super) has_succeeded: bool,
+    /// Whether it has failed with an unknown outcome.
+    pub(super) is_unknown: bool,
     pub(super) was_in_transaction: bool,
     pub(super) is_in_transaction: bool,
 }
@@ -76,7 +78,7 @@ impl Settings {
         };
         self.has_other_state |= changes.has_other_state;
         let mut settings = changes.settings;
-        if !ran.has_succeeded && !facts.has_several() {
+        if !ran.has_succeeded && !facts.has_several() && (is_postgres || !ran.is_unknown) {
             settings.clear();
         }
         if !is_postgres {

@@ -332,11 +332,14 @@ impl Session for ReceiptSession {
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
         (self.last, self.writes) = (None, Writes::Perhaps);
-        if !self.batch.take_result() {
-            return self.next_unsent(call);
+        let step = match self.batch.take_result() {
+            true => (self.inner()).map_or_else(|error| Some(Err(error)), |one| one.next_step(call)),
+            false => (self.batch.refuse_next().map(Err)).or_else(|| self.next_unsent(call)),
+        };
+        if let (Some(Err(error)), Dialect::Sqlite) = (&step, self.dialect) {
+            self.batch.note_failed(error);
         }
-        self.inner()
-            .map_or_else(|error| Some(Err(error)), |inner| inner.next_step(call))
+        step
     }
 
     // A write would go past its receipt by each of these.

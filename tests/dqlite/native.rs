@@ -7,12 +7,17 @@ use quorate::{Batch, Connection, Error, ErrorKind, Outcome, Pool, ValueRef};
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
+use crate::common::database::TestDatabase;
 
 const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 
 /// Runs a test on a connection that has a setting and a temporary table, over TCP and in a directory, and checks that it
 /// still has both.
 fn in_session(test: impl Fn(&mut Connection)) {
+    in_session_with("", test);
+}
+
+fn in_session_with(options: &str, test: impl Fn(&mut Connection)) {
     let (cluster, directory) = (Cluster::start(1), TempDir::new());
     if !cluster.has_own_engine() {
         return quorate_testing::not_run("it needs the engine");
@@ -22,7 +27,7 @@ fn in_session(test: impl Fn(&mut Connection)) {
         directory.path().display().to_string(),
     ];
     for place in places {
-        let pool = Pool::open(&format!("dqlite://{place}/test?timeout=60s")).unwrap();
+        let pool = Pool::open(&format!("dqlite://{place}/test?timeout=60s&{options}")).unwrap();
         let mut connection = pool.acquire().unwrap();
         for sql in [
             "CREATE TABLE t (a UNIQUE)",
@@ -106,6 +111,10 @@ fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of
     batch.queue("COMMIT", ()).unwrap();
     in_session(|connection| {
         for (form, by) in (0..4).flat_map(|form| ENDS.map(|by| (form, by))) {
+            if (form, by) == (1, ErrorKind::Timeout) {
+                // Its rows may keep the node from reading, so the connection is closed.
+                continue;
+            }
             let run = |one: &mut Connection| match form {
                 0 => one.exec(&write, ()).map(drop),
                 1 => one.exec(format!("{write} RETURNING a"), ()).map(drop),
@@ -123,6 +132,44 @@ fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of
             let _ = connection.exec("INSERT INTO t VALUES (-2)", ());
             connection.exec("ROLLBACK", ()).unwrap();
             assert_eq!(count(connection), 0, "{form} {by:?}");
+        }
+    });
+}
+
+#[test]
+fn a_write_with_a_large_row_keeps_no_lock_after_its_deadline() {
+    let db = TestDatabase::new("busy_timeout=60s&timeout=60s");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    db.exec("CREATE TABLE t AS SELECT 1 AS a", ()).unwrap();
+    let mut connection = db.acquire().unwrap();
+    let write = "UPDATE t SET a = 2 RETURNING zeroblob(60000000)";
+    connection.prepare(write).unwrap();
+    connection.set_timeout(Some(Duration::from_millis(5)));
+    connection.exec(write, ()).unwrap_err();
+    db.exec("DELETE FROM t", ()).unwrap();
+}
+
+#[test]
+fn with_receipts_a_cancel_keeps_the_session_and_no_part_of_a_batch_follows_a_stop() {
+    let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
+    let mut batch = Batch::new();
+    for sql in [&write, "SAVEPOINT a", "INSERT INTO t VALUES (-1)"] {
+        batch.queue(sql, ()).unwrap();
+    }
+    in_session_with("exactly_once=on", |connection| {
+        connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
+        ended(connection, ErrorKind::Cancelled, |one| {
+            one.exec(&write, ()).map(drop)
+        });
+        for by in ENDS {
+            connection.exec("BEGIN IMMEDIATE", ()).unwrap();
+            ended(connection, by, |one| {
+                one.send_batch(&batch)?.exec().map(drop)
+            });
+            connection.exec("ROLLBACK", ()).unwrap();
+            assert_eq!(count(connection), 1, "{by:?}");
         }
     });
 }

@@ -55,8 +55,8 @@ static bool may_take(struct client *client, int64_t more)
 	if (client->replica != NULL) {
 		return quorate_reader_may_take(client, more);
 	}
-	/* SQLite rolls back the whole transaction of a query that lacks memory. */
-	if (client->statement == NULL ? quorate_must_stop(client) : quorate_must_abort(client)) {
+	/* SQLite rolls back the whole transaction of a query that lacks memory, also of the one by which it reads the schema. */
+	if (client->statement == NULL && sqlite3_get_autocommit(client->db) ? quorate_must_stop(client) : quorate_must_abort(client)) {
 		client->denial = SQLITE_INTERRUPT;
 		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
 		return false;

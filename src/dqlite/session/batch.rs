@@ -404,9 +404,11 @@ impl DqliteSession {
                 Ok((end, statement.id))
             });
             let (end, statement) = queued.map_err(|error| error.with_item(index))?;
-            in_transaction &= !kind
-                .facts
-                .may_end_transaction(self.transaction.by_savepoint());
+            in_transaction &= !kind.facts.may_end_transaction(by_savepoint);
+            if !in_transaction && matches!(kind.facts.effect, Effect::Begin | Effect::Savepoint) {
+                in_transaction = true;
+                by_savepoint |= kind.facts.effect == Effect::Savepoint;
+            }
             self.steps.push(Step {
                 end,
                 kind: *kind,

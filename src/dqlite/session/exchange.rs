@@ -102,7 +102,10 @@ impl DqliteSession {
         in_transaction: bool,
     ) -> Result<u64> {
         let facts = statement.kind.facts;
-        let is_inner = !facts.has_several() && !matches!(facts.effect, Effect::Begin | Effect::End);
+        let is_inner = match facts.has_several() {
+            true => facts.effect == Effect::None && !facts.may_end_transaction(true),
+            false => !matches!(facts.effect, Effect::Begin | Effect::End),
+        };
         match savepoint {
             Some(savepoint) => self.queue_within(savepoint, statement.without_end(), request),
             None if in_transaction && is_inner && self.channel.is_native() => {

@@ -4,6 +4,7 @@ use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::stop_state::Stake;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -114,6 +115,10 @@ impl DqliteSession {
                 return Ok(Recorded::Applied(results));
             }
             Ok((Err(error), _) | (_, Err(error))) => error,
+            Err(error) if self.abandon(&error, Stake::Changes) => {
+                self.lose_transaction();
+                return Ok(Recorded::InDoubt(error.with_outcome(Outcome::Unknown)));
+            }
             Err(error) => {
                 self.channel.set_broken();
                 error.with_outcome(self.channel.outcome(end))

@@ -22,9 +22,10 @@ pub(super) enum Stake {
 
 impl Stake {
     pub(super) fn of(kind: Kind) -> Stake {
-        match kind.rows && !kind.facts.returning {
-            true => Stake::Nothing,
-            false => Stake::Changes,
+        match (kind.rows, kind.facts.returning) {
+            (true, false) => Stake::Nothing,
+            (true, true) => Stake::Lock,
+            (false, _) => Stake::Changes,
         }
     }
 }
@@ -70,7 +71,7 @@ impl Stop {
     pub(super) fn stake_of_batch(&self, kinds: impl Iterator<Item = Kind>) -> Stake {
         let (mut changes, mut may_block) = (false, false);
         for (index, kind) in kinds.take_while(|_| !self.is_abandoned()).enumerate() {
-            changes |= Stake::of(kind) == Stake::Changes;
+            changes |= Stake::of(kind) != Stake::Nothing;
             may_block |= kind.rows || index >= MOST_UNREAD;
         }
         match (changes, may_block) {

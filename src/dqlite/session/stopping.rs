@@ -18,7 +18,7 @@ use crate::net::deadline::Deadline;
 use crate::net::stream::ResponsePattern;
 use crate::sql::Writes;
 
-/// How long a cancelled call waits for the answer to a write of a transaction. A node stops within about 20 ms.
+/// How long a cancelled call waits for the answer that saves its transaction or its session. A node stops within about 20 ms.
 const GRACE: Duration = Duration::from_millis(250);
 /// After this long without an answer, a connection may be dead although its node is not. It is replaced if that loses nothing,
 /// or once a call has run out of time on it.
@@ -59,9 +59,9 @@ impl DqliteSession {
         end: u64,
         call: &Call<'_>,
     ) -> Result<()> {
-        let may_save = stake != Stake::Nothing
-            && error.kind() == ErrorKind::Cancelled
-            && self.transaction.is_open();
+        let has_more_to_lose =
+            stake == Stake::Lock || stake == Stake::Changes && self.transaction.is_open();
+        let may_save = has_more_to_lose && error.kind() == ErrorKind::Cancelled;
         if may_save && self.can_stop() && self.ask_to_stop().is_ok() && self.send_at_once() {
             let grace = Deadline::after(self.stop.left_of(GRACE));
             self.channel.stream.expect(ResponsePattern::Many);
@@ -174,6 +174,12 @@ impl DqliteSession {
     }
 
     fn still_owed(&mut self, error: Error, call: &Call<'_>) -> Error {
+        if error.kind() == ErrorKind::Protocol {
+            // Such as a row above `max_message`, which is no fault of this call.
+            return error
+                .with_kind(ErrorKind::Disconnected)
+                .context("reading the answer to an earlier call");
+        }
         if error.kind() != ErrorKind::Timeout || !self.stop.left_of(PATIENCE).is_zero() {
             return error;
         }

@@ -88,12 +88,27 @@ pub(super) struct Parts {
     unsent: VecDeque<BatchItem>,
     /// The number of results that the inner session still has.
     results: usize,
+    /// The deadline or the cancel that has ended a statement. Its transaction may be gone, so no more are sent.
+    stopped_by: Option<Error>,
 }
 
 impl Parts {
     pub(super) fn clear(&mut self) {
         self.unsent.clear();
-        self.results = 0;
+        (self.results, self.stopped_by) = (0, None);
+    }
+
+    pub(super) fn note_failed(&mut self, error: &Error) {
+        if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) {
+            let message = "an earlier statement of the batch was stopped";
+            self.stopped_by = Some(Error::new(error.kind(), message));
+        }
+    }
+
+    /// Returns the error of the next statement that is not sent yet, and drops that, if none may be sent.
+    pub(super) fn refuse_next(&mut self) -> Option<Error> {
+        let error = self.stopped_by.as_ref()?.copy();
+        self.unsent.pop_front().map(|_| error)
     }
 
     pub(super) fn has_unsent(&self) -> bool {
