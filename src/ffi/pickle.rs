@@ -9,7 +9,7 @@
 //!
 //! - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
 //!   `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. If
-//!   the server has sent declared types, a second pickle follows in these bytes: the tuple of those. A
+//!   the server has sent declared types, their tuple is entry 0 of this pickle's memo, and no part of the list. A
 //!   reader that has seen the same bytes before need not read them again;
 //! - a list of rows, each a tuple of values;
 //! - whether these were the last rows;

@@ -13,6 +13,7 @@ use crate::value::row::{Cell, Columns, Row};
 // Opcodes (Lib/pickle.py).
 const PROTO: [u8; 2] = [0x80, 4];
 const STOP: u8 = b'.';
+const POP: u8 = b'0';
 const MARK: u8 = b'(';
 const EMPTY_TUPLE: u8 = b')';
 const TUPLE: u8 = b't';
@@ -136,15 +137,14 @@ impl<'b> Pickle<'b> {
             self.out.integer(number.into());
             self.out.put([TUPLE3]);
         }
-        self.out.put([APPENDS, STOP]);
         if columns.declared_type(0).is_some() {
-            self.out.put(PROTO);
             self.out.put([MARK]);
             for declared in (0..columns.len()).filter_map(|index| columns.declared_type(index)) {
                 self.out.sized(TEXT, declared.as_bytes());
             }
-            self.out.put([TUPLE, STOP]);
+            self.out.put([TUPLE, MEMOIZE, POP]);
         }
+        self.out.put([APPENDS, STOP]);
     }
 
     /// Writes a row. Returns false if it does not fit.

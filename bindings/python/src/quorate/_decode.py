@@ -110,9 +110,9 @@ def adapt(rows: list[Row], readers: Readers) -> list[Row]:
 def columns_of(pickled: bytes) -> Columns:
     """Return the columns that a result set describes. Few programs have many different ones, and each result
     describes its own."""
-    stream = io.BytesIO(pickled)
-    found = pickle.load(stream)
-    return Columns(found, pickle.load(stream) if stream.tell() < len(pickled) else None)
+    reader: Any = pickle.Unpickler(io.BytesIO(pickled))
+    found = reader.load()
+    return Columns(found, reader.memo.copy().get(0))
 
 
 class _Unfit:
