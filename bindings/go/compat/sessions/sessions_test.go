@@ -50,7 +50,7 @@ func init() {
 
 func openBoth(t *testing.T) map[string]*sql.DB {
 	if os.Getenv("QUORATE_LIBDQLITE") != "" || os.Getenv("QUORATE_PATCHES") == "off" {
-		t.Skip("only the engine speaks the native protocol")
+		testcluster.Skip(t, "only the engine speaks the native protocol")
 	}
 	return map[string]*sql.DB{
 		"embedded": open(t, "quorate", "dqlite://"+filepath.Join(t.TempDir(), "data", "own")),
