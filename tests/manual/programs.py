@@ -60,7 +60,7 @@ PAGES = [
     Page("docs/notifications.md", "python", "jobs apple\nthe pears are ripe\n"),
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
     Page("docs/python-porting.md", "python", "apple\n"),
-    Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\n(1,)\n")),
+    Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\ntimeout True\n(1,)\n")),
     Page("docs/sql.md", "python", re.escape(EVERYDAY)),
     Page("docs/directory.md", "python", re.escape("(1,)\n(0,)\n")),
     Page("docs/functions.md", "python", re.escape("(1, '007')\n")),
