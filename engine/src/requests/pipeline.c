@@ -287,7 +287,8 @@ static bool await_statement(struct run *run)
 	struct client *client = run->client;
 	struct handle *request = &run->connection->handle;
 	struct message header;
-	while (run->exec->stmt == NULL && !client->stop.is_asked && await_request(run, &header) && header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
+	while (run->exec->stmt == NULL && !client->stop.is_asked && await_request(run, &header) &&
+	       header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
 		quorate_begin_request(client, header.extra, 0);
 		if (!quorate_turn_admits(client, header.extra) || !may_go_on(run) ||
 		    (sqlite3_txn_state(client->db, "main") == SQLITE_TXN_NONE && !quorate_lease_is_fresh(client))) {
