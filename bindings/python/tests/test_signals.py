@@ -94,6 +94,9 @@ for number in range(count):
     except Stop:
         # The exception of a handler is raised by the next call, if another has taken its place.
         check()
+# Only a call of the main thread raises it, and the last check may have run on the other.
+with suppress(Stop):
+    check()
 print("usable")
 """
 
