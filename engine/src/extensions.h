@@ -86,6 +86,18 @@
  * SQLITE_ABORT. */
 #define NEEDS_TRANSACTION 0x4e32
 #define TRANSACTION_ENDED 0x4e04
+/* With this bit in `extra` of a request, the lower 13 bits are the milliseconds for which it waits for the write lock (writers.c). With
+ * the second, their unit is COARSE_WAIT milliseconds. The third has the effect of NEEDS_TRANSACTION. */
+#define LIMITS_WAIT 0x8000
+#define WAIT_IS_COARSE 0x2000
+#define WAIT_NEEDS_TRANSACTION 0x4000
+#define WAIT_MASK 0x1fff
+#define COARSE_WAIT 128
+/* In place of SQLITE_BUSY, which is its lowest byte, if earlier statements of the text have run. */
+#define BUSY_AMID_TEXT 0x4e05
+/* A bit of `extra` in the last answer to a request whose commit has shared an entry of the log. Behind any state and row id, the body
+ * begins with a word that has the index of that entry in its upper 48 bits, and the number of its commits in the others. */
+#define HAS_SHARED_COMMIT 64
 /* The code of a statement that an INTERRUPT behind it has stopped, or has kept from running. Its lowest byte is SQLITE_INTERRUPT. */
 #define STATEMENT_STOPPED 0x4e09
 /* The type of a text that has a NUL, in rows and in parameters. It is sent as a blob is. */
