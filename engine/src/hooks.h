@@ -40,6 +40,7 @@ struct uv_work_s;
 struct value;
 struct vfsSnapshot;
 struct vfsTransaction;
+struct writers;
 
 /* node.c. The first is for leader__init. The others are called when raft becomes unavailable. */
 int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft);
@@ -66,11 +67,25 @@ void quorate_before_close(struct gateway *gateway);
 void quorate_end_blocked_query(struct conn *connection);
 
 /* sessions.c. The first is for a connection that has opened its database. The second is called when a request begins or ends, with NULL,
- * and for each statement of it. The others are called before a connection gets the write lock, and when it finds it taken. */
+ * and for each statement of it. */
 void quorate_begin_session(struct gateway *gateway);
 void quorate_note_statement(struct leader *leader, struct sqlite3_stmt *statement);
-void quorate_note_lock(struct leader *leader);
-void quorate_note_wait(struct leader *leader);
+
+/* writers.c. The first releases the write lock after a statement, unless its transaction keeps it. The second reports whether a
+ * connection that is about to be closed has the lock, and the third is called afterwards. `writers` may be NULL. */
+void quorate_end_statement(struct leader *leader);
+bool quorate_before_leaving(struct leader *leader);
+void quorate_after_leaving(struct writers *writers, bool had_lock);
+
+/* shared_commits.c. The first reports whether the entry that raft applies is one that it has proposed, and then sets a code of raft. The
+ * second is for a commit that has had an entry of its own. */
+bool quorate_apply_shared(struct db *db, int *code);
+void quorate_note_own_entry(struct leader *leader);
+void quorate_lose_leadership(struct raft *raft);
+
+/* ahead.inc. Returns the header of the WAL's index that a connection is to see. */
+volatile void *quorate_index_header(struct sqlite3_file *file, volatile void *shared);
+void quorate_end_writing(struct sqlite3_file *file);
 
 /* As in extensions.h. The compiler compares the two. */
 #define TYPE_SIZED_TEXT 12

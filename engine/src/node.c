@@ -81,6 +81,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
 	patches->arena = quorate_arena_open(patches);
+	queue_init(&patches->writers);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
@@ -204,7 +205,7 @@ static void free_client(void *argument)
 	free(client);
 }
 
-/* dqlite's queue keeps writers apart, so SQLite meets only the locks of a recovery. */
+/* The queue of writers.c keeps writers apart, so SQLite meets only the locks of a recovery. */
 static int wait_for_recovery(void *argument, int attempts)
 {
 	(void)argument;
@@ -223,7 +224,7 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	struct client *client = calloc(1, sizeof *client);
 	/* SQLite frees the client also if this fails. */
 	if (client == NULL || sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) != SQLITE_OK ||
-	    !quorate_memory_begin(client) || quorate_restrict(client, leader->conn) != SQLITE_OK) {
+	    !quorate_memory_begin(client) || quorate_restrict(client, leader->conn) != SQLITE_OK || !quorate_join_writers(client, leader)) {
 		db->leaders--;
 		sqlite3_close(leader->conn);
 		return DQLITE_NOMEM;

@@ -4,6 +4,7 @@
 
 #include "raft/raft.h"
 #include "requests/threads.h"
+#include "requests/writers.h"
 #include "watch.h"
 
 /* What is added to a node. Its raft, its VFS and its loop point to it. */
@@ -44,8 +45,10 @@ struct patches {
 	bool is_staging;
 	/* The connections that have a database open. */
 	atomic_uint client_count;
-	/* sessions.c: the times that a statement has found the write lock taken. */
+	/* writers.c: those of each open database, and the times that a statement has found a write lock taken. */
+	queue writers;
 	uint64_t lock_waits;
+	struct commit_totals commit_totals;
 	/* chores.c */
 	raft_index trimmed_snapshot;
 	uint64_t next_trim;

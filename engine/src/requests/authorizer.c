@@ -62,8 +62,8 @@ int __wrap_sqlite3_extended_errcode(sqlite3 *db)
 	if (client != NULL && client->stop.has_struck) {
 		return STATEMENT_STOPPED;
 	}
-	if (client != NULL && client->denial == TRANSACTION_ENDED) {
-		return TRANSACTION_ENDED;
+	if (client != NULL && IN(client->denial, TRANSACTION_ENDED, BUSY_AMID_TEXT)) {
+		return client->denial;
 	}
 	/* At this code, each driver connects anew. */
 	if (client != NULL && has_former_encoding(db)) {
@@ -81,6 +81,9 @@ const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 	}
 	if (client->stop.has_struck) {
 		return sqlite3_errstr(SQLITE_INTERRUPT);
+	}
+	if (client->denial == BUSY_AMID_TEXT) {
+		return sqlite3_errstr(SQLITE_BUSY);
 	}
 	if (client->denial == TRANSACTION_ENDED) {
 		return "an earlier error has rolled back the transaction, so this statement was not run";

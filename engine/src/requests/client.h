@@ -4,6 +4,7 @@
 
 #include "common.h"
 #include "requests/sessions.h"
+#include "requests/writers.h"
 
 /* The name under which a connection of SQLite has its client. */
 #define CLIENT_DATA "quorate"
@@ -92,8 +93,9 @@ struct client {
 	/* For WANTS_STATE: whether a query could have another result than on a new connection, and what the client was told last. */
 	bool has_own_state;
 	uint64_t told_state;
-	/* Whether the connection has dqlite's write lock, without which it is refused SQLite's. */
+	/* Whether the connection has the write lock of writers.c, without which it is refused SQLite's. */
 	bool has_lock, was_refused_lock;
+	struct writer writer;
 	/* pipeline.c: the run in progress, and answers for the loop to send. */
 	struct run *pipeline;
 	bool has_sent_rows;
@@ -104,7 +106,8 @@ struct client {
 		bool is_timed, has_overrun;
 	} turn;
 	uint64_t slow_from;
-	bool is_slow, runs_on_loop;
+	bool is_slow, runs_on_loop, needs_lock;
+	int (*job)(struct raft_io_async_work *);
 	uv_work_t *work;
 	uv_work_cb run;
 	uv_after_work_cb after;

@@ -52,7 +52,7 @@ struct closing {
 	struct chore chore;
 	sqlite3 *connection;
 	struct stmt__registry statements;
-	/* Another connection, which has dqlite's write lock in place of the first. It also keeps that from being the last one, whose end
+	/* Another connection, which has the write lock in place of the first. It also keeps that from being the last one, whose end
 	 * belongs on the loop. */
 	struct leader heir;
 };
@@ -88,9 +88,7 @@ bool quorate_close_later(struct leader *leader)
 	closing->connection = leader->conn;
 	closing->statements = gateway->stmts;
 	stmt__registry_init(&gateway->stmts);
-	if (leader->db->active_leader == leader) {
-		leader->db->active_leader = &closing->heir;
-	}
+	quorate_bequeath_lock(leader, &closing->heir);
 	quorate_begin_chore(patches, &closing->chore);
 	return true;
 }

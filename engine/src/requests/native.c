@@ -81,7 +81,7 @@ int quorate_run_step(struct raft_io_async_work *work)
 	return quorate_step(client, work);
 }
 
-size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[2])
+size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[3])
 {
 	size_t count = 0;
 	if (quorate_has_new_state(client, gateway)) {
@@ -98,6 +98,11 @@ size_t quorate_report(struct client *client, const struct gateway *gateway, stru
 	if (header->type == DQLITE_RESPONSE_ROWS && client->report.has_row_id) {
 		header->extra |= HAS_ROW_ID;
 		words[count++] = (uint64_t)sqlite3_last_insert_rowid(client->db);
+	}
+	if (client->writer.shared != 0) {
+		header->extra |= HAS_SHARED_COMMIT;
+		words[count++] = client->writer.shared;
+		client->writer.shared = 0;
 	}
 	return count;
 }
@@ -129,7 +134,7 @@ bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
 	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
 		return false;
 	}
-	uint64_t words[2];
+	uint64_t words[3];
 	size_t count = quorate_report(client, &connection->gateway, header, words), body = buffer->offset - sizeof *header;
 	if (buffer__advance(buffer, count * sizeof *words) == NULL) {
 		return false;

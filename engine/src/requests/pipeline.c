@@ -28,6 +28,7 @@
 #define INPUT_SIZE (64 << 10)
 #define OUTPUT_SIZE (64 << 10)
 #define LONGEST_ANSWER (16 << 10)
+#define FULL_OUTPUT (OUTPUT_SIZE - LONGEST_ANSWER - 7 * sizeof(uint64_t))
 /* The milliseconds for which a thread waits for the next request. */
 #define LINGER 5
 
@@ -41,22 +42,25 @@ struct run {
 	size_t output_size;
 	/* When the output was last sent, in milliseconds. */
 	uint64_t settled;
-	bool is_congested;
+	/* Why output is left: the socket is full, or the answers have seen commits that are not applied. */
+	bool is_congested, is_withheld;
 	char input[INPUT_SIZE], output[OUTPUT_SIZE];
 };
 
-/* Answers that the socket has not taken. */
+/* Answers that the run has not sent. If they are withheld, it has sent none. */
 struct unsent {
 	uv_write_t write;
+	bool is_withheld;
 	size_t size;
-	char bytes[];
+	_Alignas(uint64_t) char bytes[];
 };
 
 /* Sends the answers so far, and takes their requests out of the socket. Never blocks. */
 static void settle(struct run *run)
 {
 	run->settled = quorate_now();
-	if (run->output_size > 0) {
+	run->is_withheld = run->output_size > 0 && !quorate_may_answer(run->client);
+	if (run->output_size > 0 && !run->is_withheld) {
 		ssize_t sent = send(run->socket, run->output, run->output_size, MSG_NOSIGNAL | MSG_DONTWAIT);
 		if (sent < 0 && errno != EAGAIN && errno != EINTR) {
 			quorate_hang_up(run->client);
@@ -86,10 +90,13 @@ void quorate_run_tick(struct run *run, uint64_t time)
 /* Reports whether the run may go on, and has room for one more answer. */
 static bool may_go_on(struct run *run)
 {
-	if (run->output_size > OUTPUT_SIZE - LONGEST_ANSWER - 6 * sizeof(uint64_t)) {
+	if (run->output_size > FULL_OUTPUT) {
 		settle(run);
 	}
-	return !quorate_must_abort(run->client) && !run->is_congested;
+	/* The entry that such a client is told must not be older than what the answer has seen. */
+	bool needs_entry = (uint32_t)run->client->gateway->client_id == WANTS_FLOOR;
+	return !quorate_must_abort(run->client) && !run->is_congested && run->output_size <= FULL_OUTPUT &&
+	       (!needs_entry || quorate_may_answer(run->client));
 }
 
 /* Adds what is in the connection's buffer to the output, as an answer with `words` at its end. */
@@ -99,7 +106,7 @@ static void answer(struct run *run, uint8_t type, uint8_t schema, const uint64_t
 	struct message header = { .type = type, .schema = schema };
 	size_t size = body->offset - sizeof header;
 	char *start = run->output + run->output_size, *place = start + sizeof header;
-	uint64_t report[2];
+	uint64_t report[3];
 	size_t reported = quorate_report(run->client, &run->connection->gateway, &header, report);
 	for (size_t i = 0; i < reported; i++) {
 		uint64__encode(&report[i], &place);
@@ -200,7 +207,7 @@ static bool await_request(struct run *run, struct message *header)
 	settle(run);
 	struct pollfd socket = { .fd = run->socket, .events = POLLIN };
 	if (run->is_congested || run->client->is_gone ||
-	    (run->next == run->end && poll(&socket, 1, quorate_threads_linger(run->client) ? LINGER : 0) <= 0)) {
+	    (run->next == run->end && poll(&socket, 1, !run->is_withheld && quorate_threads_linger(run->client) ? LINGER : 0) <= 0)) {
 		return false;
 	}
 	ssize_t count = recv(run->socket, run->input, INPUT_SIZE, MSG_PEEK | MSG_DONTWAIT);
@@ -334,6 +341,7 @@ static void keep_unsent(struct run *run)
 	if (unsent == NULL) {
 		return quorate_hang_up(run->client);
 	}
+	unsent->is_withheld = run->is_withheld;
 	unsent->size = run->output_size;
 	memcpy(unsent->bytes, run->output, run->output_size);
 }
@@ -347,7 +355,7 @@ static int run_requests(struct raft_io_async_work *work)
 	run.exec = work->data;
 	run.socket = quorate_socket_of(client->gateway);
 	run.taken = run.next = run.end = run.output_size = run.settled = 0;
-	run.is_congested = false;
+	run.is_congested = run.is_withheld = false;
 	client->pipeline = &run;
 	quorate_turn_into(run.exec, run.connection->handle.type);
 	int code = quorate_step(client, work);
@@ -383,6 +391,43 @@ void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *wo
 	/* The thread must not overtake what the loop still has to write. */
 	if (uv_stream_get_write_queue_size(connection->transport.stream) == 0 && !quorate_is_loading(client->db)) {
 		work->work = run_requests;
+	}
+}
+
+/* Returns the number of requests that have all of their answer in `unsent`. */
+static size_t count_answered(const struct unsent *unsent)
+{
+	size_t count = 0;
+	struct message header;
+	for (struct cursor rest = { unsent->bytes, unsent->size }; message__decode(&rest, &header) == 0;) {
+		size_t before_last = ((size_t)header.words - 1) * 8;
+		uint64_t last = 0;
+		rest = (struct cursor){ rest.p + before_last, rest.cap - before_last };
+		uint64__decode(&rest, &last);
+		count += header.type != DQLITE_RESPONSE_ROWS || last != DQLITE_RESPONSE_ROWS_PART;
+	}
+	return count;
+}
+
+void quorate_withdraw_answers(struct client *client, bool is_not_applied)
+{
+	struct unsent *withheld = client->unsent;
+	if (withheld == NULL || !withheld->is_withheld) {
+		return;
+	}
+	struct response_failure failure = { .code = SQLITE_IOERR_NOT_LEADER, .message = "not leader" };
+	size_t body_size = response_failure__sizeof(&failure), count = count_answered(withheld);
+	struct message header = { .words = (uint32_t)(body_size / 8), .type = DQLITE_RESPONSE_FAILURE };
+	size_t size = count * (sizeof header + body_size);
+	free(withheld);
+	client->unsent = is_not_applied ? calloc(1, sizeof *withheld + size) : NULL;
+	if (client->unsent == NULL) {
+		return quorate_hang_up(client);
+	}
+	client->unsent->size = size;
+	for (char *place = client->unsent->bytes; count > 0; count--) {
+		message__encode(&header, &place);
+		response_failure__encode(&failure, &place);
 	}
 }
 

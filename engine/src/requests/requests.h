@@ -37,7 +37,7 @@ void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
 int quorate_step(struct client *client, struct raft_io_async_work *work);
 int quorate_run_step(struct raft_io_async_work *work);
 /* Sets `extra` in the header of an answer, and returns how many of `words` go before its body. */
-size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[2]);
+size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[3]);
 /* Does the same to the answer that the loop is about to write. Returns false if there is no memory. */
 bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer);
 
@@ -63,6 +63,9 @@ void quorate_announce_turns(struct conn *connection, uv_buf_t *answer);
 /* pipeline.c. The loop calls the first before it passes a statement to a thread, and the second when that has ended. */
 void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *work);
 void quorate_pipeline_end(struct client *client);
+/* Takes back the answers that have waited for commits which are lost. Unless nothing of their requests has reached the log, this ends the
+ * connection. */
+void quorate_withdraw_answers(struct client *client, bool is_not_applied);
 /* Keeps answers from waiting for a slow statement behind them. */
 void quorate_run_tick(struct run *run, uint64_t time);
 /* engine/changes/pipeline.change adds this to dqlite. A request that is running goes on as one of this type. */

@@ -46,29 +46,19 @@ void quorate_note_statement(struct leader *leader, sqlite3_stmt *statement)
 	pthread_mutex_unlock(&session->lock);
 }
 
-void quorate_note_lock(struct leader *leader)
-{
-	if (leader->db->active_leader != leader) {
-		leader->db->locked_at = quorate_now();
-	}
-}
-
-void quorate_note_wait(struct leader *leader)
-{
-	if (leader->raft->patches != NULL) {
-		leader->raft->patches->lock_waits++;
-	}
-}
-
 static struct session *session_of(const struct conn *connection)
 {
 	return connection->gateway.leader == NULL ? NULL : connection->gateway.leader->session;
 }
 
-static bool is_waiting(const struct leader *leader)
+static const struct writer *writer_of(const struct conn *connection)
 {
-	/* A later statement of a text is in the queue before it becomes that of its connection. */
-	return leader != NULL && leader->pending > 0 && (leader->exec == NULL || !queue_empty(&leader->exec->queue));
+	return &CONTAINER_OF(session_of(connection), struct client, session)->writer;
+}
+
+static bool is_waiting(const struct conn *connection)
+{
+	return session_of(connection) != NULL && writer_of(connection)->place == WRITER_WAITING;
 }
 
 static uint64_t state_of(const struct conn *connection)
@@ -80,10 +70,10 @@ static uint64_t state_of(const struct conn *connection)
 	if (leader->pending == 0) {
 		return sqlite3_get_autocommit(leader->conn) ? SESSION_IDLE : SESSION_IN_TRANSACTION;
 	}
-	if (is_waiting(leader)) {
+	if (is_waiting(connection)) {
 		return SESSION_WAITING;
 	}
-	if (leader->exec->apply.cb != NULL) {
+	if (leader->exec->apply.cb != NULL || writer_of(connection)->place == WRITER_HELD) {
 		return SESSION_COMMITTING;
 	}
 	return uv_stream_get_write_queue_size(connection->transport.stream) > 0 ? SESSION_SENDING : SESSION_ACTIVE;
@@ -92,16 +82,16 @@ static uint64_t state_of(const struct conn *connection)
 void count_sessions(struct dqlite_node *node, struct session_totals *totals)
 {
 	*totals = (struct session_totals){ .waits = node->raft.patches == NULL ? 0 : node->raft.patches->lock_waits };
-	uint64_t now = quorate_now();
 	queue *item;
 	QUEUE_FOREACH (item, &node->conns) {
 		totals->connections++;
-		totals->waiting += is_waiting(QUEUE_DATA(item, struct conn, queue)->gateway.leader);
+		totals->waiting += is_waiting(QUEUE_DATA(item, struct conn, queue));
 	}
 	QUEUE_FOREACH (item, &node->registry.dbs) {
-		const struct db *db = QUEUE_DATA(item, struct db, queue);
-		if (db->active_leader != NULL && now - db->locked_at > totals->longest_lock_ms) {
-			totals->longest_lock_ms = now - db->locked_at;
+		struct writers *writers = QUEUE_DATA(item, struct db, queue)->writers;
+		uint64_t age = writers == NULL ? SESSION_HAS_NONE : quorate_lock_age(writers, NULL);
+		if (age != SESSION_HAS_NONE && age > totals->longest_lock_ms) {
+			totals->longest_lock_ms = age;
 		}
 	}
 }
@@ -145,7 +135,7 @@ static int put_session(struct conn *connection, struct buffer *answer)
 		return SQLITE_IOERR;
 	}
 	const struct leader *leader = connection->gateway.leader;
-	uint64_t state = state_of(connection);
+	uint64_t state = state_of(connection), lock_age = quorate_lock_age(leader->writers, leader);
 	char client[sizeof(struct sockaddr_un)], text[sizeof session->text];
 	name_client(connection, client, sizeof client);
 	pthread_mutex_lock(&session->lock);
@@ -155,7 +145,7 @@ static int put_session(struct conn *connection, struct buffer *answer)
 		state,
 		now - session->changed_at,
 		state == SESSION_IDLE ? SESSION_HAS_NONE : now - session->transaction_at,
-		leader->db->active_leader == leader ? now - leader->db->locked_at : SESSION_HAS_NONE,
+		lock_age,
 	};
 	snprintf(text, sizeof text, "%s", leader->pending == 0 || session->has_statement ? session->text : "");
 	pthread_mutex_unlock(&session->lock);

@@ -118,7 +118,9 @@ void quorate_run_statement(struct client *client)
 	}
 	quorate_running = NULL;
 	quorate_memory_give_back(client);
-	quorate_make_entry(client);
+	if (client->has_lock && !client->writer.may_share) {
+		quorate_make_entry(client);
+	}
 	quorate_memory_give_back(client);
 	__real_sqlite3_progress_handler(db, 0, NULL, NULL);
 }
@@ -138,7 +140,9 @@ void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waite
 	client->stop.has_struck = false;
 	client->stop.ticks = 0;
 	free(client->report.message);
-	client->report = (struct report){ .needs_transaction = client->is_native && extra == NEEDS_TRANSACTION };
+	bool needs_transaction = (extra & LIMITS_WAIT) != 0 ? (extra & WAIT_NEEDS_TRANSACTION) != 0 : extra == NEEDS_TRANSACTION;
+	client->report = (struct report){ .needs_transaction = client->is_native && needs_transaction };
+	quorate_limit_wait(client, extra);
 	client->refusal[0] = '\0';
 	client->denial = 0;
 	client->has_lost_row = client->has_sent_rows = client->was_refused_lock = false;
@@ -160,6 +164,7 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 	}
 	if (client != NULL) {
 		client->gateway = gateway;
+		client->writer.has_run = client->writer.has_committed = false;
 		client->stop.is_asked = client->stop.is_asked && call->type != DQLITE_REQUEST_INTERRUPT;
 		if (!quorate_turn_admits(client, extra)) {
 			quorate_answer_failure(call, SQLITE_BUSY, "the turn is over");

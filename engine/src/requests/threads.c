@@ -6,11 +6,14 @@
 #include "node.h"
 #include "requests/requests.h"
 #include "requests/threads.h"
+#include "storage/storage.h"
 
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "src/db.h"
+#include "src/protocol.h"
 #include "src/vfs.h"
 
 /* The most bytes of a statement that runs on the loop, and of its connection's memory. */
@@ -23,18 +26,57 @@
 
 WRAPPED(uv_queue_work);
 
-static void push(struct clients *list, struct client *client)
+void quorate_push(struct clients *list, struct client *client)
 {
 	client->next = NULL;
 	*(list->first == NULL ? &list->first : &list->last->next) = client;
 	list->last = client;
 }
 
-/* The lock is held. */
-static void finish(struct threads *threads, struct client *client)
+struct client *quorate_pop(struct clients *list)
 {
-	push(&threads->finished, client);
+	struct client *client = list->first;
+	list->first = client->next;
+	return client;
+}
+
+void quorate_threads_finish(struct client *client)
+{
+	struct threads *threads = &client->patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	quorate_push(&threads->finished, client);
+	/* The loop would wake only to wait for the lock. The handle lives until all threads have ended. */
+	pthread_mutex_unlock(&threads->lock);
 	uv_async_send(&threads->wake);
+}
+
+void quorate_threads_call_loop(struct writers *writers)
+{
+	struct threads *threads = &writers->patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	if (queue_empty(&writers->due)) {
+		queue_insert_tail(&threads->due, &writers->due);
+	}
+	pthread_mutex_unlock(&threads->lock);
+	uv_async_send(&threads->wake);
+}
+
+void quorate_threads_forget(struct writers *writers)
+{
+	struct threads *threads = &writers->patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	queue_remove(&writers->due);
+	queue_init(&writers->due);
+	pthread_mutex_unlock(&threads->lock);
+}
+
+static void conclude(struct client *client, bool is_on_thread)
+{
+	if (client->has_lock) {
+		quorate_conclude_write(client, is_on_thread);
+	} else {
+		quorate_threads_finish(client);
+	}
 }
 
 static void *serve(void *argument)
@@ -51,7 +93,7 @@ static void *serve(void *argument)
 			pthread_cond_wait(&threads->has_work, &threads->lock);
 			continue;
 		}
-		threads->waiting.first = client->next;
+		quorate_pop(&threads->waiting);
 		threads->waiting_count--;
 		threads->idle--;
 		client->slow_from = quorate_now() + SLOW;
@@ -67,10 +109,8 @@ static void *serve(void *argument)
 		*place = client->next;
 		threads->idle++;
 		threads->slow -= client->is_slow;
-		push(&threads->finished, client);
-		/* The loop would wake only to wait for the lock. The handle lives until this thread has ended. */
 		pthread_mutex_unlock(&threads->lock);
-		uv_async_send(&threads->wake);
+		conclude(client, true);
 		pthread_mutex_lock(&threads->lock);
 	}
 	threads->idle--;
@@ -152,23 +192,58 @@ bool quorate_threads_linger(struct client *client)
 	return lingers;
 }
 
-/* Lets dqlite go on with the statements that have run. */
+void quorate_threads_run(struct client *client, bool is_taken_here)
+{
+	struct threads *threads = &client->patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	quorate_push(&threads->waiting, client);
+	threads->waiting_count++;
+	if (!is_taken_here) {
+		grow(client->patches);
+		if (threads->waiting_count > threads->idle && !uv_is_active((uv_handle_t *)&threads->watchdog)) {
+			uv_timer_start(&threads->watchdog, watch, SLOW, SLOW);
+		}
+	}
+	/* The caller may take an earlier statement, and be slow with it. */
+	bool needs_other = !is_taken_here || threads->waiting_count > 1;
+	pthread_mutex_unlock(&threads->lock);
+	if (needs_other) {
+		pthread_cond_signal(&threads->has_work);
+	}
+}
+
+void quorate_threads_resume(struct client *client)
+{
+	struct threads *threads = &client->patches->threads;
+	if (--threads->unfinished == 0) {
+		uv_unref((uv_handle_t *)&threads->wake);
+	}
+	quorate_resume_writer(client);
+	quorate_pipeline_end(client);
+	client->after(client->work, 0);
+}
+
+static struct writers *first_due(struct threads *threads)
+{
+	pthread_mutex_lock(&threads->lock);
+	struct writers *writers = queue_empty(&threads->due) ? NULL : QUEUE_DATA(queue_head(&threads->due), struct writers, due);
+	pthread_mutex_unlock(&threads->lock);
+	return writers;
+}
+
 static void on_wake(uv_async_t *wake)
 {
 	struct threads *threads = CONTAINER_OF(wake, struct threads, wake);
+	for (struct writers *writers; (writers = first_due(threads)) != NULL;) {
+		quorate_threads_forget(writers);
+		quorate_propose(writers);
+	}
 	pthread_mutex_lock(&threads->lock);
-	struct client *next = threads->finished.first;
+	struct clients finished = threads->finished;
 	threads->finished.first = NULL;
 	pthread_mutex_unlock(&threads->lock);
-	while (next != NULL) {
-		struct client *client = next;
-		next = client->next;
-		if (--threads->unfinished == 0) {
-			uv_unref((uv_handle_t *)wake);
-		}
-		quorate_pipeline_end(client);
-		/* This may free the client. */
-		client->after(client->work, 0);
+	while (finished.first != NULL) {
+		quorate_threads_resume(quorate_pop(&finished));
 	}
 }
 
@@ -185,6 +260,19 @@ bool quorate_is_brief(const struct client *client, const char *text)
 	return false;
 }
 
+/* Reports whether there is a thread. The last one ends only with the node. */
+static bool has_thread(struct patches *patches)
+{
+	struct threads *threads = &patches->threads;
+	pthread_mutex_lock(&threads->lock);
+	if (threads->count == 0 && quorate_start_thread(NULL, serve, patches)) {
+		threads->count = threads->idle = 1;
+	}
+	bool has_one = threads->count > 0;
+	pthread_mutex_unlock(&threads->lock);
+	return has_one;
+}
+
 int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_after_work_cb after)
 {
 	struct patches *patches = loop->data;
@@ -199,44 +287,69 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 			return code;
 		}
 		uv_timer_init(loop, &threads->watchdog);
+		uv_timer_init(loop, &threads->review);
+		uv_unref((uv_handle_t *)&threads->wake);
 		uv_unref((uv_handle_t *)&threads->watchdog);
+		uv_unref((uv_handle_t *)&threads->review);
 		threads->has_handles = true;
+	}
+	if (!client->runs_on_loop && !has_thread(patches)) {
+		return UV_EAGAIN;
 	}
 	client->work = work;
 	client->run = run;
 	client->after = after;
-	bool runs_here = client->runs_on_loop;
 	client->is_slow = false;
-	if (runs_here) {
-		quorate_run_statement(client);
-	}
-	pthread_mutex_lock(&threads->lock);
-	if (runs_here) {
-		finish(threads, client);
-	} else {
-		push(&threads->waiting, client);
-		threads->waiting_count++;
-		grow(patches);
-		if (threads->waiting_count > threads->idle && !uv_is_active((uv_handle_t *)&threads->watchdog)) {
-			uv_timer_start(&threads->watchdog, watch, SLOW, SLOW);
-		}
-	}
-	bool has_no_thread = !runs_here && threads->count == 0;
-	if (has_no_thread) {
-		threads->waiting.first = NULL;
-		threads->waiting_count = 0;
-	}
-	pthread_mutex_unlock(&threads->lock);
-	if (has_no_thread) {
-		uv_unref((uv_handle_t *)&threads->wake);
-		return UV_EAGAIN;
-	}
-	if (!runs_here) {
-		pthread_cond_signal(&threads->has_work);
-	}
 	threads->unfinished++;
 	uv_ref((uv_handle_t *)&threads->wake);
+	if (client->needs_lock && !quorate_ask_for_lock(client)) {
+		return 0;
+	}
+	if (client->runs_on_loop) {
+		quorate_run_statement(client);
+		conclude(client, false);
+	} else {
+		quorate_threads_run(client, false);
+	}
 	return 0;
+}
+
+/* The commit of a statement that has failed is discarded. */
+static int run_job(struct raft_io_async_work *work)
+{
+	struct client *client = quorate_running;
+	const struct exec *exec = work->data;
+	int code = client->job(work);
+	bool is_query = IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL);
+	client->writer.may_share = client->has_lock && exec->status == RAFT_OK && (!is_query || code == SQLITE_DONE) &&
+				   quorate_may_seal(client->writer.file) && !quorate_is_loading(client->db);
+	return code;
+}
+
+/* Decides where a statement runs, and what it needs. `exec` has none while that is prepared. */
+static void plan(struct client *client, struct exec *exec, struct raft_io_async_work *work)
+{
+	sqlite3_stmt *statement = client->statement = exec->stmt;
+	bool begins = !sqlite3_stmt_busy(statement);
+	client->needs_lock = begins && !client->has_lock && !sqlite3_stmt_readonly(statement);
+	client->runs_on_loop =
+		quorate_is_brief(client, sqlite3_sql(statement)) && (!client->needs_lock || quorate_is_lock_free(client->writer.writers));
+	client->writer.may_share = false;
+	if (client->has_lock) {
+		exec->leader->db->active_leader = NULL;
+	}
+	if (begins) {
+		client->memory.before_statement = quorate_memory_held(client);
+		client->memory.database_size = (int64_t)VfsDatabaseSize(exec->leader->conn, 0);
+	}
+	if (statement != NULL) {
+		work->work = quorate_run_step;
+		if (!client->runs_on_loop) {
+			quorate_pipeline_begin(client, work);
+		}
+		client->job = work->work;
+		work->work = run_job;
+	}
 }
 
 /* raft_io's async_work. Raft still counts the work, and so does not close before its end. */
@@ -246,21 +359,8 @@ static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_a
 	/* Raft's own work is a snapshot. All other work is that of a gateway. */
 	if (work->data != &patches->node->raft) {
 		struct exec *exec = work->data;
-		struct client *client = patches->submitting = quorate_client_of(exec->data);
-		if (client != NULL) {
-			client->statement = exec->stmt;
-			client->has_lock = exec->leader->db->active_leader == exec->leader;
-			client->runs_on_loop = quorate_is_brief(client, sqlite3_sql(exec->stmt));
-		}
-		if (client != NULL && exec->stmt != NULL) {
-			work->work = quorate_run_step;
-		}
-		if (client != NULL && exec->stmt != NULL && !client->runs_on_loop) {
-			quorate_pipeline_begin(client, work);
-		}
-		if (client != NULL && !sqlite3_stmt_busy(exec->stmt)) {
-			client->memory.before_statement = quorate_memory_held(client);
-			client->memory.database_size = (int64_t)VfsDatabaseSize(exec->leader->conn, 0);
+		if ((patches->submitting = quorate_client_of(exec->data)) != NULL) {
+			plan(patches->submitting, exec, work);
 		}
 	}
 	int code = patches->async_work(io, work, done);
@@ -273,6 +373,7 @@ void quorate_threads_begin(struct patches *patches)
 	pthread_mutex_init(&patches->threads.lock, NULL);
 	pthread_cond_init(&patches->threads.has_work, NULL);
 	pthread_cond_init(&patches->threads.has_ended, NULL);
+	queue_init(&patches->threads.due);
 	patches->async_work = patches->node->raft_io.async_work;
 	patches->node->raft_io.async_work = submit;
 }
@@ -290,6 +391,7 @@ void quorate_threads_end(struct patches *patches)
 	pthread_mutex_unlock(&threads->lock);
 	if (threads->has_handles) {
 		uv_close((uv_handle_t *)&threads->watchdog, NULL);
+		uv_close((uv_handle_t *)&threads->review, NULL);
 		uv_close((uv_handle_t *)&threads->wake, NULL);
 		uv_run(&patches->node->loop, UV_RUN_NOWAIT);
 	}

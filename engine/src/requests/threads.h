@@ -9,11 +9,17 @@ struct clients {
 	struct client *first, *last;
 };
 
+void quorate_push(struct clients *list, struct client *client);
+/* The list is not empty. */
+struct client *quorate_pop(struct clients *list);
+
 /* The threads that run the statements of one node. */
 struct threads {
 	pthread_mutex_t lock;
 	pthread_cond_t has_work, has_ended;
 	struct clients waiting, finished;
+	/* The struct writers that have commits for the loop to propose. */
+	queue due;
 	/* In no order. */
 	struct client *running;
 	unsigned waiting_count;
@@ -22,7 +28,7 @@ struct threads {
 	bool is_ending;
 	/* The rest belongs to the node's loop. */
 	uv_async_t wake;
-	uv_timer_t watchdog;
+	uv_timer_t watchdog, review;
 	bool has_handles;
 	unsigned unfinished;
 };
@@ -35,6 +41,14 @@ bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argum
 bool quorate_is_brief(const struct client *client, const char *sql);
 /* For the thread of a statement. Reports whether it may wait for its client, and then leaves its place among the threads to others. */
 bool quorate_threads_linger(struct client *client);
+/* For a statement that dqlite has submitted. The first gives it to a thread; with `is_taken_here`, the caller is one that is about to
+ * look for work, and otherwise the loop. The second has the loop call the third, which lets dqlite go on, and may free the client. */
+void quorate_threads_run(struct client *client, bool is_taken_here);
+void quorate_threads_finish(struct client *client);
+void quorate_threads_resume(struct client *client);
+/* The first has the loop call quorate_propose, and the second takes that back. */
+void quorate_threads_call_loop(struct writers *writers);
+void quorate_threads_forget(struct writers *writers);
 void quorate_threads_end(struct patches *patches);
 
 #endif

@@ -75,6 +75,10 @@ int quorate_on_commit(void *connection)
 	if (client->callbacks.refuses_commit || sqlite3_is_interrupted(connection)) {
 		return 1;
 	}
+	/* The page that stands for a deletion is made from the header that is applied. */
+	if (client->deletes_database && !quorate_await_commits(client)) {
+		return 1;
+	}
 	client->report.has_committed = true;
 	if (!client->deletes_database) {
 		return 0;

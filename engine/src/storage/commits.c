@@ -1,6 +1,6 @@
 /* Keeps the bytes of a commit off the loop. engine/changes/large-commits.change calls this.
  *
- * The thread of the statement makes the entry of the log. Before a node applies a large entry, it copies the pages to their places, in
+ * The thread of the statement makes the entry for a commit that shares none. Before a node applies a large entry, it copies the pages to their places, in
  * slices, and raft asks again until that is done. The WAL then only takes them over. */
 #include "chores.h"
 #include "node.h"
@@ -38,6 +38,18 @@ void quorate_free_pages(struct vfsTransaction *commit)
 	sqlite3_free(commit->page_numbers);
 }
 
+void quorate_encode_entry(const struct db *db, const struct vfsTransaction *commit, struct raft_buffer *entry)
+{
+	struct command_frames command = { .filename = db->filename, .is_commit = 1 };
+	command.frames.n_pages = commit->n_pages;
+	command.frames.page_size = (uint16_t)db->config->vfs.page_size;
+	command.frames.page_numbers = commit->page_numbers;
+	command.frames.pages = commit->pages;
+	if (command__encode(COMMAND_FRAMES, &command, entry) != 0) {
+		entry->base = NULL;
+	}
+}
+
 /* The loop must not see the connection as polled before the entry is in the log: it would take another leader's entry for this one. */
 void quorate_make_entry(struct client *client)
 {
@@ -45,16 +57,8 @@ void quorate_make_entry(struct client *client)
 	if (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0) {
 		return;
 	}
-	const struct db *db = client->gateway->leader->db;
-	struct command_frames command = { .filename = db->filename, .is_commit = 1 };
-	command.frames.n_pages = commit.n_pages;
-	command.frames.page_size = (uint16_t)db->config->vfs.page_size;
-	command.frames.page_numbers = commit.page_numbers;
-	command.frames.pages = commit.pages;
 	client->has_entry = true;
-	if (command__encode(COMMAND_FRAMES, &command, &client->entry) != 0) {
-		client->entry.base = NULL;
-	}
+	quorate_encode_entry(client->gateway->leader->db, &commit, &client->entry);
 	quorate_free_pages(&commit);
 }
 

@@ -169,14 +169,20 @@ static void return_if_unlocked(struct vfsMainFile *file)
 	}
 }
 
-/* Closes the gate, and returns true, if the commit that is about to be published needs a checkpoint whoever reads. A version costs time
- * for each page of the database, so a large one waits for longer. */
+/* Reports whether a WAL of so many frames needs a checkpoint whoever reads. A version costs time for each page of the database, so a
+ * large one waits for longer. */
+static bool needs_checkpoint(const struct vfsDatabase *database, const struct vfsConfig *config, unsigned frames)
+{
+	return frames >= 2 * config->checkpoint_threshold + database->n_pages / 16;
+}
+
+/* Closes the gate, and returns true, if the commit that is about to be published needs that. */
 static bool begin_forced_checkpoint(struct vfsMainFile *file)
 {
 	struct vfsDatabase *database = file->home;
 	const struct vfsConfig *config = file->vfs->config;
 	free_unread_versions(database);
-	bool is_due = database->wal.n_frames >= 2 * config->checkpoint_threshold + database->n_pages / 16 || is_deleted(database);
+	bool is_due = needs_checkpoint(database, config, database->wal.n_frames) || is_deleted(database);
 	return config->patches != NULL && is_due && pthread_rwlock_wrlock(&database->gate) == 0;
 }
 
@@ -237,6 +243,7 @@ static void add_file(struct vfsMainFile *file)
 static void remove_file(struct vfsMainFile *file)
 {
 	PASS_GATE(file->home);
+	quorate_end_writing(&file->base);
 	return_if_unlocked(file);
 	mtx_lock(&file->home->mtx);
 	queue_remove(&file->link);

@@ -33,8 +33,9 @@ void quorate_release(struct moment *moment);
 bool quorate_dumps_handle(const struct request_call *call);
 void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
 
-/* commits.c. The first is for the thread of a statement that may have committed. */
+/* commits.c. The first is for the thread of a statement that may have committed. Without memory, the second gives a base of NULL. */
 void quorate_make_entry(struct client *client);
+void quorate_encode_entry(const struct db *db, const struct vfsTransaction *commit, struct raft_buffer *entry);
 void quorate_free_pages(struct vfsTransaction *commit);
 void quorate_commits_end(struct patches *patches);
 
