@@ -28,6 +28,7 @@ pub struct Cluster {
     options: Vec<String>,
     version: (u32, u32, u32),
     has_patches: bool,
+    library: Option<&'static str>,
 }
 
 struct Process {
@@ -62,6 +63,7 @@ impl Cluster {
             options: options.iter().map(ToString::to_string).collect(),
             version: (0, 0, 0),
             has_patches,
+            library: None,
         };
         for index in 0..count {
             cluster.add();
@@ -75,6 +77,11 @@ impl Cluster {
     /// Replaces the further options, for the nodes that start from now on.
     pub fn set_options(&mut self, options: &[&str]) {
         self.options = options.iter().map(ToString::to_string).collect();
+    }
+
+    /// Has the nodes that start from now on run on the system's libdqlite.
+    pub fn use_system_library(&mut self) {
+        self.library = Some("libdqlite.so.0");
     }
 
     /// Starts another process and returns its index. It is not a member of the
@@ -123,6 +130,7 @@ impl Cluster {
             .args(latency.iter().take(if has_latency { 0 } else { 2 }))
             .args(&self.options)
             .envs((!self.has_patches).then_some(("QUORATE_PATCHES", "off")))
+            .envs(self.library.map(|name| ("QUORATE_LIBDQLITE", name)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(File::create(self.log_path(index)).unwrap());

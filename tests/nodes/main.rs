@@ -46,5 +46,7 @@ mod tls;
 mod tls_record;
 #[cfg(target_os = "linux")]
 mod trust;
+#[cfg(target_os = "linux")]
+mod writers;
 
 use quorate_testing as common;

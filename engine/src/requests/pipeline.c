@@ -255,6 +255,8 @@ static bool take(struct run *run, struct handle *request)
 {
 	struct client *client = run->client;
 	struct request_exec_sql script;
+	struct request_query_sql query;
+	const char *tail;
 	struct stmt *named;
 	sqlite3_stmt *statement = NULL;
 	switch (request->type) {
@@ -281,6 +283,15 @@ static bool take(struct run *run, struct handle *request)
 		    !find_parameters(request) || !prepare(run, script.sql, &statement, &run->exec->tail)) {
 			return false;
 		}
+		begin_statement(run, statement);
+		return true;
+	case DQLITE_REQUEST_QUERY_SQL:
+		if (!client->has_lock || request_query_sql__decode(&request->cursor, &query) != 0 || query.db_id != 0 ||
+		    !find_parameters(request) || !prepare(run, query.sql, &statement, &tail) || *quorate_skip_blanks(tail) != '\0') {
+			sqlite3_finalize(statement);
+			return false;
+		}
+		run->exec->tail = NULL;
 		begin_statement(run, statement);
 		return true;
 	default:

@@ -1,0 +1,42 @@
+//! The node's queue of writers and their shared commits: engine/src/requests/WRITERS.md.
+
+mod client;
+mod generated;
+mod invariants;
+mod queue;
+
+use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::{not_run, wait_for};
+use client::{Client, WAITING};
+
+const ENDLESS: &str =
+    "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
+
+fn start(count: usize, options: &[&str]) -> Option<Cluster> {
+    let cluster = Cluster::start_with(count, options);
+    if !cluster.has_own_engine() {
+        not_run("it needs the engine");
+        return None;
+    }
+    connect(&cluster).exec("CREATE TABLE t (id INTEGER PRIMARY KEY, x UNIQUE)");
+    Some(cluster)
+}
+
+fn connect(cluster: &Cluster) -> Client {
+    Client::open(cluster.address(cluster.leader()))
+}
+
+/// Returns a client for each list of statements, once all wait in this order behind the owner of the lock.
+fn line_up(cluster: &Cluster, writers: &[&[&str]]) -> Vec<Client> {
+    let mut observer = connect(cluster);
+    let mut clients = Vec::new();
+    for statements in writers {
+        let mut client = connect(cluster);
+        client.send(statements);
+        clients.push(client);
+        wait_for("a writer waits", DEADLINE, || {
+            (observer.count(WAITING) == clients.len()).then_some(())
+        });
+    }
+    clients
+}

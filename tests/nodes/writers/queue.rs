@@ -1,0 +1,75 @@
+//! Who gets the write lock, and when a writer stops waiting.
+
+use std::time::{Duration, Instant};
+
+use super::client::{Answer, BUSY, LIMITS_WAIT, WAITING};
+use super::{connect, line_up, start};
+use crate::common::cluster::DEADLINE;
+use crate::common::raw::Raw;
+use crate::common::wait_for;
+
+const STATEMENT_STOPPED: u64 = 0x4e09;
+const BUSY_AMID_TEXT: u64 = 0x4e05;
+
+#[test]
+fn writers_run_in_the_order_of_their_arrival() {
+    let Some(cluster) = start(1, &[]) else { return };
+    let mut owner = connect(&cluster);
+    owner.exec("BEGIN IMMEDIATE");
+    let insert: &[&str] = &["INSERT INTO t (x) VALUES (random()) RETURNING id"];
+    let mut writers = line_up(&cluster, &[insert; 20]);
+    owner.exec("ROLLBACK");
+    for (id, writer) in (1..).zip(&mut writers) {
+        assert_eq!(writer.answer(), Answer::Last(id));
+    }
+}
+
+#[test]
+fn a_writer_that_has_given_up_never_runs() {
+    let Some(cluster) = start(1, &[]) else { return };
+    for waits_for_node in [true, false] {
+        let mut owner = connect(&cluster);
+        owner.exec("DELETE FROM t; BEGIN IMMEDIATE");
+        let insert: &[&str] = &["INSERT INTO t (x) VALUES (random())"];
+        let mut writers = line_up(&cluster, &[insert; 3]);
+        let (mut last, gone) = (writers.pop().unwrap(), writers.pop());
+        drop(gone);
+        writers[0].interrupt();
+        if waits_for_node {
+            wait_for("two writers leave", DEADLINE, || {
+                (owner.count(WAITING) == 1).then_some(())
+            });
+        }
+        owner.exec("COMMIT");
+        assert_eq!(writers[0].answer(), Answer::Failure(STATEMENT_STOPPED));
+        assert_eq!(writers[0].answer(), Answer::Other);
+        assert_eq!(last.answer(), Answer::Changes(1));
+        assert_eq!(writers[0].run("SELECT count(*) FROM t"), Answer::Last(1));
+    }
+}
+
+#[test]
+fn a_writer_waits_for_its_limit() {
+    let Some(cluster) = start(1, &[]) else { return };
+    let (mut owner, mut writer) = (connect(&cluster), connect(&cluster));
+    owner.exec("BEGIN IMMEDIATE");
+    let insert = "INSERT INTO t (x) VALUES (1)";
+    for (extra, least) in [(0, 0), (120, 100), (0x2000 | 2, 230)] {
+        let began = Instant::now();
+        let answer = writer.run_with(insert, LIMITS_WAIT | extra);
+        assert_eq!(answer, Answer::Failure(BUSY));
+        assert!(began.elapsed() >= Duration::from_millis(least));
+    }
+    let text = format!("BEGIN; {insert}");
+    let answer = writer.run_with(&text, LIMITS_WAIT | 20);
+    assert_eq!(answer, Answer::Failure(BUSY_AMID_TEXT));
+    // After a read, a limit of a minute counts for nothing.
+    assert_eq!(writer.run("SELECT count(*) FROM t"), Answer::Last(0));
+    assert_eq!(writer.run(insert), Answer::Failure(BUSY));
+    // Nor does a client without a limit wait for an idle transaction.
+    let mut released = Raw::open(cluster.address(0), "test").unwrap();
+    released.set_timeout(DEADLINE);
+    assert_eq!(released.exec(insert).unwrap_err().code(), Some(BUSY));
+    owner.exec("COMMIT");
+    assert_eq!(owner.run("SELECT count(*) FROM t"), Answer::Last(0));
+}
