@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::client::{ACTIVE, Answer, COMMITTING, Client, LEADERSHIP_LOST, NOT_LEADER, WAITING};
 use super::{ENDLESS, connect, line_up, start};
 use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::raw::Raw;
 use crate::common::wait_for;
 
 /// A leader keeps leading for 15 s without a majority.
@@ -200,6 +201,11 @@ fn a_writer_that_fails_is_slow_or_is_stopped_changes_no_other() {
     assert_eq!(owner.run("SELECT sum(x) FROM t"), Answer::Last(3));
     writers[4].interrupt();
     assert_eq!(writers[5].answer(), one);
+    // SQLite commits the first row. A client of dqlite's protocol takes the error to mean that nothing is left.
+    let mut released = Raw::open(cluster.address(0), "test").unwrap();
+    released.set_timeout(DEADLINE);
+    let failed = released.exec("INSERT OR FAIL INTO t (x) VALUES (13), (1)");
+    assert_eq!(failed.unwrap_err().code(), Some(2067));
     assert_eq!(owner.run("SELECT sum(x) FROM t"), Answer::Last(6));
 }
 
