@@ -1,4 +1,4 @@
-//! SQLite's counters of a held connection, such as `last_insert_rowid()`, with `group_commit=on`.
+//! SQLite's counters of a held connection, such as `last_insert_rowid()`, with `group_commit=on` on a server that shares no commits.
 //!
 //! A group runs a write on another session. So the connection takes `last_insert_rowid()` and `changes()` along when it gives up
 //! its own, adds the result of the write, and gives them to its next session (`pool/carried`). Only the engine can set them.
@@ -15,9 +15,10 @@ impl Connection {
     /// Fails if a text that is about to run would read a total that lacks the writes of groups.
     #[inline]
     pub(super) fn check_counters(&self, sql: &str) -> Result<()> {
-        match self.session.pool.config.group_commit() {
-            GroupCommit::On if !sql.is_empty() => self.check_history(sql),
-            _ => Ok(()),
+        let may_join = self.session.pool.group_commit() == GroupCommit::On;
+        match (may_join || self.session.has_joined) && !sql.is_empty() {
+            true => self.check_history(sql),
+            false => Ok(()),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | way | if | who runs it |
 //! | --- | --- | --- |
-//! | in a group | it is a write of dqlite that meets others | `group`, in one transaction with them |
+//! | in a group | it is a write that meets others, on a dqlite that shares no commits itself | `group`, in one transaction with them |
 //! | in a round | it would wait for a connection | `pool/multiplex`, in one round trip with others |
 //! | alone | otherwise, and whenever a group or a round returns it as not applied | its caller |
 //!
@@ -38,7 +38,7 @@ pub(crate) fn exec(
 ) -> Result<ExecResult> {
     let (mut waited, mut reporter) = (Duration::ZERO, Reporter::of(pool, cancel));
     let (hint, text) = (RoutingHint::Statement(sql, params), &Text::new(sql));
-    let may_join = pool.config.group_commit() != GroupCommit::Off && takes_turns(pool, text);
+    let may_join = pool.group_commit() != GroupCommit::Off && takes_turns(pool, text);
     let may_join = may_join && pool.check_open().is_ok();
     // Most writes meet no other one, and need no deadline before their checkout.
     let mut turn = may_join.then(|| pool.groups.try_alone()).flatten();

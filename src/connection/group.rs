@@ -1,4 +1,6 @@
 //! Group commit on dqlite: the writes that wait for the database share one transaction. `pool/groups` has their queue.
+//!
+//! This is for servers that do not speak the native protocol. One that does lets the transactions of all its clients share commits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,11 +59,22 @@ pub(super) fn takes_turns(pool: &PoolInner, sql: &Text<'_>) -> bool {
     first.is_dml()
 }
 
+impl PoolInner {
+    /// Returns which writes the pool puts into groups for the server that it has now.
+    #[inline]
+    pub(super) fn group_commit(&self) -> GroupCommit {
+        match self.cluster.shared_commits.is_up_to_pool() {
+            true => self.config.group_commit(),
+            false => GroupCommit::Off,
+        }
+    }
+}
+
 impl Connection {
     /// Reports whether `sql` takes its turn by [`join_group`](Connection::join_group).
     #[inline]
     pub(super) fn joins_groups(&self, sql: &Text<'_>) -> bool {
-        self.session.pool.config.group_commit() == GroupCommit::On
+        self.session.pool.group_commit() == GroupCommit::On
             && self.session.transaction == TransactionState::Sound
             && !self.session.is_submitted
             && !self.session.pool.groups.is_history_read()
@@ -219,6 +232,11 @@ struct Ran {
 ///
 /// None of them was applied, and they wait again.
 fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Result<Ran> {
+    if single_writer(session)?.queues_writers() {
+        pool.cluster.shared_commits.note_server(true);
+        let text = "the new leader shares commits itself";
+        return Err(Error::new(ErrorKind::Unsupported, text));
+    }
     let call = Call::until(Deadline::after(QUERY_TIMEOUT));
     let tokens = single_writer(session)?.next_tokens(&call)?;
     // The callers of the last group come back during this round trip. It is repeated while they do, since it takes much
@@ -261,7 +279,7 @@ fn run_group(pool: &PoolInner, session: &mut dyn Session, expected: usize) -> Re
     }
     let is_applied = |result: &&Shared| matches!(result, Shared::Done(Ok(_)));
     let applied = results.iter().filter(is_applied).count();
-    pool.counters.count_group(applied as u64);
+    pool.cluster.shared_commits.count_group(applied as u64);
     let waiting = pool.groups.waiting();
     if !pool.groups.finish(group, results) {
         single_writer(session)?.retire_receipt();

@@ -489,10 +489,10 @@ impl Connection {
         self.report_call();
         let (deadline, now) = self.begin_run().ok()?;
         self.next_call = Some(deadline);
-        Call::within(deadline, self.cancel.get())
-            .check_at(now)
-            .ok()?;
-        let submission = self.session.ready()?.submit(sql, params);
+        let call = Call::within(deadline, self.cancel.get());
+        call.check_at(now).ok()?;
+        let submission = self.session.ready()?.submit(sql, params, &call);
+        self.session.sent = now;
         self.session.is_submitted = submission.is_some();
         let is_answered = match submission? {
             Submission::Part => return None,

@@ -4,8 +4,9 @@
 //! - A statement is retried only if it cannot have been applied: either the server has said "not leader", which it
 //!   does before it runs anything, or the last byte of the request has not left this process, which the stream knows
 //!   because it counts bytes.
-//! - A statement that meets the lock of another connection is retried for `busy_timeout`, because dqlite refuses it
-//!   at once instead of waiting, and has not applied it. The writes of one pool take turns (`pool/writers`).
+//! - A statement that dqlite refuses for the lock of another connection is retried for what is left of `busy_timeout`.
+//!   On the engine, it has used that up in the node's queue. Other servers refuse it at once, and the writes of one pool
+//!   take turns (`pool/writers`).
 //! - A statement that Picodata refuses to forward (`forward=off`) goes to the other masters in turn, and one that an
 //!   instance cannot run because of its tier goes to the other tiers.
 //! - In a transaction no statement is retried, except the first one (`transaction_state`), and on dqlite a write that
@@ -30,13 +31,16 @@ use crate::pool::driver::{ExecResult, NextRow, Results, RoutingHint, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
 use crate::pool::node_pool::Lease;
-use crate::pool::writers::Writer;
+use crate::pool::writers::{Writer, time_to_wait};
 use crate::sql::{Text, Texts};
 use crate::system;
 
 /// The first pause before a statement that met a lock is retried, and the longest.
 pub(super) const BUSY_PAUSE: (Duration, Duration) =
     (Duration::from_millis(2), Duration::from_millis(100));
+
+/// The precision of a wait in the queue of a node.
+const QUEUE_TICK: Duration = Duration::from_millis(10);
 
 /// SQLite's code for a statement that has met another connection's lock, and has not begun.
 const LOCKED: i32 = 5;
@@ -66,6 +70,8 @@ pub(super) struct RecoveringSession {
     pub(super) is_replaced: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
+    /// When the last attempt was sent.
+    pub(super) sent: Moment,
     /// The result of a statement that a group or a round has run. There is no session then, and it lasts until there is one.
     pub(super) answer: Option<Box<Answer>>,
     /// How much of the next statement's `busy_timeout` is used up, since it has waited for a group in vain.
@@ -91,6 +97,7 @@ impl RecoveringSession {
             pool: Arc::clone(pool),
             inbox: None,
             is_submitted: false,
+            sent: Moment::LONG_AGO,
             lease,
             transaction: TransactionState::Sound,
             begun: Begun::No,
@@ -180,6 +187,9 @@ impl RecoveringSession {
                 self.apply_settings(call, &mut retries)?;
                 continue;
             }
+            if !is_submitted {
+                self.sent = Moment::recent();
+            }
             if self.begun == Begun::Next {
                 let was_marked = lease.peek().is_some_and(Session::has_session_state);
                 let first = self.run_first(sql, call, &mut retries, &mut operation);
@@ -203,7 +213,11 @@ impl RecoveringSession {
             // The response time of a statement that was sent before is not that of this call.
             let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
             let restored = carried::restore(&mut self.counters, session, call);
-            let error = match restored.and_then(|()| operation(session, call)) {
+            let end_of_waits = retries.busy.as_ref().map(|(_, waiting)| waiting.deadline);
+            end_waits_at(session, end_of_waits);
+            let done = restored.and_then(|()| operation(session, call));
+            end_waits_at(session, end_of_waits.and(Some(Deadline::NONE)));
+            let error = match done {
                 Ok(result) => {
                     if let Some(began) = began {
                         let cluster = &self.pool.cluster;
@@ -220,7 +234,7 @@ impl RecoveringSession {
             if error.kind() != ErrorKind::Busy {
                 // A retry may go to another endpoint.
                 retries.writer = None;
-            } else if retries.writer.is_none() && lease.needs_write_lock(sql) {
+            } else if retries.writer.is_none() && lease.waits_in_pool(sql) {
                 retries.writer = Some(lease.writers().enter());
             }
             let failed = self.failed(error, was_in_transaction, call, &mut retries);
@@ -274,7 +288,7 @@ impl RecoveringSession {
             lease.ping_others();
         }
         self.by_savepoint = lease.was_begun_by_savepoint();
-        let busy_timeout = lease.busy_timeout();
+        let (busy_timeout, was_queued) = (lease.busy_timeout(), lease.queues_writers());
         let is_first_write = error.code() == Some(LOCKED)
             && error.outcome() == Outcome::Rejected
             && lease.has_blank_transaction();
@@ -305,6 +319,9 @@ impl RecoveringSession {
                 retries.writer = None;
             }
             let timeout = busy_timeout.unwrap_or_else(|| self.pool.config.busy_timeout());
+            if was_queued {
+                retries.note_queued(self.sent, timeout, call);
+            }
             let waited = retries.wait_for_lock(timeout, call);
             return waited.map_err(|_| error);
         }
@@ -422,6 +439,15 @@ impl RecoveringSession {
     }
 }
 
+#[inline]
+fn end_waits_at(session: &mut dyn Session, end: Option<Deadline>) {
+    if let Some(end) = end
+        && let Some(writer) = session.single_writer()
+    {
+        writer.end_waits_at(end);
+    }
+}
+
 /// Has a session that replaces another one deliver to the connection's inbox.
 fn with_inbox(mut lease: Lease, inbox: &Option<Arc<Inbox>>) -> Lease {
     if let Some(inbox) = inbox
@@ -438,8 +464,7 @@ fn with_inbox(mut lease: Lease, inbox: &Option<Arc<Inbox>>) -> Lease {
 pub(super) struct Retries<'a> {
     /// Before a new session is tried.
     backoff: Option<Backoff>,
-    /// After the statement met the lock of another connection, until the end of this call. Servers refuse such a
-    /// statement at once.
+    /// After the statement met the lock of another connection, until its wait for that ends.
     busy: Option<(Backoff, Call<'a>)>,
     /// The place of the statement among those that wait for the write lock.
     writer: Option<Writer>,
@@ -461,6 +486,18 @@ impl<'a> Retries<'a> {
             let left = timeout.saturating_sub(self.waited);
             (backoff, call.at_most(Deadline::after(left)))
         })
+    }
+
+    /// Records that the statement has been in the queue of a node since it was `sent`. A part of `timeout` is left only if the
+    /// node has refused it for another reason, or if its request could not have all of that.
+    fn note_queued(&mut self, sent: Moment, timeout: Duration, call: &Call<'a>) {
+        let waited = Moment::now().since(sent);
+        let until = |left: Duration| Deadline::after(left.saturating_add(waited));
+        let deadline = call.deadline.remaining().map_or(Deadline::NONE, until);
+        let granted = time_to_wait(timeout.saturating_sub(self.waited), deadline);
+        // A node counts in ticks, so its refusal may come a little early.
+        let left = granted.saturating_sub(waited + QUEUE_TICK);
+        self.busy(timeout, &call.at_most(Deadline::after(left)));
     }
 
     /// Waits behind the earlier writers, before the statement is sent. Half of the time that is left is kept for an

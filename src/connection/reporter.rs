@@ -351,6 +351,7 @@ impl RecoveringSession {
         if let Some(Ok(session)) = self.lease.as_mut().map(Lease::session) {
             let (running, own) = (&mut reporter.running, session.take_recoveries());
             running.retries = running.retries.saturating_add(own.retries);
+            running.is_grouped |= own.is_grouped && ending.is_ok();
             running.is_settled |= own.is_settled && ending.is_ok();
         }
         reporter.end(ending);

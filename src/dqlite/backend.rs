@@ -61,7 +61,9 @@ impl DqliteBackend {
     pub(crate) fn new(config: &Config, cluster: Arc<Cluster>) -> Result<Self> {
         let store = store(config)?;
         let local_reads = LocalReads::new(config, cluster.local_reads());
-        let prober = Prober::new(config)?.with_local_reads(local_reads);
+        let prober = Prober::new(config)?
+            .with_local_reads(local_reads)
+            .with_shared_commits(Arc::clone(&cluster.shared_commits));
         Ok(DqliteBackend {
             lookup: Lookup::new(
                 prober.clone(),

@@ -11,7 +11,8 @@ use crate::dqlite::floor::Floor;
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
-    ENDS_STATEMENTS, HAS_ROW_ID, HAS_STATE, IN_TRANSACTION, IS_NATIVE, STATE_IS_PLAIN,
+    ENDS_STATEMENTS, HAS_ROW_ID, HAS_SHARED_COMMIT, HAS_STATE, IN_TRANSACTION, IS_NATIVE,
+    STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -82,6 +83,8 @@ pub(crate) struct Channel {
     in_transaction: Option<bool>,
     /// The result of `last_insert_rowid()`, if the last answer has told it.
     row_id: Option<u64>,
+    /// The word of the last answer for [`HAS_SHARED_COMMIT`].
+    shared_commit: Option<u64>,
     broken: bool,
     /// The node's address in its cluster, if it has proved to be the leader at another one.
     pub(super) advertised: Option<String>,
@@ -116,6 +119,7 @@ impl Channel {
             floor: None,
             in_transaction: None,
             row_id: None,
+            shared_commit: None,
             broken: false,
             advertised: None,
             watch,
@@ -192,6 +196,13 @@ impl Channel {
     /// Returns the id of the last row that was inserted, if the last response ends the rows of a write and has it.
     pub(super) fn row_id(&self) -> Option<i64> {
         self.row_id.map(u64::cast_signed)
+    }
+
+    /// Returns, once, the entry of the log that the commit of the last response has shared, and the number of its commits.
+    #[inline]
+    pub(super) fn take_shared_commit(&mut self) -> Option<(u64, u64)> {
+        let word = self.shared_commit.take()?;
+        Some((word >> u16::BITS, word & u64::from(u16::MAX)))
     }
 
     /// Takes the word out of the last response that `bit` announces, if that is set.
@@ -357,10 +368,11 @@ impl Channel {
         if self.wants_state {
             self.take_state();
         }
-        self.row_id = None;
+        (self.row_id, self.shared_commit) = (None, None);
         if self.ends_statements && header.extra & IS_NATIVE != 0 {
             self.in_transaction = Some(header.extra & IN_TRANSACTION != 0);
             self.row_id = self.take_word(HAS_ROW_ID);
+            self.shared_commit = self.take_word(HAS_SHARED_COMMIT);
         }
         if header.kind == RESPONSE_WELCOME {
             self.ends_statements = self.body() == ENDS_STATEMENTS.to_le_bytes();

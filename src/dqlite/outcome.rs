@@ -13,8 +13,9 @@
 //! | an error of an expression, or a value of the wrong type or size, outside of a transaction | `Rejected` | SQLite rolls back the statement's own transaction |
 //! | the same in a transaction, if the program has a statement journal, cannot fail once it has written, or cannot be compiled | `Rejected` | `program` |
 //! | the driver's savepoint around the statement was not released | `Rejected` | a rollback or the end of the connection undoes it (`session/others/savepoint`) |
+//! | in the native protocol, a lock, "not leader" or a stop in a text that is one transaction | `Rejected` | its last statement has not committed, and the driver rolls back (`session/script`) |
 //!
-//! No proof holds for a text of several statements, or after rows of a write have arrived. "Leadership lost", other
+//! No other proof holds for a text of several statements, or after rows of a write have arrived. "Leadership lost", other
 //! input/output errors, an abort and an interrupt may be sent after the entry was appended to the leader's log, and
 //! another leader may still commit it. The files of dqlite are those of 1.11.1 and 1.18.6.
 //!
@@ -22,7 +23,7 @@
 //! code 9 since 1.18.3, and with "leadership lost" in 1.11. The connection's next statements, including those already
 //! pipelined, fail with "not leader" or code 12.
 
-use crate::dqlite::wire::extensions::{STATEMENT_STOPPED, TRANSACTION_ENDED};
+use crate::dqlite::wire::extensions::{BUSY_AMID_TEXT, STATEMENT_STOPPED, TRANSACTION_ENDED};
 use crate::dqlite::wire::{
     ERROR_LEADERSHIP_LOST, ERROR_LEADERSHIP_LOST_OLD, ERROR_NOT_FOUND, ERROR_NOT_LEADER,
     ERROR_NOT_LEADER_OLD, ERROR_PARSE, ERROR_PROTOCOL,
@@ -93,6 +94,8 @@ pub(super) fn statement_error(code: u64, mut message: &str) -> Error {
             let error = Error::new(ErrorKind::Database, message).with_code(SQLITE_ABORT);
             return error.with_outcome(Outcome::Rejected);
         }
+        // Like every error, it tells of the statement that has failed, and not of those before it.
+        BUSY_AMID_TEXT => return statement_error(SQLITE_BUSY as u64, message),
         ERROR_NOT_LEADER | ERROR_NOT_LEADER_OLD => (ErrorKind::NotLeader, Outcome::Rejected),
         ERROR_LEADERSHIP_LOST | ERROR_LEADERSHIP_LOST_OLD => {
             (ErrorKind::NotLeader, Outcome::Unknown)

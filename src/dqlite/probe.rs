@@ -24,6 +24,7 @@ use crate::net::dial::Dialer;
 use crate::net::tls::TlsMode;
 use crate::node_store::{NodeInfo, NodeRole};
 use crate::pool::driver::Session;
+use crate::pool::shared_commits::SharedCommits;
 use crate::sql::{Dialect, Placeholders, Texts};
 
 /// The settings for connecting to nodes, and for opening the database on the leader.
@@ -43,6 +44,7 @@ pub(crate) struct Prober {
     /// `Some` for `consistency=linearizable`.
     confirmations: Option<Arc<Confirmations>>,
     local_reads: Option<Arc<LocalReads>>,
+    shared_commits: Arc<SharedCommits>,
     texts: Arc<Texts>,
     /// The addresses that are used in place of a leader's own, each with that one.
     mapped: Arc<Mutex<BTreeMap<String, String>>>,
@@ -76,6 +78,7 @@ impl Prober {
             dialer,
             confirmations,
             local_reads: None,
+            shared_commits: Arc::default(),
             name: config.name.as_str().into(),
             statement_cache: config.statement_cache,
             max_message: config.dqlite.max_message,
@@ -93,6 +96,11 @@ impl Prober {
 
     pub(crate) fn with_local_reads(mut self, local_reads: Option<Arc<LocalReads>>) -> Self {
         self.local_reads = local_reads;
+        self
+    }
+
+    pub(crate) fn with_shared_commits(mut self, shared: Arc<SharedCommits>) -> Self {
+        self.shared_commits = shared;
         self
     }
 
@@ -337,6 +345,7 @@ impl Prober {
         .check_name(&self.name, call)?
         .with_logger(self.logger.clone())
         .with_busy_timeout(self.busy_timeout)
+        .with_shared_commits(Arc::clone(&self.shared_commits))
         .with_forms(self.placeholders, self.convert_types)
         .with_schema_changes(Arc::clone(&self.schema_changes));
         Ok((address.into(), Box::new(session)))

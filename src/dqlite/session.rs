@@ -3,7 +3,7 @@
 //! A call looks its statement up and prepares it if it is new (`statements`), sends the request and receives the response
 //! (`run`, `exchange`), and processes what the statement has changed (`effects`). If the call ends first, the node is asked
 //! to stop (`stopping`). The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
-//! several statements.
+//! several statements. A request says how long it may be `waiting` for the write lock.
 //!
 //! The engine speaks the native protocol (`engine/src/requests/PROTOCOL.md`). For what `others` lack, the driver has
 //! workarounds, which a native session never enters.
@@ -41,6 +41,7 @@ mod stored_forms;
 mod tables;
 mod together;
 mod transaction;
+mod waiting;
 mod writer;
 
 use std::sync::Arc;
@@ -72,13 +73,14 @@ use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;
-use crate::net::deadline::Moment;
+use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::{Pipeline, SingleWriter};
 use crate::pool::driver::{
     BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, lacks,
 };
+use crate::pool::shared_commits::SharedCommits;
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Keyword, Text, Texts, Writes};
 use crate::value::params::{BatchItem, ParamsRef, check_count};
@@ -98,6 +100,11 @@ pub(crate) struct DqliteSession {
     abilities: Abilities,
     /// Whether the server limits the time of a group.
     has_turns: bool,
+    /// See [`SingleWriter::end_waits_at`].
+    end_of_waits: Deadline,
+    /// The count of the pool, and whether a commit was added to it since the last report of a statement.
+    shared_commits: Option<Arc<SharedCommits>>,
+    has_shared_commit: bool,
     setup: Setup,
     proof: ReadProof,
     /// Only if the pool has a node of its own, whose replica the session may read.
@@ -188,6 +195,9 @@ impl DqliteSession {
             statements: StatementCache::new(statement_cache),
             texts,
             has_turns,
+            end_of_waits: Deadline::NONE,
+            shared_commits: None,
+            has_shared_commit: false,
             setup: Setup::default(),
             tables: Tables::default(),
             stop: Stop::default(),
@@ -221,6 +231,24 @@ impl DqliteSession {
         self
     }
 
+    /// Tells the pool whether the node shares commits, and counts those in `shared`.
+    pub(crate) fn with_shared_commits(mut self, shared: Arc<SharedCommits>) -> Self {
+        shared.note_server(self.channel.is_native());
+        self.shared_commits = Some(shared);
+        self
+    }
+
+    /// Counts the commit of the last response, if it has shared an entry of the log.
+    #[inline]
+    fn count_shared_commit(&mut self) {
+        if let Some((entry, commits)) = self.channel.take_shared_commit()
+            && let Some(shared) = &self.shared_commits
+        {
+            shared.count_write(entry, commits);
+            self.has_shared_commit = true;
+        }
+    }
+
     /// Follows the changes of the schema that are counted in `changes`, for all sessions of a pool.
     pub(crate) fn with_schema_changes(mut self, changes: Arc<AtomicU64>) -> Self {
         self.schema = SchemaChanges::shared(changes);
@@ -238,7 +266,10 @@ impl Session for DqliteSession {
     }
 
     fn take_recoveries(&mut self) -> Recoveries {
-        Recoveries::default()
+        Recoveries {
+            is_grouped: std::mem::take(&mut self.has_shared_commit),
+            ..Recoveries::default()
+        }
     }
 
     fn has_transactions(&self) -> bool {
@@ -335,7 +366,7 @@ impl Session for DqliteSession {
         }
         let needs_care = self.setup.has_attached() || kind.hazard == Some(Hazard::InScript);
         if kind.facts.has_several() && (!params.is_empty() || needs_care) {
-            return self.exec_each(sql, params, call);
+            return self.exec_each(&statement, params, call);
         }
         if kind.hazard == Some(Hazard::LongScript) {
             return self.exec_in_parts(sql, call);
@@ -399,8 +430,13 @@ impl Session for DqliteSession {
         self.query(sql, params, call)
     }
 
-    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
-        self.send_ahead(sql, params)
+    fn submit(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Option<Submission> {
+        self.send_ahead(sql, params, call)
     }
 
     fn socket(&mut self) -> Option<&mut Socket> {

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::net::single_flight::SingleFlight;
 pub(crate) use crate::pool::copying::Copying;
 use crate::pool::driver::{ExecResult, Session};
@@ -214,7 +215,13 @@ pub(crate) trait SingleWriter {
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool;
 
-    /// Returns for how long a statement that meets the lock is retried.
+    /// Reports whether the server queues the writers and lets them share commits, so that the pool does neither.
+    fn queues_writers(&mut self) -> bool;
+
+    /// Ends each later wait in that queue at `end`, if that comes before its `busy_timeout`.
+    fn end_waits_at(&mut self, end: Deadline);
+
+    /// Returns for how long a statement waits for the lock.
     fn busy_timeout(&mut self) -> std::time::Duration;
 
     /// Reports whether a savepoint opened the transaction, so that releasing it commits.

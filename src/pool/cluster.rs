@@ -15,6 +15,7 @@ use crate::lock::{Mutex, RwLock};
 use crate::logging::Logger;
 use crate::pool::driver::Target;
 use crate::pool::lookout::Lookout;
+use crate::pool::shared_commits::SharedCommits;
 use crate::system;
 use crate::topology::{
     BalanceStrategy, Candidate, Change, Filter, Health, Instance, InstanceState, Snapshot, choose,
@@ -40,6 +41,7 @@ pub(crate) struct Cluster {
     leader_changes: AtomicU64,
     /// The sessions count them.
     local_reads: Arc<AtomicU64>,
+    pub(crate) shared_commits: Arc<SharedCommits>,
     pub(crate) lookout: Arc<Lookout>,
 }
 
@@ -72,6 +74,7 @@ impl Cluster {
             last_leader: Mutex::default(),
             leader_changes: AtomicU64::new(0),
             local_reads: Arc::default(),
+            shared_commits: Arc::default(),
             lookout: Lookout::new(),
         }
     }

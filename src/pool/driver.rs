@@ -193,6 +193,8 @@ pub(crate) struct Recoveries {
     pub(crate) retries: u32,
     /// Whether an answer was lost, and a receipt has shown that its write was applied.
     pub(crate) is_settled: bool,
+    /// Whether the server has let a write share its commit.
+    pub(crate) is_grouped: bool,
 }
 
 /// The response to one statement of a batch.
@@ -283,9 +285,14 @@ pub(crate) trait Session: Results {
     -> Result<()>;
 
     /// Sends a statement ahead of the next call, which must be [`exec`](Session::exec) or [`query`](Session::query)
-    /// with the same text and parameters. That call completes the work and takes the response. Returns `None` if
+    /// with the same text, parameters and `call`. That call completes the work and takes the response. Returns `None` if
     /// nothing was sent, because the statement takes more than one round trip or cannot be sent. Never blocks.
-    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission>;
+    fn submit(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Option<Submission>;
 
     /// Returns the socket, for a host program that waits for it itself.
     fn socket(&mut self) -> Option<&mut Socket>;

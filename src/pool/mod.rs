@@ -15,8 +15,9 @@
 //! | `node_pool`, `queue` | the connections of one endpoint: their limit, the waiters, those in use, the idle ones |
 //! | `opening` | how new connections are opened, and the statements that run on each |
 //! | `limit` | the limit of the server, where it is below that of the pool |
-//! | `writers` | the calls that wait for the write lock of a dqlite database |
+//! | `writers` | the calls that wait for the write lock of a dqlite server that has no queue |
 //! | `groups` | the writes that wait to share a commit there; `carried`: the counters of their connections |
+//! | `shared_commits` | whether the server is such a one, and the count of the commits that were shared |
 //! | `multiplex` | the calls that share a connection instead of waiting for one |
 //! | `ticket`, `answer` | one statement between its caller and either of these, and its result in memory |
 //! | `announcer` | how a host program that waits by itself learns of such results |
@@ -44,6 +45,7 @@ pub(crate) mod opening;
 pub(crate) mod pages;
 pub(crate) mod queue;
 pub(crate) mod running;
+pub(crate) mod shared_commits;
 pub(crate) mod stats;
 pub(crate) mod ticket;
 mod timer;

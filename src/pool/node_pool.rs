@@ -126,13 +126,18 @@ impl Lease {
     /// Reports whether `sql` needs the write lock while other calls of the pool wait for it.
     #[inline]
     pub(crate) fn meets_writers(&mut self, sql: &Text<'_>) -> bool {
-        !self.writers().is_empty() && self.needs_write_lock(sql)
+        !self.writers().is_empty() && self.waits_in_pool(sql)
     }
 
-    /// See [`SingleWriter::needs_write_lock`].
-    pub(crate) fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
+    /// Reports whether `sql` needs the write lock of a server that has no queue for it.
+    pub(crate) fn waits_in_pool(&mut self, sql: &Text<'_>) -> bool {
         self.single_writer()
-            .is_some_and(|one| one.needs_write_lock(sql))
+            .is_some_and(|one| !one.queues_writers() && one.needs_write_lock(sql))
+    }
+
+    /// See [`SingleWriter::queues_writers`].
+    pub(crate) fn queues_writers(&mut self) -> bool {
+        self.single_writer().is_some_and(|one| one.queues_writers())
     }
 
     /// See [`SingleWriter::busy_timeout`].

@@ -52,11 +52,11 @@ pub struct Stats {
     pub instances: u32,
     /// With Picodata: the number of instances that calls may go to now.
     pub usable_instances: u32,
-    /// With dqlite: the total number of group commits, in which concurrent writes share a transaction.
+    /// With dqlite: the total number of group commits, in which a write of this pool has shared a commit.
     pub groups: u64,
     /// The total number of writes that were part of a group commit.
     pub grouped_writes: u64,
-    /// The largest number of writes in one group commit.
+    /// The largest number of writes in one group commit, with those of other clients.
     pub largest_group: u64,
     /// Connections that are being opened. They also count as in use.
     pub opening: u32,
@@ -108,7 +108,7 @@ impl Counter {
         self.0.fetch_add(number, Ordering::Relaxed);
     }
 
-    fn get(&self) -> u64 {
+    pub(super) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -130,9 +130,6 @@ pub(crate) struct Counters {
     pub(super) idle_closes: Counter,
     multiplexed: Counter,
     refreshes: Counter,
-    groups: Counter,
-    grouped_writes: Counter,
-    largest_group: Counter,
     refresh_failures: Counter,
     topology: Mutex<TopologyState>,
 }
@@ -153,13 +150,6 @@ impl Counters {
     /// Counts a checkout that was cancelled or ran out of time.
     pub(crate) fn count_cancelled_acquire(&self) {
         self.cancelled_acquires.add(1);
-    }
-
-    /// Counts a group that has committed this number of writes.
-    pub(crate) fn count_group(&self, writes: u64) {
-        self.groups.add(u64::from(writes > 0));
-        self.grouped_writes.add(writes);
-        self.largest_group.0.fetch_max(writes, Ordering::Relaxed);
     }
 
     pub(super) fn count_multiplexed(&self) {
@@ -190,9 +180,6 @@ impl Counters {
             failures: self.failures.get(),
             refreshes: self.refreshes.get(),
             refresh_failures: self.refresh_failures.get(),
-            groups: self.groups.get(),
-            grouped_writes: self.grouped_writes.get(),
-            largest_group: self.largest_group.get(),
             opening: self.opening.load(Ordering::Relaxed),
             empty_acquires: self.empty_acquires.get(),
             empty_acquire_time: Duration::from_nanos(self.empty_acquire_nanos.get()),
@@ -245,6 +232,7 @@ impl PoolInner {
         stats.max_conns = self.config.pool.max_conns;
         stats.leader_changes = self.cluster.leader_changes();
         stats.local_reads = self.cluster.local_reads().load(Ordering::Relaxed);
+        self.cluster.shared_commits.add_to(&mut stats);
         let (instances, usable) = self.cluster.count();
         stats.instances = u32::try_from(instances).unwrap_or(u32::MAX);
         stats.usable_instances = u32::try_from(usable).unwrap_or(u32::MAX);

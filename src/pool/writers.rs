@@ -1,9 +1,9 @@
 //! The calls of a pool that wait for the write lock of a dqlite database, in the order of their arrival.
 //!
-//! The server keeps no such queue: it refuses a write while another connection has the lock. A call that only retries
-//! after pauses hardly ever gets the lock from threads that write all the time, and the lock is unused while all calls
-//! pause. So a refused call enters this queue, later writes enter behind it, and the first in the queue retries as soon
-//! as a connection of the pool has released the lock.
+//! The engine keeps that queue itself, and only needs a [limit](time_to_wait). Any other server refuses a write while another
+//! connection has the lock. A call that only retries after pauses hardly ever gets the lock from threads that write all the
+//! time, and the lock is unused while all calls pause. So a refused call enters this queue, later writes enter behind it, and
+//! the first in the queue retries as soon as a connection of the pool has released the lock.
 //!
 //! The queue only decides when a call tries. The server decides who writes, and other programs take its lock without
 //! notice. So the first call also retries after its own pauses, and each of the others after [`LONGEST_WAIT`].
@@ -21,6 +21,21 @@ use crate::net::waker::Waker;
 
 /// How long a call waits behind others before it tries out of turn: the first may hang on a dead connection.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
+
+/// The least and the most time that a call keeps for the refusal of a node. That looks at its queue every 10 ms.
+const FOR_REFUSAL: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// Returns how much of `wanted` a statement may spend in the queue of a node, so that its refusal arrives before `deadline`.
+#[inline]
+pub(crate) fn time_to_wait(wanted: Duration, deadline: Deadline) -> Duration {
+    let (least, most) = FOR_REFUSAL;
+    if deadline.leaves(wanted.saturating_add(most)) {
+        return wanted;
+    }
+    let left = deadline.remaining().unwrap_or(Duration::MAX);
+    let margin = (least + left / 16).min(most).min(left / 2);
+    wanted.min(left - margin)
+}
 
 /// The queue of one endpoint.
 #[derive(Default)]

@@ -469,7 +469,12 @@ impl Session for PostgresSession {
         self.start_query(sql, params, true, call)
     }
 
-    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
+    fn submit(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        _: &Call<'_>,
+    ) -> Option<Submission> {
         self.send_ahead(sql, params)
     }
 

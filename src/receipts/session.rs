@@ -225,7 +225,11 @@ impl Session for ReceiptSession {
     }
 
     fn take_recoveries(&mut self) -> Recoveries {
-        std::mem::take(&mut self.recoveries)
+        let inner = self.inner().map(Session::take_recoveries);
+        Recoveries {
+            is_grouped: inner.is_ok_and(|inner| inner.is_grouped),
+            ..std::mem::take(&mut self.recoveries)
+        }
     }
 
     fn idle(&mut self) -> Idle {
@@ -303,7 +307,12 @@ impl Session for ReceiptSession {
         })
     }
 
-    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
+    fn submit(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Option<Submission> {
         let is_unchanged = match self.need(sql).facts.work {
             Work::Read => self.own == Own::None,
             // The first write of a transaction may have to get a receipt before it is sent.
@@ -315,7 +324,7 @@ impl Session for ReceiptSession {
         self.inner()
             .ok()
             .filter(|_| is_unchanged)?
-            .submit(sql, params)
+            .submit(sql, params, call)
     }
 
     fn socket(&mut self) -> Option<&mut Socket> {

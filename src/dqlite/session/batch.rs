@@ -17,6 +17,7 @@ use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::request::Request;
 use crate::error::{ErrorKind, Outcome, Result};
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::net::stream::ResponsePattern;
 use crate::pool::driver::{BatchStep, ExecResult};
 use crate::sql::Effect;
@@ -101,7 +102,7 @@ impl DqliteSession {
             // A fault in any statement keeps all from being sent.
             self.check_requests(&kinds)?;
         }
-        self.send_part(part, savepoints)?;
+        self.send_part(part, savepoints, call)?;
         let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
         self.steps.replace_unsent(rest.iter().map(owned).collect());
         Ok(())
@@ -160,7 +161,7 @@ impl DqliteSession {
     /// Writes the request of each statement, and sends none.
     fn check_requests(&mut self, kinds: &[(&BatchItem, Kind)]) -> Result<()> {
         let start = self.channel.stream.queued();
-        let queued = self.queue_batch(kinds, vec![None; kinds.len()]);
+        let queued = self.queue_batch(kinds, vec![None; kinds.len()], Deadline::NONE);
         self.channel.unqueue(start);
         self.steps.withdraw();
         queued
@@ -200,7 +201,7 @@ impl DqliteSession {
             let kinds = || unsent.iter().map(|(item, kind)| (item, *kind));
             let savepoints = self.savepoints_of(kinds(), call)?;
             let part: Vec<_> = kinds().take(savepoints.len()).collect();
-            self.send_part(&part, savepoints).map(|()| part.len())
+            self.send_part(&part, savepoints, call).map(|()| part.len())
         };
         let sent = send(&unsent);
         unsent.drain(..*sent.as_ref().unwrap_or(&1));
@@ -212,11 +213,12 @@ impl DqliteSession {
         &mut self,
         kinds: &[(&BatchItem, Kind)],
         savepoints: Vec<Option<Savepoint>>,
+        call: &Call<'_>,
     ) -> Result<()> {
         // Nothing of it has been requested yet, so nothing may have arrived.
         self.check_usable()?;
         let start = self.channel.stream.queued();
-        if let Err(error) = self.queue_batch(kinds, savepoints) {
+        if let Err(error) = self.queue_batch(kinds, savepoints, call.deadline) {
             self.channel.unqueue(start);
             self.steps.withdraw();
             return Err(error);
@@ -373,12 +375,12 @@ impl DqliteSession {
         &mut self,
         items: &[(&BatchItem, Kind)],
         savepoints: Vec<Option<Savepoint>>,
+        deadline: Deadline,
     ) -> Result<()> {
         let (mut has_other_columns, mut changes_schema) = (false, self.schema.has_uncommitted());
-        // What each statement is meant to find, if those before it succeed.
-        let mut in_transaction = self.transaction.is_open();
-        let mut by_savepoint = self.transaction.by_savepoint();
-        for (index, ((item, kind), savepoint)) in items.iter().zip(savepoints).enumerate() {
+        let terms = self.terms_of_batch(items.iter().map(|(_, kind)| *kind), deadline);
+        let all = items.iter().zip(savepoints).zip(terms);
+        for (index, (((item, kind), savepoint), terms)) in all.enumerate() {
             if kind.facts.is_empty() {
                 check_count(0, item.params.len()).map_err(|error| error.with_item(index))?;
                 self.steps.push(Step {
@@ -399,16 +401,11 @@ impl DqliteSession {
                 let statement = self.statement_of(item, *kind, is_outdated, params)?;
                 let end = statement.bind(params, |params| {
                     let request = statement.request(kind.rows, params);
-                    self.queue_statement(&statement, &request, savepoint, in_transaction)
+                    self.queue_statement(&statement, &request, savepoint, terms)
                 })?;
                 Ok((end, statement.id))
             });
             let (end, statement) = queued.map_err(|error| error.with_item(index))?;
-            in_transaction &= !kind.facts.may_end_transaction(by_savepoint);
-            if !in_transaction && matches!(kind.facts.effect, Effect::Begin | Effect::Savepoint) {
-                in_transaction = true;
-                by_savepoint |= kind.facts.effect == Effect::Savepoint;
-            }
             self.steps.push(Step {
                 end,
                 kind: *kind,

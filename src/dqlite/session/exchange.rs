@@ -7,9 +7,9 @@ use crate::dqlite::session::others::guard::may_crash_server;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::stop_state::Stake;
+use crate::dqlite::session::waiting::Terms;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::PARAMS_SCHEMA_U8;
-use crate::dqlite::wire::extensions::NEEDS_TRANSACTION;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::tuple::params_schema;
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -71,7 +71,18 @@ impl DqliteSession {
         }
         let queued = match statement {
             Some(statement) => {
-                self.queue_statement(statement, request, savepoint, self.transaction.is_open())
+                let terms = self.terms_of(statement.kind, call);
+                self.queue_statement(statement, request, savepoint, terms)
+            }
+            None if matches!(request, Request::ExecSql { .. }) => {
+                let wait = Some(self.lock_wait(call));
+                self.queue_on(
+                    Terms {
+                        wait,
+                        ..Terms::default()
+                    },
+                    request,
+                )
             }
             None => self.channel.queue(request),
         };
@@ -99,19 +110,20 @@ impl DqliteSession {
         statement: &Statement<'_>,
         request: &Request<'_>,
         savepoint: Option<Savepoint>,
-        in_transaction: bool,
+        terms: Terms,
     ) -> Result<u64> {
-        let facts = statement.kind.facts;
-        let is_inner = match facts.has_several() {
-            true => facts.effect == Effect::None && !facts.may_end_transaction(true),
-            false => !matches!(facts.effect, Effect::Begin | Effect::End),
-        };
         match savepoint {
             Some(savepoint) => self.queue_within(savepoint, statement.without_end(), request),
-            None if in_transaction && is_inner && self.channel.is_native() => {
-                self.channel.queue_with(request, NEEDS_TRANSACTION)
-            }
-            None => self.channel.queue(request),
+            None => self.queue_on(terms, request),
+        }
+    }
+
+    /// Queues a request, on `terms` if the node knows of such, and returns the position of its end.
+    #[inline]
+    pub(super) fn queue_on(&mut self, terms: Terms, request: &Request<'_>) -> Result<u64> {
+        match self.channel.is_native() {
+            true => self.channel.queue_with(request, terms.extra()),
+            false => self.channel.queue(request),
         }
     }
 
@@ -193,6 +205,7 @@ impl DqliteSession {
         &mut self,
         sql: &Text<'_>,
         params: ParamsRef<'_>,
+        call: &Call<'_>,
     ) -> Option<Submission> {
         self.channel.note_statement(sql, 1);
         if self.channel.is_broken()
@@ -230,7 +243,6 @@ impl DqliteSession {
         }
         let sent = statement.bind(params, |params| {
             let request = statement.request(kind.rows, params);
-            // The deadline of the call is not known here.
             if self.read_locally(
                 &statement,
                 &request,
@@ -242,7 +254,7 @@ impl DqliteSession {
                 return Ok(None);
             }
             let end =
-                self.queue_statement(&statement, &request, savepoint, self.transaction.is_open())?;
+                self.queue_statement(&statement, &request, savepoint, self.terms_of(kind, call))?;
             self.used = now;
             self.savepoints.expect(savepoint);
             self.ahead.note_submitted(prepared.id, end);

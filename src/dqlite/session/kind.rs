@@ -4,7 +4,7 @@
 
 use crate::dqlite::session::pragmas::{self, Treatment};
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::{self, Attached, Dialect, Effect, Facts, Keyword, Writes, names};
+use crate::sql::{self, Attached, Dialect, Effect, Facts, Keyword, Work, Writes, names};
 
 /// The most columns whose types fit into the space that the server's buffer has left at its first size.
 const SAFE_COLUMNS: u8 = 32;
@@ -24,6 +24,8 @@ pub(super) struct Kind {
     pub(super) hazard: Option<Hazard>,
     /// It reads or writes the database, as far as its text tells, and so fixes what its transaction sees.
     pub(super) takes_snapshot: bool,
+    /// Its first statement is a BEGIN, its last a COMMIT, and no other one ends that transaction.
+    pub(super) is_transaction: bool,
 }
 
 impl Kind {
@@ -42,6 +44,7 @@ impl Kind {
             pragma: false,
             hazard: None,
             takes_snapshot: false,
+            is_transaction: false,
         }
     }
 
@@ -84,6 +87,8 @@ impl Kind {
             Keyword::Pragma => kind.rows,
             _ => facts.effect == Effect::None && !facts.is_empty(),
         };
+        kind.is_transaction =
+            facts.keyword == Keyword::Begin && facts.has_several() && is_one_transaction(text);
         kind.hazard = match facts.has_several() {
             true => Hazard::of_script(text, facts.count),
             false => Hazard::of(text, &facts, kind.rows),
@@ -109,6 +114,13 @@ impl Kind {
                 Keyword::Ddl | Keyword::Pragma | Keyword::Explain | Keyword::Other
             )
     }
+}
+
+/// Reports whether the first statement that may end a transaction is a COMMIT, and the last one of the text.
+fn is_one_transaction(text: &str) -> bool {
+    let mut all = sql::statements(text, Dialect::Sqlite).map(|one| Facts::of(one, Dialect::Sqlite));
+    let end = all.find(|facts| facts.may_end_transaction(false));
+    end.is_some_and(|facts| facts.work == Work::Commit) && all.next().is_none()
 }
 
 /// Reports whether a PRAGMA is the one that empties the database (dqlite 1.18.3 and later). It takes no argument. It

@@ -5,11 +5,12 @@ use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::stop_state::Stake;
+use crate::dqlite::session::waiting::Terms;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, Outcome, Result};
-use crate::net::call::Call;
+use crate::net::call::{Call, cancelled};
 use crate::net::stream::ResponsePattern;
 use crate::pool::capabilities::{Recorded, Recording};
 use crate::pool::driver::{ExecResult, NextRow, Session};
@@ -92,21 +93,49 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<Recorded> {
         let statement = self.check_write(sql, params, call)?;
-        // If it were refused behind the driver's back, the write would be committed without its receipt.
-        self.begin_own(BEGIN, call)?;
+        // If BEGIN were refused, only a native node would not commit the write behind it, without its receipt.
+        let sends_begin = self.channel.is_native();
+        match sends_begin {
+            true => self.check_usable().and_then(|()| self.check_heard(call))?,
+            false => self.begin_own(BEGIN, call)?,
+        }
         let start = self.channel.stream.queued();
+        if sends_begin {
+            self.channel.queue(&request(BEGIN, &[]))?;
+            self.apply(Kind::BEGIN);
+        }
+        let terms = Terms {
+            needs_transaction: true,
+            wait: Some(self.lock_wait(call)),
+        };
         // Every version binds the values to the first statement of a text.
         let text = [statement.without_end(), ";", &recording.write, ";COMMIT"].concat();
         let end = statement
-            .bind(params, |values| self.channel.queue(&request(&text, values)))
+            .bind(params, |values| {
+                self.queue_on(terms, &request(&text, values))
+            })
             .and_then(|end| self.queue_own_query(&recording.query).map(|()| end))
             .inspect_err(|_| {
                 self.channel.unqueue(start);
                 self.channel.set_broken();
             })?;
         self.channel.stream.expect(ResponsePattern::Many);
-        let answer = (self.channel.flush(call)).and_then(|()| self.receive_answer(call));
+        let answer = self.receive_write(sends_begin, end, call);
         let has_kept = self.has_kept_changes();
+        self.count_shared_commit();
+        if self.stop.is_asked()
+            && let Ok(answer) = answer
+        {
+            // The query for the result was stopped too.
+            self.drop_transaction();
+            self.lose_transaction();
+            return match answer {
+                Err(error) if error.outcome() != Outcome::Unknown => Err(error),
+                _ => Ok(Recorded::InDoubt(
+                    cancelled().with_outcome(Outcome::Unknown),
+                )),
+            };
+        }
         let answers = answer.map(|answer| (answer, self.receive_own_text(call)));
         self.channel.stream.expect(ResponsePattern::One);
         let error = match answers {
@@ -115,7 +144,7 @@ impl DqliteSession {
                 return Ok(Recorded::Applied(results));
             }
             Ok((Err(error), _) | (_, Err(error))) => error,
-            Err(error) if self.abandon(&error, Stake::Changes) => {
+            Err(error) if self.stop.is_abandoned() => {
                 self.lose_transaction();
                 return Ok(Recorded::InDoubt(error.with_outcome(Outcome::Unknown)));
             }
@@ -141,6 +170,28 @@ impl DqliteSession {
         }
     }
 
+    /// Like [`receive_answer`](Self::receive_answer), for the write that ends at `end`, and for a BEGIN before it.
+    fn receive_write(
+        &mut self,
+        has_begin: bool,
+        end: u64,
+        call: &Call<'_>,
+    ) -> Result<Result<ExecResult>> {
+        let mut next = || {
+            (self.channel.flush(call))
+                .and_then(|()| self.channel.receive(call))
+                .or_else(|error| self.stop_or_break(error, Stake::Changes, end, call))
+                .and_then(|()| self.take_answer())
+        };
+        let begun = has_begin.then(&mut next).transpose()?;
+        Ok(match (begun, next()?) {
+            (Some(Err(cause)), Err(error)) if error.outcome() == Outcome::Rejected => {
+                Err(as_not_sent(cause))
+            }
+            (_, answer) => answer,
+        })
+    }
+
     /// Receives the answer to a statement without rows.
     ///
     /// # Errors
@@ -148,6 +199,10 @@ impl DqliteSession {
     /// The answer is missing. The inner error is that of the statement.
     pub(super) fn receive_answer(&mut self, call: &Call<'_>) -> Result<Result<ExecResult>> {
         self.channel.receive(call)?;
+        self.take_answer()
+    }
+
+    fn take_answer(&mut self) -> Result<Result<ExecResult>> {
         if let Response::Result {
             last_insert_id,
             rows_affected,

@@ -228,6 +228,7 @@ impl DqliteSession {
     pub(super) fn begin_rows(&mut self, kind: Kind, statement: Option<u32>) -> Result<()> {
         self.transaction
             .note_snapshot(kind.takes_snapshot && self.channel.is_rows());
+        self.count_shared_commit();
         if self.channel.is_rows()
             && let Some(cursor) = self.reading.known_part(self.channel.body())
         {
@@ -412,6 +413,7 @@ impl DqliteSession {
             }
         }
         self.learn_last_id(call)?;
+        self.count_shared_commit();
         let known = self.reading.known_part(self.channel.body());
         let cursor = match known.filter(|_| self.channel.is_rows()) {
             Some(cursor) => cursor,

@@ -4,7 +4,7 @@ use crate::dqlite::outcome::{Doubt, SQLITE_ROW, correct_tail_error};
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
-use crate::dqlite::session::script::SOME_APPLIED;
+use crate::dqlite::session::script::{SOME_APPLIED, was_turned_away};
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::wire::extensions::HAS_KEPT_CHANGES;
 use crate::dqlite::wire::response::Response;
@@ -97,6 +97,12 @@ impl DqliteSession {
                 false => correct_tail_error(error, kind.facts.returning || !kind.is_preparable()),
             };
         }
+        if self.is_sent_whole(kind) && was_turned_away(&error) {
+            if self.channel.in_transaction() == Some(true) {
+                self.drop_transaction();
+            }
+            return error;
+        }
         if kind.facts.effect != Effect::None {
             // It is unknown which of its statements have begun or ended a transaction.
             self.drop_transaction();
@@ -148,6 +154,10 @@ impl DqliteSession {
             return Err(self.statement_failure("RESULT", kind));
         };
         self.abilities.note_run();
+        // The rows for receipts are no writes of the program.
+        if !kind.facts.is_own || kind.facts.effect != Effect::None {
+            self.count_shared_commit();
+        }
         self.apply(kind);
         if let Some(is_open) = self.channel.in_transaction()
             && (kind.facts.effect != Effect::None || kind.facts.has_several())

@@ -3,12 +3,17 @@
 //! The server does not say which of them has failed. One that has met the write lock must be known, so that it can wait for
 //! the lock as it would by itself. So a first statement that needs the lock has a request of its own. From 1.18.2 on, the later
 //! statements of a request wait for the lock on the server (`leader_exec` in `src/leader.c`).
+//!
+//! A native node gets a text that is one transaction in one request, so that its lock waits for no round trip. Whichever
+//! statement has met the lock, nothing is applied.
 
 use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::form_lookup::has_forms;
 use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS};
+use crate::dqlite::session::operands::may_be_adapted;
 use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
@@ -16,6 +21,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{ExecResult, Session};
 use crate::sql::{self, Dialect, Effect, Facts, Keyword, Text, Work};
+use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
 pub(super) const SOME_APPLIED: &str =
@@ -40,6 +46,18 @@ fn of_later(error: Error) -> Error {
     }
 }
 
+/// Reports whether a statement was not applied for a reason that is not its own.
+pub(super) fn was_turned_away(error: &Error) -> bool {
+    use ErrorKind::{Busy, Cancelled, NotLeader};
+    error.outcome() == Outcome::Rejected && matches!(error.kind(), Busy | NotLeader | Cancelled)
+}
+
+/// Reports whether a statement with these values does the same within a text as by itself.
+fn fits_into_text((sql, values): &(&str, Vec<ValueRef<'_>>)) -> bool {
+    Facts::of(sql, Dialect::Sqlite).work == Work::Rows { returning: false }
+        && !(values.iter()).any(|value| has_forms(value) || may_be_adapted(value))
+}
+
 /// Reports whether a statement may be refused for the write lock.
 fn needs_lock(sql: &str) -> bool {
     let facts = Facts::of(sql, Dialect::Sqlite);
@@ -51,6 +69,11 @@ fn needs_lock(sql: &str) -> bool {
 }
 
 impl DqliteSession {
+    /// Reports whether a text is one transaction, from its BEGIN on in one request.
+    pub(super) fn is_sent_whole(&self, kind: Kind) -> bool {
+        kind.is_transaction && self.channel.is_native() && !self.transaction.is_open()
+    }
+
     /// Runs several statements without parameters, in one request or two.
     pub(super) fn exec_script(
         &mut self,
@@ -70,13 +93,14 @@ impl DqliteSession {
     fn send_split(&mut self, script: &Statement<'_>, call: &Call<'_>) -> Result<ExecResult> {
         let has_lock = self.transaction.is_open()
             && (self.transaction.holds_lock() || self.transaction.has_written());
-        let first = sql::first_statement(&script.sql, Dialect::Sqlite).filter(|_| !has_lock);
+        let first = sql::first_statement(&script.sql, Dialect::Sqlite)
+            .filter(|_| !has_lock && !self.is_sent_whole(script.kind));
         let Some((first, Some(rest))) = first.filter(|(first, _)| needs_lock(first)) else {
             return self.send_script(script, "", call);
         };
         self.exec(&Text::new(first), NO_PARAMS, call)?;
         let mut run = || {
-            let lead = if self.is_since_1_18_2(call)? {
+            let lead = if !self.channel.is_native() && self.is_since_1_18_2(call)? {
                 LEAD
             } else {
                 ""
@@ -117,15 +141,59 @@ impl DqliteSession {
     /// Runs several statements one after the other, each with its share of the parameters.
     pub(super) fn exec_each(
         &mut self,
-        sql: &str,
+        script: &Statement<'_>,
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
+        let shares = shares(&script.sql, params)?;
+        if let [(begin, _), writes @ .., _] = &shares[..]
+            && self.is_sent_whole(script.kind)
+            && script.kind.hazard.is_none()
+            && !self.setup.has_attached()
+            && writes.iter().all(fits_into_text)
+        {
+            let values: Vec<_> = writes
+                .iter()
+                .flat_map(|(_, share)| share)
+                .copied()
+                .collect();
+            return self.exec_whole(script, begin, &values, call);
+        }
         let mut result = ExecResult::default();
-        for (index, (one, share)) in shares(sql, params)?.into_iter().enumerate() {
+        for (index, (one, share)) in shares.into_iter().enumerate() {
             result = self.exec_part(index, one, ParamsRef::Positional(&share), call)?;
         }
         Ok(result)
+    }
+
+    /// Runs a transaction of writes in one request. The node gives each statement as many of the values as it takes.
+    ///
+    /// It ends as if the statements had run one by one: with the result of its COMMIT, or in the transaction of `begin`.
+    fn exec_whole(
+        &mut self,
+        script: &Statement<'_>,
+        begin: &str,
+        values: &[ValueRef<'_>],
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        let begin = Kind::of(begin, Facts::of(begin, Dialect::Sqlite))?;
+        let mut whole = Statement::plain(&*script.sql, script.kind);
+        whole.parameters = values.len();
+        // An error rolls back a text that has an effect on the transaction.
+        whole.kind.facts.effect = Effect::None;
+        let done = self.exec_statement(&whole, ParamsRef::Positional(values), call);
+        if self.channel.in_transaction() == Some(true)
+            && !self.is_broken()
+            && !self.stop.is_abandoned()
+            && !done.as_ref().is_err_and(was_turned_away)
+        {
+            self.apply(begin);
+            self.transaction.note_snapshot(true);
+        }
+        done.map(|result| ExecResult {
+            rows_affected: 0,
+            ..result
+        })
     }
 
     /// Runs a text of many statements without parameters, [`SAFE_STATEMENTS`] at a time.
@@ -139,7 +207,7 @@ impl DqliteSession {
         Ok(result)
     }
 
-    /// The pool repeats a text whose first part has met the lock. A later part has to wait here.
+    /// The pool repeats a text whose first part has met the lock. A later part has to wait here, unless it has in the node.
     fn exec_part(
         &mut self,
         index: usize,
@@ -157,6 +225,7 @@ impl DqliteSession {
             let may_wait = (error.kind(), error.outcome(), error.code())
                 == (ErrorKind::Busy, Outcome::Rejected, Some(SQLITE_BUSY))
                 && !self.is_broken()
+                && !self.channel.is_native()
                 && (!self.transaction.is_open() || self.transaction.is_blank());
             if !may_wait || backoff.pause(&waiting).is_err() {
                 return Err(of_later(error));

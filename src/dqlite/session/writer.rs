@@ -9,6 +9,7 @@ use crate::dqlite::wire::extensions::{self, COPY_COUNTERS, REQUEST_COPY};
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::pool::capabilities::{
     GroupRecording, NO_ROW_ID, Recorded, Recording, SingleWriter, Together,
 };
@@ -61,6 +62,14 @@ impl SingleWriter for DqliteSession {
         let locks =
             facts.writes == Writes::Rows || facts.has_several() || facts.locks || facts.defines;
         locks && !facts.has_nul
+    }
+
+    fn queues_writers(&mut self) -> bool {
+        self.channel.is_native()
+    }
+
+    fn end_waits_at(&mut self, end: Deadline) {
+        self.end_of_waits = end;
     }
 
     fn busy_timeout(&mut self) -> Duration {

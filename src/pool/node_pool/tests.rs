@@ -194,7 +194,7 @@ impl Session for Idler {
         unreachable!()
     }
 
-    fn submit(&mut self, _: &Text<'_>, _: ParamsRef<'_>) -> Option<Submission> {
+    fn submit(&mut self, _: &Text<'_>, _: ParamsRef<'_>, _: &Call<'_>) -> Option<Submission> {
         None
     }
 

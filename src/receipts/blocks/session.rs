@@ -251,9 +251,14 @@ impl Session for BlockSession {
         self.query(sql, params, call)
     }
 
-    fn submit(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> Option<Submission> {
+    fn submit(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Option<Submission> {
         self.is_plain_read(sql)
-            .then(|| self.inner.submit(sql, params))?
+            .then(|| self.inner.submit(sql, params, call))?
     }
 
     fn socket(&mut self) -> Option<&mut Socket> {

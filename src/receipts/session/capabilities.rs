@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::pool::capabilities::{
@@ -51,6 +52,16 @@ impl SingleWriter for ReceiptSession {
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))
+    }
+
+    fn queues_writers(&mut self) -> bool {
+        self.writer().is_ok_and(|writer| writer.queues_writers())
+    }
+
+    fn end_waits_at(&mut self, end: Deadline) {
+        if let Ok(writer) = self.writer() {
+            writer.end_waits_at(end);
+        }
     }
 
     fn busy_timeout(&mut self) -> Duration {

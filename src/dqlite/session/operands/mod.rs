@@ -23,6 +23,14 @@ use crate::value::params::{
 /// From this length on, a query derives the forms of the values in a list. SQLite prepares constant expressions in quadratic time.
 const LONG_LIST: usize = 8;
 
+#[inline]
+pub(super) fn may_be_adapted(value: &ValueRef<'_>) -> bool {
+    matches!(
+        value,
+        ValueRef::Timestamp(_) | ValueRef::Json(_) | ValueRef::Decimal(_) | ValueRef::Typed(..)
+    )
+}
+
 /// Returns the text to run in place of `sql` with these parameters.
 ///
 /// # Errors
@@ -34,17 +42,11 @@ pub(super) fn adapted<'a>(
     params: ParamsRef<'_>,
     texts: &Texts,
 ) -> Result<Cow<'a, str>> {
-    let matters = |value: &ValueRef<'_>| {
-        matches!(
-            value,
-            ValueRef::Timestamp(_) | ValueRef::Json(_) | ValueRef::Decimal(_) | ValueRef::Typed(..)
-        )
-    };
     let other = match params {
-        ParamsRef::Positional(values) if values.iter().any(matters) => {
+        ParamsRef::Positional(values) if values.iter().any(may_be_adapted) => {
             adapt(&sql, texts.get(&sql).flows(), values)?
         }
-        ParamsRef::Named(named) if named.iter().any(|(_, value)| matters(value)) => {
+        ParamsRef::Named(named) if named.iter().any(|(_, value)| may_be_adapted(value)) => {
             let scanned = texts.get(&sql);
             adapt(
                 &sql,

@@ -1,0 +1,143 @@
+//! How long a request may wait for the write lock in the queue of a native node.
+//!
+//! The wait ends before the call does. So a write that has only waited is refused by the node, and is known not to be applied.
+
+use std::time::Duration;
+
+use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::kind::Kind;
+use crate::dqlite::wire::extensions::{
+    COARSE_WAIT, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK, WAIT_NEEDS_TRANSACTION,
+};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::writers::time_to_wait;
+use crate::sql::{Effect, Writes};
+
+/// What the header of a request tells a native node.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Terms {
+    /// It is meant for an open transaction, and must not run without one.
+    pub(super) needs_transaction: bool,
+    /// `None` if it needs no lock.
+    pub(super) wait: Option<Duration>,
+}
+
+impl Terms {
+    /// Returns the field `extra` of the header. A wait beyond its range is cut short, and `connection/recovery` asks again.
+    #[inline]
+    pub(super) fn extra(self) -> u16 {
+        let Some(wait) = self.wait else {
+            return NEEDS_TRANSACTION * u16::from(self.needs_transaction);
+        };
+        let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        let limit = match millis <= u64::from(WAIT_MASK) {
+            true => millis as u16,
+            false => WAIT_IS_COARSE | (millis / COARSE_WAIT).min(WAIT_MASK.into()) as u16,
+        };
+        LIMITS_WAIT | limit | (WAIT_NEEDS_TRANSACTION * u16::from(self.needs_transaction))
+    }
+}
+
+impl Kind {
+    /// Reports whether it belongs into the transaction that is open, and neither begins nor ends one.
+    fn is_inner(&self) -> bool {
+        match self.facts.has_several() {
+            true => self.facts.effect == Effect::None && !self.facts.may_end_transaction(true),
+            false => !matches!(self.facts.effect, Effect::Begin | Effect::End),
+        }
+    }
+
+    /// The EXPLAIN of a write needs the lock too.
+    fn may_need_lock(&self) -> bool {
+        let facts = &self.facts;
+        let only_reads = facts.writes == Writes::Nothing && self.is_preparable();
+        let only_controls = facts.effect != Effect::None && !facts.locks && !facts.has_several();
+        !only_reads && !only_controls && !facts.is_empty()
+    }
+}
+
+impl DqliteSession {
+    /// Returns how long one statement may wait: for what is left of `busy_timeout`, and of its call.
+    #[inline]
+    pub(super) fn lock_wait(&self, call: &Call<'_>) -> Duration {
+        let left = self.end_of_waits.remaining().unwrap_or(Duration::MAX);
+        time_to_wait(left.min(self.setup.busy_timeout()), call.deadline)
+    }
+
+    /// Returns the terms of a text that is sent by itself.
+    #[inline]
+    pub(super) fn terms_of(&self, kind: Kind, call: &Call<'_>) -> Terms {
+        // A text that gives up after its first statement cannot be run again, so it waits for as long as its call lasts.
+        let waits_later =
+            kind.facts.has_several() && !(self.is_sent_whole(kind) && kind.facts.locks);
+        let wait = || match waits_later {
+            true => time_to_wait(Duration::MAX, call.deadline),
+            false => self.lock_wait(call),
+        };
+        Terms {
+            needs_transaction: self.transaction.is_open() && kind.is_inner(),
+            wait: kind.may_need_lock().then(wait),
+        }
+    }
+
+    /// Returns the terms of each statement of a batch, for what it finds if those before it succeed.
+    ///
+    /// A transaction waits only once. The waits follow each other, so each gets a share of the time until `deadline`.
+    pub(super) fn terms_of_batch(
+        &self,
+        kinds: impl Iterator<Item = Kind>,
+        deadline: Deadline,
+    ) -> Vec<Terms> {
+        let mut is_open = self.transaction.is_open();
+        let mut by_savepoint = self.transaction.by_savepoint();
+        let mut has_waited = is_open && !self.transaction.is_blank();
+        let (mut all, mut waiting) = (Vec::new(), Vec::new());
+        for (index, kind) in kinds.enumerate() {
+            all.push(Terms {
+                needs_transaction: is_open && kind.is_inner(),
+                wait: kind.may_need_lock().then_some(Duration::ZERO),
+            });
+            if kind.may_need_lock() && !has_waited {
+                waiting.push(index);
+            }
+            is_open &= !kind.facts.may_end_transaction(by_savepoint);
+            if !is_open && matches!(kind.facts.effect, Effect::Begin | Effect::Savepoint) {
+                (is_open, has_waited) = (true, false);
+                by_savepoint |= kind.facts.effect == Effect::Savepoint;
+            }
+            let locks = kind.facts.locks || kind.has_counts() || kind.facts.defines;
+            has_waited = is_open && (has_waited || locks);
+        }
+        let shares = u32::try_from(waiting.len()).unwrap_or(u32::MAX).max(1);
+        let wait = (time_to_wait(Duration::MAX, deadline) / shares).min(self.setup.busy_timeout());
+        for index in waiting {
+            all[index].wait = Some(wait);
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_reads_no_longer_wait_than_was_meant() {
+        let longest = u64::from(WAIT_MASK) * COARSE_WAIT;
+        for millis in (0..20_000).chain([longest - 1, longest, longest + 128, u64::MAX]) {
+            for needs_transaction in [false, true] {
+                let wait = Some(Duration::from_millis(millis));
+                let terms = Terms {
+                    needs_transaction,
+                    wait,
+                };
+                let has = |bit| terms.extra() & bit != 0;
+                let unit = if has(WAIT_IS_COARSE) { COARSE_WAIT } else { 1 };
+                let read = u64::from(terms.extra() & WAIT_MASK) * unit;
+                assert!(read <= millis && read + unit > millis.min(longest));
+                assert!(has(LIMITS_WAIT) && has(WAIT_NEEDS_TRANSACTION) == needs_transaction);
+            }
+        }
+    }
+}
