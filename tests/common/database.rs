@@ -29,6 +29,13 @@ impl TestDatabase {
         TestDatabase::on(Arc::new(Cluster::unpatched()), query)
     }
 
+    /// Like [`new`](TestDatabase::new), but the pool gets no native session, so it queues and groups its writes itself.
+    pub fn without_native(query: &str) -> TestDatabase {
+        let mut db = TestDatabase::new(query);
+        db.pool = db.pool_through(&Tap::without_native(), query);
+        db
+    }
+
     fn on(cluster: Arc<Cluster>, query: &str) -> TestDatabase {
         let name = format!("test-{}", unique());
         TestDatabase {
@@ -46,15 +53,24 @@ impl TestDatabase {
     /// Opens another pool on the same database, with one connection and a tap on it.
     pub fn tapped(&self, query: &str) -> (Pool, Tap) {
         let tap = Tap::default();
-        let url = url(&self.cluster, &self.name, query);
-        let mut config = Config::parse(&url).unwrap();
+        let mut config = self.config_through(&tap, query);
         config.set("pool_max_conns", "1").unwrap();
-        let dial = tap.clone();
-        config.set_dial(move |address, deadline| dial.dial(address, deadline));
         let pool = Pool::with_config(config).unwrap();
         pool.ping().unwrap();
         tap.take();
         (pool, tap)
+    }
+
+    /// Opens another pool on the same database, all of whose connections pass `tap`.
+    pub fn pool_through(&self, tap: &Tap, query: &str) -> Pool {
+        Pool::with_config(self.config_through(tap, query)).unwrap()
+    }
+
+    fn config_through(&self, tap: &Tap, query: &str) -> Config {
+        let mut config = Config::parse(&url(&self.cluster, &self.name, query)).unwrap();
+        let dial = tap.clone();
+        config.set_dial(move |address, deadline| dial.dial(address, deadline));
+        config
     }
 
     /// Opens a connection that shares no code with the library.

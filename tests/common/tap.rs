@@ -1,14 +1,16 @@
 //! Records what a pool sends.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 use quorate::Deadline;
 
+const OPEN: u8 = 3;
 pub const PREPARE: u8 = 4;
 pub const EXEC: u8 = 5;
 pub const QUERY: u8 = 6;
@@ -22,9 +24,24 @@ pub const INTERRUPT: u8 = 10;
 pub struct Tap {
     kinds: Arc<Mutex<Vec<u8>>>,
     bytes: Arc<Mutex<Vec<u8>>>,
+    sendings: Arc<AtomicUsize>,
+    hides_native: bool,
 }
 
 impl Tap {
+    /// Returns a tap through which no node is asked for the native protocol. The engine is then like that of 0.3.0.
+    pub fn without_native() -> Tap {
+        Tap {
+            hides_native: true,
+            ..Tap::default()
+        }
+    }
+
+    /// Returns how often requests have arrived since the last call. Small ones that are sent together count once.
+    pub fn take_sendings(&self) -> usize {
+        self.sendings.swap(0, Ordering::SeqCst)
+    }
+
     /// Returns the types of the requests since the last call. A request is recorded before the server
     /// gets it, so every request with a response is included.
     pub fn take(&self) -> Vec<u8> {
@@ -54,17 +71,24 @@ impl Tap {
         Ok(theirs.into())
     }
 
-    fn relay(&self, mut client: UnixStream, mut server: &TcpStream) -> io::Result<()> {
+    fn relay(&self, client: UnixStream, mut server: &TcpStream) -> io::Result<()> {
+        let mut client = BufReader::new(client);
         let mut version = [0; 8];
         client.read_exact(&mut version)?;
         server.write_all(&version)?;
         loop {
+            if client.buffer().is_empty() && !client.fill_buf()?.is_empty() {
+                self.sendings.fetch_add(1, Ordering::SeqCst);
+            }
             let mut message = vec![0; 8];
             client.read_exact(&mut message)?;
             let words = u32::from_le_bytes([message[0], message[1], message[2], message[3]]);
             message.resize(8 + words as usize * 8, 0);
             client.read_exact(&mut message[8..])?;
             let kind = message[4];
+            if kind == OPEN && self.hides_native {
+                message[6..8].fill(0);
+            }
             // Only some versions get the savepoint around a write, and the question that decides its form.
             let text = String::from_utf8_lossy(&message);
             let is_savepoint = text.contains("SAVEPOINT quorate_write")

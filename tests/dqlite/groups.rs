@@ -1,4 +1,6 @@
 //! Writes that share a commit, compared with the same writes one by one in SQLite.
+//!
+//! The node forms the groups of a native session, and the pool those of any other.
 
 use std::sync::{Barrier, Mutex};
 use std::thread;
@@ -6,13 +8,16 @@ use std::time::Duration;
 
 use quorate::{CancelHandle, Connection, ErrorKind, ExecResult, Outcome, Pool, Result};
 
-use crate::common::cluster::Cluster;
 use crate::common::database::TestDatabase;
 use crate::common::tap::Tap;
 use crate::common::wait_for;
 
 const LONG: Duration = Duration::from_secs(60);
 const PATIENT: &str = "timeout=60s&busy_timeout=60s";
+
+type Open = fn(&str) -> TestDatabase;
+const BY_NODE: Open = TestDatabase::new;
+const BY_POOL: Open = TestDatabase::without_native;
 
 const SCHEMA: &str = "
     CREATE TABLE item (id INTEGER PRIMARY KEY, name TEXT UNIQUE, n INTEGER CHECK (n < 5));
@@ -134,16 +139,14 @@ fn at_once<T: Sync, R: Send>(inputs: &[T], call: impl Fn(&T) -> R + Sync) -> Vec
 #[test]
 fn random_groups_have_the_results_of_some_order_in_sqlite() {
     let runs = std::env::var("QUORATE_TEST_RUNS").map_or(8, |runs| runs.parse().unwrap());
-    let db = TestDatabase::new("");
-    let (mut writes, mut failed, mut grouped) = (0, 0, 0);
+    let (mut writes, mut failed, mut grouped) = (0, 0, [0, 0]);
+    // It keeps the node running.
+    let _first = TestDatabase::new("");
     for seed in 0..runs {
         let mut random = fastrand::Rng::with_seed(seed);
         let options = format!("{PATIENT}&exactly_once={}", seed % 2);
-        let pool = Pool::open(&format!(
-            "dqlite://{}/groups-{seed}?{options}",
-            db.address()
-        ))
-        .unwrap();
+        let way = (seed / 2 % 2) as usize;
+        let pool = [BY_NODE, BY_POOL][way](&options);
         pool.exec(SCHEMA, ()).unwrap();
         let mut order = Vec::new();
         for _ in 0..10 {
@@ -169,15 +172,19 @@ fn random_groups_have_the_results_of_some_order_in_sqlite() {
         }
         let integrity: String = pool.query_row("PRAGMA integrity_check", ()).unwrap();
         assert_eq!(integrity, "ok", "seed {seed}");
-        grouped += pool.stats().grouped_writes;
+        grouped[way] += pool.stats().grouped_writes;
     }
-    println!("{writes} writes, {failed} of them with an error, {grouped} committed by a group");
-    assert!(failed > 0 && grouped > 0);
+    println!("{writes} writes, {failed} of them with an error, {grouped:?} committed by a group");
+    assert!(failed > 0 && !grouped.contains(&0));
 }
 
 /// Has eight threads write until a group had at least three writes, and checks what each caller was told.
-fn check_own_results(options: &str, write: impl Fn(&Pool, i64) -> Result<ExecResult> + Sync) {
-    let db = TestDatabase::new(&format!("{PATIENT}&{options}"));
+fn check_own_results(
+    open: Open,
+    options: &str,
+    write: impl Fn(&Pool, i64) -> Result<ExecResult> + Sync,
+) {
+    let db = open(&format!("{PATIENT}&{options}"));
     db.exec("CREATE TABLE t (id INTEGER PRIMARY KEY, n UNIQUE)", ())
         .unwrap();
     let mut round = 0;
@@ -204,17 +211,22 @@ const INSERT: &str = "INSERT INTO t (n) VALUES (?)";
 
 #[test]
 fn each_caller_of_a_pool_gets_its_own_result() {
-    for options in ["pool_max_conns=1", "exactly_once=on"] {
-        check_own_results(options, |pool, n| pool.exec(INSERT, [n]));
+    for (open, options) in [
+        (BY_NODE, ""),
+        (BY_NODE, "exactly_once=on"),
+        (BY_POOL, "pool_max_conns=1"),
+        (BY_POOL, "exactly_once=on"),
+    ] {
+        check_own_results(open, options, |pool, n| pool.exec(INSERT, [n]));
     }
 }
 
 #[test]
-fn held_connections_share_on_request_even_if_they_are_all_that_the_pool_has() {
+fn held_connections_share_even_if_they_are_all_that_the_pool_has() {
     if !TestDatabase::new("").has_own_engine() {
         return quorate_testing::not_run("only the engine groups the writes of held connections");
     }
-    check_own_results("group_commit=on&pool_max_conns=8", |pool, n| {
+    let write = |pool: &Pool, n: i64| {
         let mut connection = pool.acquire()?;
         if n % 2 == 0 {
             return connection.exec(INSERT, [n]);
@@ -222,7 +234,9 @@ fn held_connections_share_on_request_even_if_they_are_all_that_the_pool_has() {
         let mut rows = connection.query(INSERT, [n])?;
         assert!(rows.next()?.is_none());
         Ok(rows.result())
-    });
+    };
+    check_own_results(BY_NODE, "pool_max_conns=8", write);
+    check_own_results(BY_POOL, "group_commit=on&pool_max_conns=8", write);
 }
 
 /// Has 16 threads write 20 times each, a quarter of them by `failing`, and returns how often the others' text was sent.
@@ -233,9 +247,11 @@ fn times_sent_beside(options: &str, failing: &str, code: i32) -> usize {
         (),
     )
     .unwrap();
-    let (pool, tap) = db.tapped(&format!(
-        "{PATIENT}&on_connect=PRAGMA max_page_count=20&{options}"
-    ));
+    let tap = Tap::without_native();
+    let pool = db.pool_through(
+        &tap,
+        &format!("{PATIENT}&pool_max_conns=1&on_connect=PRAGMA max_page_count=20&{options}"),
+    );
     at_once(&Vec::from_iter(0..16), |writer| {
         for n in (0..20).map(|round| writer * 21 + round) {
             if n % 4 != 0 {
@@ -286,13 +302,13 @@ fn the_errors_of_some_writes_neither_reach_the_others_nor_multiply_their_work() 
 const DIGITS: &str = "(SELECT 1 AS n UNION SELECT 2 UNION SELECT 3 UNION SELECT 4)";
 
 #[test]
-fn nothing_else_shares() {
+fn the_pool_groups_nothing_else() {
     for (options, held) in [
         ("group_commit=off", None),
         ("", Some("")),
         ("group_commit=on", Some("PRAGMA recursive_triggers = on")),
     ] {
-        let db = TestDatabase::new(&format!("{PATIENT}&{options}"));
+        let db = BY_POOL(&format!("{PATIENT}&{options}"));
         db.exec("CREATE TABLE t (n)", ()).unwrap();
         at_once(&[(); 6], |()| match held {
             None => drop(db.exec(INSERT, [1]).unwrap()),
@@ -311,7 +327,8 @@ fn a_lone_writer_sends_what_it_sends_without_groups() {
     let db = TestDatabase::new("");
     db.exec("CREATE TABLE t (n)", ()).unwrap();
     let sent = ["group_commit=off", ""].map(|options| {
-        let (pool, tap): (Pool, Tap) = db.tapped(options);
+        let tap = Tap::without_native();
+        let pool = db.pool_through(&tap, options);
         for n in 0..3 {
             pool.exec(INSERT, [n]).unwrap();
         }
@@ -323,13 +340,15 @@ fn a_lone_writer_sends_what_it_sends_without_groups() {
 /// Some callers cancel their writes at random moments. What each is told agrees with the table.
 #[test]
 fn a_caller_that_leaves_does_no_harm_to_the_others() {
-    let cluster = Cluster::start(1);
-    for exactly_once in [false, true] {
-        let url = format!(
-            "dqlite://{}/{exactly_once}?{PATIENT}&exactly_once={exactly_once}",
-            cluster.address(0)
-        );
-        let pool = Pool::open(&url).unwrap();
+    // It keeps the node running.
+    let _first = TestDatabase::new("");
+    for (open, exactly_once) in [
+        (BY_NODE, false),
+        (BY_NODE, true),
+        (BY_POOL, false),
+        (BY_POOL, true),
+    ] {
+        let pool = open(&format!("{PATIENT}&exactly_once={exactly_once}"));
         pool.exec("CREATE TABLE t (n CHECK (n % 5 > 0))", ())
             .unwrap();
         let told = Mutex::new(Vec::new());
@@ -400,7 +419,7 @@ fn beside_writers(pool: &Pool, body: impl FnOnce()) {
 #[test]
 fn a_slow_write_leaves_its_group_and_ends_with_its_own_call() {
     for options in ["exactly_once=off", "exactly_once=on"] {
-        let db = TestDatabase::new(&format!("{PATIENT}&{options}"));
+        let db = BY_POOL(&format!("{PATIENT}&{options}"));
         if !db.has_own_engine() {
             return quorate_testing::not_run("only the engine stops a statement");
         }
@@ -453,7 +472,7 @@ fn each_statement_of_a_text_waits_for_the_lock() {
 #[test]
 fn a_held_connection_keeps_its_counters_through_a_group() {
     for options in ["exactly_once=off", "exactly_once=on"] {
-        let db = TestDatabase::new(&format!("{PATIENT}&group_commit=on&{options}"));
+        let db = BY_POOL(&format!("{PATIENT}&group_commit=on&{options}"));
         if !db.has_own_engine() {
             return quorate_testing::not_run(
                 "only the engine groups the writes of held connections",

@@ -24,6 +24,7 @@ mod mapped;
 mod native;
 mod partial_writes;
 mod pool;
+mod queue;
 mod repeated_transactions;
 mod silence;
 mod statements;

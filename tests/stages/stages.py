@@ -19,8 +19,8 @@ LATER_RUST = ("program", "others")
 ALL_RUST = (*FIRST_RUST, *LATER_RUST)
 # The modules of tests/dqlite whose results depend on the version of dqlite. The others mostly wait for elections, or talk to
 # servers that play a script.
-BY_VERSION = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "guarded_values", "hazards"]
-BY_VERSION += ["large_writes", "partial_writes", "statements", "transactions", "values"]
+BY_VERSION = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "groups", "guarded_values"]
+BY_VERSION += ["hazards", "large_writes", "partial_writes", "statements", "transactions", "values", "writers"]
 # Those of the savepoint around a write, which neither the engine nor 1.11.1 needs.
 AROUND_WRITES = ["partial_writes", "ended_transactions"]
 # Where the library has other code for macOS.

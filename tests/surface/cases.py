@@ -76,7 +76,8 @@ class Generator:
         return cases
 
     def native_form(self, kind: int) -> tuple[int, bool]:
-        extra = self.random.choice([wire.NEEDS_TRANSACTION, wire.OPENS_NATIVE, *[0] * 18])
+        limit = wire.LIMITS_WAIT | self.random.choice([0, 1, self.random.randrange(wire.LIMITS_WAIT)])
+        extra = self.random.choice([wire.NEEDS_TRANSACTION, wire.OPENS_NATIVE, *[limit] * 6, *[0] * 12])
         return extra, kind != wire.CONNECT and self.random.random() < 0.1
 
     def values(self, count: int) -> list[str]:

@@ -13,6 +13,8 @@ SESSIONS, END_SESSION = 6, 7
 FAILURE, ROWS = 0, 7
 # Of the native protocol: two values of `extra` in a request, a bit of it in an answer, and a type of value.
 OPENS_NATIVE, NEEDS_TRANSACTION, IS_NATIVE, SIZED_TEXT = 0x4E31, 0x4E32, 4, 12
+# In a request, the bits below this one limit its wait for the write lock.
+LIMITS_WAIT = 0x8000
 MORE_ROWS = b"\xee" * 8
 
 

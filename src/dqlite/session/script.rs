@@ -181,6 +181,8 @@ impl DqliteSession {
         whole.parameters = values.len();
         // An error rolls back a text that has an effect on the transaction.
         whole.kind.facts.effect = Effect::None;
+        // Its first write waits for `busy_timeout`, also after a plain BEGIN.
+        whole.kind.facts.locks = true;
         let done = self.exec_statement(&whole, ParamsRef::Positional(values), call);
         if self.channel.in_transaction() == Some(true)
             && !self.is_broken()

@@ -1,0 +1,158 @@
+//! The driver with a node that queues the writers and shares their commits.
+
+use std::thread;
+use std::time::Duration;
+
+use quorate::{Batch, ErrorKind, Outcome, Pool, Result, TransactionMode};
+
+use crate::common::database::{TestDatabase, assert_error};
+use crate::common::wait_for;
+
+const INSERT: &str = "INSERT INTO t VALUES (1)";
+const WHOLE: &str = "BEGIN IMMEDIATE; INSERT INTO t VALUES (1); INSERT INTO t VALUES (1); COMMIT";
+const WITH_VALUES: &str =
+    "BEGIN IMMEDIATE; INSERT INTO t VALUES (?); INSERT INTO t VALUES (? - ?); COMMIT";
+
+type Write = fn(&Pool) -> Result<()>;
+
+/// Each has a name, the options of its pool, and the sum that it inserts with one commit.
+const WRITES: [(&str, &str, i64, Write); 6] = [
+    ("a statement", "", 1, |pool| pool.exec(INSERT, ()).map(drop)),
+    ("RETURNING", "", 1, |pool| {
+        let returning = "INSERT INTO t VALUES (1) RETURNING n";
+        pool.query_row::<i64>(returning, ()).map(drop)
+    }),
+    ("a receipt", "exactly_once=on", 1, |pool| {
+        pool.exec(INSERT, ()).map(drop)
+    }),
+    ("a string", "", 2, |pool| pool.exec(WHOLE, ()).map(drop)),
+    ("a string with values", "", 5, |pool| {
+        pool.exec(WITH_VALUES, [1, 7, 3]).map(drop)
+    }),
+    ("a batch", "", 2, |pool| {
+        pool.send_batch(&batch(&["BEGIN IMMEDIATE", INSERT, INSERT, "COMMIT"]))?
+            .close()
+    }),
+];
+
+fn batch(statements: &[&str]) -> Batch {
+    let mut batch = Batch::new();
+    for sql in statements {
+        batch.queue(*sql, ()).unwrap();
+    }
+    batch
+}
+
+fn on_engine(test: impl FnOnce(&TestDatabase)) {
+    let db = TestDatabase::new("busy_timeout=60s");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    db.exec("CREATE TABLE t (n CHECK (n > 0))", ()).unwrap();
+    test(&db);
+}
+
+fn sum(pool: &Pool) -> i64 {
+    pool.query_row("SELECT coalesce(sum(n), 0) FROM t", ())
+        .unwrap()
+}
+
+#[test]
+fn a_whole_transaction_is_sent_at_once() {
+    on_engine(|db| {
+        for (name, options, inserted, write) in WRITES {
+            let (pool, tap) = db.tapped(&format!("refresh=off&{options}"));
+            write(&pool).unwrap();
+            // A node that was not heard for a second is asked first.
+            wait_for(name, Duration::from_secs(20), || {
+                let before = sum(db);
+                tap.take_sendings();
+                write(&pool).unwrap();
+                assert_eq!(sum(db) - before, inserted, "{name}");
+                (tap.take_sendings() == 1).then_some(())
+            });
+        }
+    });
+}
+
+#[test]
+fn a_write_waits_in_the_node_once_and_is_refused_there() {
+    on_engine(|db| {
+        for (name, options, _, write) in WRITES {
+            let (pool, tap) = db.tapped(&format!("busy_timeout=200ms&{options}"));
+            write(&pool).unwrap();
+            tap.take();
+            write(&pool).unwrap();
+            let (requests, before) = (tap.take().len(), sum(db));
+            let holder = db.begin(TransactionMode::Immediate).unwrap();
+            let error = write(&pool).unwrap_err();
+            assert_error(&error, ErrorKind::Busy, Outcome::Rejected, "locked");
+            assert_eq!(error.code(), Some(5), "{name}");
+            // The transaction of a receipt is rolled back, by a statement that is prepared first.
+            let rollback = 2 * usize::from(!options.is_empty());
+            assert_eq!(tap.take().len(), requests + rollback, "{name}");
+            drop(holder);
+            assert_eq!(sum(&pool), before, "{name}");
+        }
+    });
+}
+
+#[test]
+fn the_node_shares_the_commits_of_every_kind_of_write_and_the_pool_counts_them() {
+    on_engine(|db| {
+        for (name, options, inserted, write) in WRITES {
+            let pools =
+                [(); 4].map(|()| db.tapped(&format!("busy_timeout=60s&group_commit=on&{options}")));
+            let (before, mut writes) = (sum(db), 0);
+            wait_for(name, Duration::from_secs(60), || {
+                thread::scope(|scope| {
+                    for (pool, _) in pools.iter().chain(&pools) {
+                        scope.spawn(|| (0..5).for_each(|_| write(pool).unwrap()));
+                    }
+                });
+                writes += 10;
+                (pools[0].0.stats().groups > 0).then_some(())
+            });
+            assert_eq!(sum(db) - before, 4 * writes * inserted, "{name}");
+            // One connection has one commit in an entry.
+            let stats = pools[0].0.stats();
+            assert_eq!(stats.groups, stats.grouped_writes, "{name}");
+            assert!(
+                stats.groups <= writes as u64 && (2..=4).contains(&stats.largest_group),
+                "{name}: {stats:?}"
+            );
+            let sent = pools[0].1.take_bytes();
+            assert!(
+                !String::from_utf8_lossy(&sent).contains("quorate_group"),
+                "{name}"
+            );
+        }
+    });
+}
+
+#[test]
+fn the_waits_of_a_batch_together_end_before_its_deadline() {
+    on_engine(|db| {
+        let _holder = db.begin(TransactionMode::Immediate).unwrap();
+        let within = db.within(Duration::from_secs(2));
+        let closed = within.send_batch(&batch(&[INSERT; 3])).unwrap().close();
+        assert_error(
+            &closed.unwrap_err(),
+            ErrorKind::Busy,
+            Outcome::Rejected,
+            "locked",
+        );
+    });
+}
+
+#[test]
+fn a_transaction_with_values_stops_at_its_error_and_stays_open() {
+    on_engine(|db| {
+        let mut connection = db.acquire().unwrap();
+        let error = connection.exec(WITH_VALUES, [7, 1, 1]).unwrap_err();
+        assert_error(&error, ErrorKind::Constraint, Outcome::Unknown, "CHECK");
+        assert!(connection.in_transaction() && sum(db) == 0);
+        connection.exec("COMMIT", ()).unwrap();
+        assert_eq!(sum(db), 7);
+    });
+}
