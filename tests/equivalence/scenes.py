@@ -83,7 +83,9 @@ def generated(seed: int) -> Scene:
     database, features = TURNS[seed % len(TURNS)]
     random, deeds = Random(seed), DEEDS[database]
     sharing = [one for one in (*READS, *WRITES) if may_join_group(features, one) or may_join_round(database, features, one)]
-    chosen = [(random.choice(sharing), "") for _ in range(3)]
+    # A write that fails has no commit to share.
+    subjects = [one for one in sharing if one != "fail" or not may_join_group(features, one)]
+    chosen = [(random.choice(among), "") for among in (subjects, sharing, sharing)]
     chosen += [(random.choice(deeds), "") for _ in range(random.randint(1, 4))]
     if random.random() < 0.25:
         chosen.append((random.choice(("insert", "read")), random.choice(("timeout", "cancel"))))

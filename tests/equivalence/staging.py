@@ -202,11 +202,15 @@ class Stage:
         has_groups, futures = value_of(self.features, "group_commit") is not None, {}
         with ExitStack() as gate:
             if has_groups:
-                gate.enter_context(closing(self.other.connection(autocommit=True))).begin("immediate")
+                holder = gate.enter_context(closing(self.other.connection(autocommit=True)))
+                holder.begin("immediate")
+                # The engine shares the commits that are made while another one is synced.
+                holder.execute("PRAGMA user_version = 1")
+                gate.callback(holder.commit)
             if self.free == 1 or not has_groups:
                 gate.enter_context(self._without_connections())
             if has_groups:
-                # A write that meets no other one runs alone.
+                # Where the pool forms the groups, a write that meets no other one runs alone.
                 threads.submit(self.pool.exec, "DELETE FROM own WHERE id IS NULL")
                 time.sleep(ARRIVAL)
             for one in callers:
