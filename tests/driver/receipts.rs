@@ -9,6 +9,7 @@ use crate::common::cluster::Cluster;
 use crate::common::database::assert_error;
 use crate::common::postgres::PostgresCluster;
 use crate::common::proxy::{Direction, Proxy};
+use crate::common::tap::Tap;
 use crate::common::wait_for;
 use crate::exactly_once::{INSERT, OPTIONS, count, on_both, postgres_url, start_postgres};
 
@@ -271,7 +272,11 @@ fn the_receipt_of_a_group_tells_each_write_its_own_result() {
         cluster.address(0)
     );
     let proxy = Proxy::start(cluster.address(0));
-    let pool = through(&proxy, &url);
+    // A pool forms groups only for a server that shares no commits.
+    let (tap, address) = (Tap::without_native(), proxy.address().to_owned());
+    let mut config = Config::parse(&url).unwrap();
+    config.set_dial(move |_, deadline| tap.dial(&address, deadline));
+    let pool = Pool::with_config(config).unwrap();
     pool.exec(
         "CREATE TABLE t (id INTEGER PRIMARY KEY, n CHECK (n % 3 > 0))",
         (),
