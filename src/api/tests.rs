@@ -175,7 +175,6 @@ fn a_warm_call_on_dqlite_scans_nothing() {
     check_calls(&url);
     for receipts in ["off", "on"] {
         let pool = Pool::open(&format!("{url}&exactly_once={receipts}")).unwrap();
-        // The first group reads the definitions of the tables.
         write_in_groups(&pool);
         scanned();
         write_in_groups(&pool);

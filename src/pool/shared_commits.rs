@@ -2,15 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::pool::stats::{Counter, Stats};
-
 /// The number of entries of the log that are remembered. The writes of one entry are answered at about the same time.
 const RECENT: usize = 64;
 
 pub(crate) struct SharedCommits {
     is_up_to_pool: AtomicBool,
-    groups: Counter,
-    writes: Counter,
+    groups: AtomicU64,
+    writes: AtomicU64,
     largest: AtomicU64,
     /// The entries that were counted last, each at its index modulo [`RECENT`].
     recent: [AtomicU64; RECENT],
@@ -20,8 +18,8 @@ impl Default for SharedCommits {
     fn default() -> Self {
         SharedCommits {
             is_up_to_pool: AtomicBool::new(false),
-            groups: Counter::default(),
-            writes: Counter::default(),
+            groups: AtomicU64::new(0),
+            writes: AtomicU64::new(0),
             largest: AtomicU64::new(0),
             recent: [const { AtomicU64::new(0) }; RECENT],
         }
@@ -41,23 +39,24 @@ impl SharedCommits {
 
     /// Counts a group of the pool that has committed this number of writes.
     pub(crate) fn count_group(&self, writes: u64) {
-        self.groups.add(u64::from(writes > 0));
-        self.writes.add(writes);
-        self.largest.fetch_max(writes, Ordering::Relaxed);
+        self.count(writes > 0, writes, writes);
     }
 
     /// Counts a write that a node has put into the log at `entry`, as one of `commits` from any clients.
     pub(crate) fn count_write(&self, entry: u64, commits: u64) {
         let last = self.recent[(entry % RECENT as u64) as usize].swap(entry, Ordering::Relaxed);
-        self.groups.add(u64::from(last != entry));
-        self.writes.add(1);
-        self.largest.fetch_max(commits, Ordering::Relaxed);
+        self.count(last != entry, 1, commits);
     }
 
-    pub(super) fn add_to(&self, stats: &mut Stats) {
-        stats.groups = self.groups.get();
-        stats.grouped_writes = self.writes.get();
-        stats.largest_group = self.largest.load(Ordering::Relaxed);
+    fn count(&self, is_new: bool, writes: u64, size: u64) {
+        self.writes.fetch_add(writes, Ordering::Relaxed);
+        self.groups.fetch_add(is_new.into(), Ordering::Relaxed);
+        self.largest.fetch_max(size, Ordering::Relaxed);
+    }
+
+    /// Returns the number of groups, that of the pool's writes in them, and the size of the largest.
+    pub(super) fn counts(&self) -> [u64; 3] {
+        [&self.groups, &self.writes, &self.largest].map(|count| count.load(Ordering::Relaxed))
     }
 }
 
@@ -67,12 +66,10 @@ mod tests {
 
     #[test]
     fn an_entry_counts_once_in_whatever_order_its_writes_are_answered() {
-        let (shared, mut stats) = (SharedCommits::default(), Stats::default());
+        let shared = SharedCommits::default();
         for (entry, commits) in [(7, 3), (8, 2), (7, 3), (8, 2), (7 + RECENT as u64, 9)] {
             shared.count_write(entry, commits);
         }
-        shared.add_to(&mut stats);
-        let found = (stats.groups, stats.grouped_writes, stats.largest_group);
-        assert_eq!(found, (3, 5, 9));
+        assert_eq!(shared.counts(), [3, 5, 9]);
     }
 }

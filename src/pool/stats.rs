@@ -108,7 +108,7 @@ impl Counter {
         self.0.fetch_add(number, Ordering::Relaxed);
     }
 
-    pub(super) fn get(&self) -> u64 {
+    fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -232,7 +232,8 @@ impl PoolInner {
         stats.max_conns = self.config.pool.max_conns;
         stats.leader_changes = self.cluster.leader_changes();
         stats.local_reads = self.cluster.local_reads().load(Ordering::Relaxed);
-        self.cluster.shared_commits.add_to(&mut stats);
+        [stats.groups, stats.grouped_writes, stats.largest_group] =
+            self.cluster.shared_commits.counts();
         let (instances, usable) = self.cluster.count();
         stats.instances = u32::try_from(instances).unwrap_or(u32::MAX);
         stats.usable_instances = u32::try_from(usable).unwrap_or(u32::MAX);
