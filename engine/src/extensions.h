@@ -56,6 +56,9 @@
 #define COPY_SESSIONS 6
 /* Ends the session whose id is the first number. The answer lists it as it was, or nothing if there is none. */
 #define COPY_END_SESSION 7
+/* Stops the requests of the native session whose id is the first number, up to its next INTERRUPT, also those that have not arrived. It
+ * answers with a zero, or with SQLITE_MISUSE if there is no such session. */
+#define COPY_STOP_SESSION 8
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
 
@@ -76,6 +79,8 @@
 
 /* The native protocol (requests/PROTOCOL.md). A client asks for it with this value of `extra` in OPEN, which other servers ignore. */
 #define OPENS_NATIVE 0x4e31
+/* A bit of `extra` in the answer to that. Its body begins with the id of the session, behind any state. */
+#define HAS_SESSION_ID 32
 /* Bits of `extra` in each answer from then on, as long as the database is open. The second says that a transaction is open, and the
  * third that a statement has failed and left changes. With the last, the body begins with last_insert_rowid(), behind any state. */
 #define IS_NATIVE 4

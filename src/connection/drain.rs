@@ -45,7 +45,7 @@ impl Connection {
                 "the rows of a call that failed cannot be closed: {error}"
             ));
         }
-        if session.is_broken() && session.in_transaction() {
+        if session.in_transaction() && has_lost_transaction(session) {
             self.session.lose_transaction();
         }
     }
@@ -157,18 +157,21 @@ impl Connection {
         let cleaned = lease
             .session()
             .and_then(|session| clean_up(session, &call, &mut self.session));
+        if cleaned.is_err() && lease.in_transaction() {
+            self.session.lose_transaction();
+        }
+        let failure = cleaned.err().filter(|error| {
+            !(error.ends_call() && lease.session().is_ok_and(|one| ends_by_itself(one, &call)))
+        });
         if was_in_transaction && !lease.in_transaction() {
             lease.writers().wake_first();
         }
         self.session.lease = Some(lease);
-        if let Err(error) = cleaned {
+        if let Some(error) = failure {
             self.session.pool.config.logger.debug(format_args!(
                 "{}: closing the connection: {error}",
                 self.node()
             ));
-            if self.is_open_on_server() {
-                self.session.lose_transaction();
-            }
             self.session.discard();
         }
     }
@@ -241,6 +244,13 @@ impl Connection {
     pub(crate) fn is_replaced(&self) -> bool {
         self.session.is_replaced
     }
+}
+
+/// Reports whether a session whose clean-up has run out of time stays, because its node completes that and a rollback.
+fn ends_by_itself(session: &mut dyn Session, ended: &Call<'_>) -> bool {
+    let is_open = session.in_transaction();
+    !session.is_broken()
+        && (session.single_writer()).is_some_and(|one| !is_open || one.roll_back(ended).is_ok())
 }
 
 /// Returns the result of the next statement of a batch, without its rows; `None` after the last one.

@@ -260,8 +260,7 @@ impl RecoveringSession {
         let is_harmless = error.outcome() == Outcome::Rejected
             && (error.kind() == ErrorKind::NotLeader
                 || error.code().is_some_and(|code| code & 0xff == BUSY_ERROR));
-        let was_stopped = matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled);
-        (error.code().is_some() || was_stopped)
+        (error.code().is_some() || error.ends_call())
             && !is_harmless
             && self.pool.config.dialect() == Dialect::Sqlite
     }

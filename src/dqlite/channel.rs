@@ -1,5 +1,7 @@
 //! A channel to one dqlite node: requests go out and responses come in, in order.
 
+mod owed;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +13,8 @@ use crate::dqlite::floor::Floor;
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
-    ENDS_STATEMENTS, HAS_ROW_ID, HAS_STATE, IN_TRANSACTION, IS_NATIVE, STATE_IS_PLAIN,
+    ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_STATE, IN_TRANSACTION, IS_NATIVE,
+    STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -19,8 +22,8 @@ use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
 use crate::dqlite::wire::rows::is_last_part;
 use crate::dqlite::wire::tuple::Nuls;
 use crate::dqlite::wire::{
-    CLUSTER_FORMAT_ROLES, ERROR_NOT_FOUND, RESPONSE_EMPTY, RESPONSE_FAILURE, RESPONSE_RESULT,
-    RESPONSE_ROWS, RESPONSE_WELCOME,
+    CLUSTER_FORMAT_ROLES, ERROR_NOT_FOUND, RESPONSE_DB, RESPONSE_EMPTY, RESPONSE_FAILURE,
+    RESPONSE_RESULT, RESPONSE_ROWS, RESPONSE_WELCOME,
 };
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
@@ -82,6 +85,8 @@ pub(crate) struct Channel {
     in_transaction: Option<bool>,
     /// The result of `last_insert_rowid()`, if the last answer has told it.
     row_id: Option<u64>,
+    /// The node's id of a native session.
+    session_id: Option<u64>,
     broken: bool,
     /// The node's address in its cluster, if it has proved to be the leader at another one.
     pub(super) advertised: Option<String>,
@@ -116,6 +121,7 @@ impl Channel {
             floor: None,
             in_transaction: None,
             row_id: None,
+            session_id: None,
             broken: false,
             advertised: None,
             watch,
@@ -192,6 +198,11 @@ impl Channel {
     /// Returns the id of the last row that was inserted, if the last response ends the rows of a write and has it.
     pub(super) fn row_id(&self) -> Option<i64> {
         self.row_id.map(u64::cast_signed)
+    }
+
+    /// Returns the id by which another connection can stop the requests of this one.
+    pub(super) fn session_id(&self) -> Option<u64> {
+        self.session_id
     }
 
     /// Takes the word out of the last response that `bit` announces, if that is set.
@@ -285,10 +296,13 @@ impl Channel {
         }
     }
 
-    /// Sends everything that is queued.
+    /// Sends everything that is queued. If the call ends first, a native channel stays in step: its node can be told not to run
+    /// the request.
     pub(crate) fn flush(&mut self, call: &Call<'_>) -> Result<()> {
-        let sent = self.stream.flush(call);
-        self.break_on_error(sent)
+        match self.stream.flush(call) {
+            Err(error) if error.ends_call() && self.is_native() => Err(error),
+            sent => self.break_on_error(sent),
+        }
     }
 
     /// Sends what the socket accepts at once. The rest is sent while answers are received.
@@ -323,7 +337,7 @@ impl Channel {
         }
         let received = self.receive_frame(call);
         match received {
-            Err(error) if !matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) => {
+            Err(error) if !error.ends_call() => {
                 let error = self.explain(error, call);
                 self.break_on_error(Err(error))
             }
@@ -360,6 +374,9 @@ impl Channel {
         self.row_id = None;
         if self.ends_statements && header.extra & IS_NATIVE != 0 {
             self.in_transaction = Some(header.extra & IN_TRANSACTION != 0);
+            if header.kind == RESPONSE_DB {
+                self.session_id = self.take_word(HAS_SESSION_ID);
+            }
             self.row_id = self.take_word(HAS_ROW_ID);
         }
         if header.kind == RESPONSE_WELCOME {

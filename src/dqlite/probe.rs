@@ -336,6 +336,7 @@ impl Prober {
         )?
         .check_name(&self.name, call)?
         .with_logger(self.logger.clone())
+        .with_dialer(self.dialer.clone())
         .with_busy_timeout(self.busy_timeout)
         .with_forms(self.placeholders, self.convert_types)
         .with_schema_changes(Arc::clone(&self.schema_changes));

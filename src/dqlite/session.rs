@@ -2,7 +2,7 @@
 //!
 //! A call looks its statement up and prepares it if it is new (`statements`), sends the request and receives the response
 //! (`run`, `exchange`), and processes what the statement has changed (`effects`). If the call ends first, the node is asked
-//! to stop (`stopping`). The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
+//! to stop (`stopping`, `draining`). The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
 //! several statements.
 //!
 //! The engine speaks the native protocol (`engine/src/requests/PROTOCOL.md`). For what `others` lack, the driver has
@@ -13,6 +13,7 @@
 mod abilities;
 mod batch;
 mod consistency;
+mod draining;
 mod effects;
 mod exchange;
 mod files;

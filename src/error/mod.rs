@@ -428,6 +428,11 @@ impl Error {
                     | ErrorKind::Busy
             )
     }
+
+    /// Reports whether this is the end of a call, by its deadline or by a cancel, and no fault of a statement or a connection.
+    pub(crate) fn ends_call(&self) -> bool {
+        matches!(self.detail.kind, ErrorKind::Timeout | ErrorKind::Cancelled)
+    }
 }
 
 impl fmt::Display for Error {

@@ -186,6 +186,12 @@ impl Stream {
         self.base + self.written as u64
     }
 
+    /// Drops what is queued, and counts everything before `position` as sent.
+    pub(crate) fn skip_to(&mut self, position: u64) {
+        self.output.clear();
+        (self.base, self.written) = (position, 0);
+    }
+
     /// Sets how the server will write its responses.
     pub(crate) fn expect(&mut self, answers: ResponsePattern) {
         self.answers = answers;

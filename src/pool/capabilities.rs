@@ -238,7 +238,8 @@ pub(crate) trait SingleWriter {
     /// the end of a statement that was asked to stop.
     fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>>;
 
-    /// Rolls back the transaction, and returns false if an error has ended it before. The session is broken if this fails.
+    /// Rolls back the transaction, and returns false if an error has ended it before. If the call ends, a node that
+    /// can stop statements is left to complete it. The session is broken if this fails.
     fn roll_back(&mut self, call: &Call<'_>) -> Result<bool>;
 
     /// Runs a write without parameters and, if it succeeds, commits the transaction, in one round trip.

@@ -78,7 +78,7 @@ pub(super) fn failed<T>(
     logger: &Logger,
 ) -> Error {
     let Some(refusal) = refusal(&error) else {
-        if !matches!(error.kind(), ErrorKind::Cancelled | ErrorKind::Timeout) {
+        if !error.ends_call() {
             // The next server that responds may be another one.
             queue.change_limit(|known, _| *known = None);
         }

@@ -139,7 +139,7 @@ pub(super) fn after_settling<R>(told: Result<Option<R>>, error: Error, token: &s
         }
         .with_outcome(Outcome::Rejected)
         .and("its receipt shows that the write was not applied")),
-        Err(end) if matches!(end.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) => {
+        Err(end) if end.ends_call() => {
             let cause = match error.kind() {
                 ErrorKind::Timeout => UNANSWERED,
                 _ => error.message(),

@@ -74,7 +74,7 @@ fn optimize_is_replicated() {
 }
 
 #[test]
-fn pragmas_that_move_pages_are_refused() {
+fn pragmas_that_move_pages_work_or_are_refused() {
     let cluster = Cluster::start(1);
     let pool = open(&cluster);
     pool.exec("PRAGMA incremental_vacuum", ()).unwrap();
@@ -92,12 +92,25 @@ fn pragmas_that_move_pages_are_refused() {
     ] {
         connection.exec(sql, ()).unwrap();
     }
-    for sql in [
-        "PRAGMA incremental_vacuum",
-        "DELETE FROM t; PRAGMA incremental_vacuum(5)",
+    let large = "INSERT INTO t VALUES (zeroblob(100000)); DELETE FROM t";
+    connection.exec(large, ()).unwrap();
+    let free_pages = || {
+        let (free,): (i64,) = pool.query_row("PRAGMA freelist_count", ()).unwrap();
+        free
+    };
+    let before = free_pages();
+    for (sql, left) in [
+        ("DELETE FROM t; PRAGMA incremental_vacuum(5)", before - 5),
+        ("BEGIN; PRAGMA incremental_vacuum = 2; COMMIT", before - 7),
+        ("PRAGMA incremental_vacuum", 0),
     ] {
-        let error = connection.exec(sql, ()).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Unsupported, "{sql}: {error}");
+        if cluster.has_own_engine() {
+            connection.exec(sql, ()).unwrap();
+            assert_eq!(free_pages(), left, "{sql}");
+        } else if !sql.starts_with("BEGIN") {
+            let error = connection.exec(sql, ()).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::Unsupported, "{sql}: {error}");
+        }
     }
     let checkpoint = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", ());
     assert_eq!(checkpoint.ok(), Some((0_i64, 0_i64, 0_i64)));

@@ -22,6 +22,7 @@ mod lookup;
 mod malformed;
 mod mapped;
 mod native;
+mod owed;
 mod partial_writes;
 mod pool;
 mod repeated_transactions;

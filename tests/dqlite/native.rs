@@ -7,17 +7,16 @@ use quorate::{Batch, Connection, Error, ErrorKind, Outcome, Pool, ValueRef};
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
-use crate::common::database::TestDatabase;
 
 const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 
 /// Runs a test on a connection that has a setting and a temporary table, over TCP and in a directory, and checks that it
 /// still has both.
 fn in_session(test: impl Fn(&mut Connection)) {
-    in_session_with("", test);
+    in_session_with("", |connection, _| test(connection));
 }
 
-fn in_session_with(options: &str, test: impl Fn(&mut Connection)) {
+fn in_session_with(options: &str, test: impl Fn(&mut Connection, &Pool)) {
     let (cluster, directory) = (Cluster::start(1), TempDir::new());
     if !cluster.has_own_engine() {
         return quorate_testing::not_run("it needs the engine");
@@ -36,7 +35,7 @@ fn in_session_with(options: &str, test: impl Fn(&mut Connection)) {
         ] {
             connection.exec(sql, ()).unwrap();
         }
-        test(&mut connection);
+        test(&mut connection, &pool);
         let state = "SELECT a, recursive_triggers FROM own, pragma_recursive_triggers";
         let state: (i64, i64) = connection.query_row(state, ()).unwrap();
         assert_eq!(state, (7, 1), "{place}");
@@ -111,10 +110,6 @@ fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of
     batch.queue("COMMIT", ()).unwrap();
     in_session(|connection| {
         for (form, by) in (0..4).flat_map(|form| ENDS.map(|by| (form, by))) {
-            if (form, by) == (1, ErrorKind::Timeout) {
-                // Its rows may keep the node from reading, so the connection is closed.
-                continue;
-            }
             let run = |one: &mut Connection| match form {
                 0 => one.exec(&write, ()).map(drop),
                 1 => one.exec(format!("{write} RETURNING a"), ()).map(drop),
@@ -137,33 +132,19 @@ fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of
 }
 
 #[test]
-fn a_write_with_a_large_row_keeps_no_lock_after_its_deadline() {
-    let db = TestDatabase::new("busy_timeout=60s&timeout=60s");
-    if !db.has_own_engine() {
-        return quorate_testing::not_run("it needs the engine");
-    }
-    db.exec("CREATE TABLE t AS SELECT 1 AS a", ()).unwrap();
-    let mut connection = db.acquire().unwrap();
-    let write = "UPDATE t SET a = 2 RETURNING zeroblob(60000000)";
-    connection.prepare(write).unwrap();
-    connection.set_timeout(Some(Duration::from_millis(5)));
-    connection.exec(write, ()).unwrap_err();
-    db.exec("DELETE FROM t", ()).unwrap();
-}
-
-#[test]
-fn with_receipts_a_cancel_keeps_the_session_and_no_part_of_a_batch_follows_a_stop() {
+fn with_receipts_a_stop_keeps_the_session_and_no_part_of_a_batch_follows_a_stop() {
     let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
     let mut batch = Batch::new();
     for sql in [&write, "SAVEPOINT a", "INSERT INTO t VALUES (-1)"] {
         batch.queue(sql, ()).unwrap();
     }
-    in_session_with("exactly_once=on", |connection| {
+    in_session_with("exactly_once=on", |connection, _| {
         connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
-        ended(connection, ErrorKind::Cancelled, |one| {
-            one.exec(&write, ()).map(drop)
-        });
         for by in ENDS {
+            for sql in [write.clone(), format!("{write} RETURNING a")] {
+                ended(connection, by, |one| one.exec(&sql, ()).map(drop));
+                assert_eq!(count(connection), 1, "{sql} {by:?}");
+            }
             connection.exec("BEGIN IMMEDIATE", ()).unwrap();
             ended(connection, by, |one| {
                 one.send_batch(&batch)?.exec().map(drop)
@@ -171,6 +152,103 @@ fn with_receipts_a_cancel_keeps_the_session_and_no_part_of_a_batch_follows_a_sto
             connection.exec("ROLLBACK", ()).unwrap();
             assert_eq!(count(connection), 1, "{by:?}");
         }
+    });
+}
+
+/// Has another connection write, while the one that was stopped is not used.
+fn assert_unlocked(pool: &Pool) {
+    pool.exec("DELETE FROM t WHERE 0", ()).unwrap();
+}
+
+#[test]
+fn rows_that_nobody_reads_keep_no_lock_after_the_deadline() {
+    // They are more than the sockets take.
+    let write =
+        format!("{NUMBERS} INSERT INTO t SELECT i FROM n LIMIT 12 RETURNING zeroblob(2000000)");
+    let mut batch = Batch::new();
+    let rows = format!("{NUMBERS} SELECT zeroblob(2000000) FROM n");
+    for sql in ["INSERT INTO t VALUES (1)", &rows, "COMMIT"] {
+        batch.queue(sql, ()).unwrap();
+    }
+    in_session_with("busy_timeout=60s", |connection, pool| {
+        for in_batch in [false, true] {
+            connection.exec("BEGIN IMMEDIATE", ()).unwrap();
+            let brief = Duration::from_millis(200);
+            connection.set_timeout(Some(brief));
+            let mut read_late = || {
+                if in_batch {
+                    let results = connection.send_batch(&batch)?;
+                    thread::sleep(brief);
+                    return results.close();
+                }
+                let rows = connection.query(&write, ())?;
+                thread::sleep(brief);
+                rows.close()
+            };
+            let error = read_late().unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
+            connection.set_timeout(None);
+            if error.outcome() != Outcome::NotSent {
+                assert_unlocked(pool);
+            }
+            connection.exec("ROLLBACK", ()).unwrap();
+            assert_eq!(count(connection), 0);
+        }
+    });
+}
+
+#[test]
+fn a_long_batch_is_stopped_and_no_request_runs_that_was_sent_in_part() {
+    let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
+    in_session_with("busy_timeout=60s", |connection, pool| {
+        // The first fits into the sockets, and the others do not.
+        for (count_behind, size) in [(3000, 1), (2000, 10_000), (1, 20_000_000)] {
+            let mut batch = Batch::new();
+            batch.queue(&write, ()).unwrap();
+            for _ in 0..count_behind {
+                let value = vec![0_u8; size];
+                batch.queue("REPLACE INTO t VALUES (?)", (value,)).unwrap();
+            }
+            for by in ENDS {
+                ended(connection, by, |one| one.send_batch(&batch)?.close());
+                assert_unlocked(pool);
+                assert_eq!(count(connection), 0, "{size} {by:?}");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_cancelled_write_learns_that_it_was_not_applied() {
+    let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
+    for options in ["busy_timeout=60s", "busy_timeout=60s&exactly_once=on"] {
+        in_session_with(options, |connection, pool| {
+            connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
+            let mut cancel = |sql: &str| {
+                let run = |one: &mut Connection| one.exec(sql, ()).map(drop);
+                let error = ended(connection, ErrorKind::Cancelled, run);
+                assert_ne!(error.outcome(), Outcome::Unknown, "{sql}: {error}");
+            };
+            cancel(&write);
+            let mut holder = pool.acquire().unwrap();
+            holder.exec("BEGIN IMMEDIATE", ()).unwrap();
+            cancel("INSERT INTO t VALUES (-1)");
+            cancel("BEGIN IMMEDIATE");
+            holder.exec("COMMIT", ()).unwrap();
+            assert!(!connection.in_transaction());
+            assert_eq!(count(connection), 1);
+        });
+    }
+}
+
+#[test]
+fn a_script_discards_the_rows_of_its_writes() {
+    in_session(|connection| {
+        let script = format!(
+            "{NUMBERS} INSERT INTO t SELECT i FROM n LIMIT 5000 RETURNING a; DELETE FROM t WHERE a > 2 RETURNING a"
+        );
+        assert_eq!(connection.exec(script, ()).unwrap().rows_affected, 4998);
+        assert_eq!(count(connection), 2);
     });
 }
 

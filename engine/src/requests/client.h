@@ -38,7 +38,8 @@ struct memory {
 
 /* What stops.c knows of an INTERRUPT that waits in the socket. */
 struct stop {
-	bool is_asked;
+	/* For COPY_STOP_SESSION, the loop sets it while a statement runs. */
+	_Atomic bool is_asked;
 	/* Whether it has stopped the current request. */
 	bool has_struck;
 	/* In milliseconds. */

@@ -31,6 +31,18 @@ static bool commit_before_failing(struct client *client, struct exec *exec)
 	return true;
 }
 
+/* dqlite fails an EXEC at its first row. A write of a script may have RETURNING, and PRAGMA incremental_vacuum has a row for each page. */
+static void discard_rows(struct client *client, struct exec *exec)
+{
+	if (exec->status != RAFT_ERROR || !sqlite3_stmt_busy(exec->stmt) || sqlite3_errcode(client->db) != SQLITE_ROW) {
+		return;
+	}
+	int code;
+	while ((code = sqlite3_step(exec->stmt)) == SQLITE_ROW) {
+	}
+	exec->status = code == SQLITE_DONE ? RAFT_OK : RAFT_ERROR;
+}
+
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
 	if (!client->is_native) {
@@ -59,6 +71,9 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 	uint64_t writes = quorate_count_writes(db);
 	report->has_committed = false;
 	int code = work->work(work);
+	if (!is_query) {
+		discard_rows(client, exec);
+	}
 	if (is_query ? IN(code, SQLITE_ROW, SQLITE_DONE) : exec->status == RAFT_OK) {
 		report->has_row_id = is_query && code == SQLITE_DONE;
 		return code;
@@ -92,6 +107,10 @@ size_t quorate_report(struct client *client, const struct gateway *gateway, stru
 		return count;
 	}
 	header->extra |= sqlite3_get_autocommit(client->db) ? IS_NATIVE : IS_NATIVE | IN_TRANSACTION;
+	if (header->type == DQLITE_RESPONSE_DB && quorate_name_session(&client->session)) {
+		header->extra |= HAS_SESSION_ID;
+		words[count++] = client->session.id;
+	}
 	if (header->type == DQLITE_RESPONSE_FAILURE && client->report.has_kept_changes) {
 		header->extra |= HAS_KEPT_CHANGES;
 	}

@@ -127,11 +127,16 @@ static void name_client(struct conn *connection, char *name, size_t size)
 	}
 }
 
+/* Unlike a counter, a random id names no other session after a restart, on another node, or with a digit mistyped. */
+bool quorate_name_session(struct session *session)
+{
+	return session->id != 0 || uv_random(NULL, NULL, &session->id, sizeof session->id, 0, NULL) == 0;
+}
+
 static int put_session(struct conn *connection, struct buffer *answer)
 {
 	struct session *session = session_of(connection);
-	/* Unlike a counter, a random id names no other session after a restart, on another node, or with a digit mistyped. */
-	if (session->id == 0 && uv_random(NULL, NULL, &session->id, sizeof session->id, 0, NULL) != 0) {
+	if (!quorate_name_session(session)) {
 		return SQLITE_IOERR;
 	}
 	const struct leader *leader = connection->gateway.leader;
@@ -184,6 +189,17 @@ static struct conn *find(struct dqlite_node *node, uint64_t id)
 		}
 	}
 	return NULL;
+}
+
+int quorate_stop_session(struct dqlite_node *node, uint64_t id, struct buffer *answer)
+{
+	struct conn *connection = find(node, id);
+	struct client *client = connection == NULL ? NULL : quorate_client_of(&connection->gateway);
+	if (client == NULL || !client->is_native) {
+		return SQLITE_MISUSE;
+	}
+	client->stop.is_asked = true;
+	return quorate_put_word(answer, 0);
 }
 
 int quorate_end_session(struct gateway *caller, uint64_t id, struct buffer *answer)

@@ -6,7 +6,7 @@
 
 /* What a connection that has a database open is doing. Times are those of quorate_now. */
 struct session {
-	/* 0 until it is first listed. */
+	/* 0 until it is first told. */
 	uint64_t id;
 	/* The thread of a pipeline writes the rest while the loop may read it. */
 	pthread_mutex_t lock;
@@ -31,8 +31,11 @@ struct session_totals {
 /* For the node's loop. */
 void count_sessions(struct dqlite_node *node, struct session_totals *totals);
 
-/* For the node's loop: see COPY_SESSIONS and COPY_END_SESSION in extensions.h. They return a code of SQLite. */
+/* For the node's loop: see COPY_SESSIONS and the next two in extensions.h. They return a code of SQLite. */
 int quorate_list_sessions(struct dqlite_node *node, struct buffer *answer);
 int quorate_end_session(struct gateway *caller, uint64_t id, struct buffer *answer);
+int quorate_stop_session(struct dqlite_node *node, uint64_t id, struct buffer *answer);
+/* Gives a session its id, if it has none yet. Returns false if there are no random numbers. */
+bool quorate_name_session(struct session *session);
 
 #endif

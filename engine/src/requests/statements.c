@@ -166,6 +166,9 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 		client->gateway = gateway;
 		client->writer.has_run = client->writer.has_committed = false;
 		client->stop.is_asked = client->stop.is_asked && call->type != DQLITE_REQUEST_INTERRUPT;
+		if (quorate_stops_text(client, call)) {
+			return 0;
+		}
 		if (!quorate_turn_admits(client, extra)) {
 			quorate_answer_failure(call, SQLITE_BUSY, "the turn is over");
 			return 0;

@@ -39,7 +39,9 @@ static bool look(struct client *client, uint64_t time)
 	char *requests = stop->is_asked || ioctl(socket, FIONREAD, &size) != 0 || size <= 0 ? NULL : malloc((size_t)size);
 	if (requests != NULL) {
 		ssize_t count = recv(socket, requests, (size_t)size, MSG_PEEK | MSG_DONTWAIT);
-		stop->is_asked = count > 0 && has_interrupt((struct cursor){ requests, (size_t)count });
+		if (count > 0 && has_interrupt((struct cursor){ requests, (size_t)count })) {
+			stop->is_asked = true;
+		}
 		free(requests);
 	}
 	stop->next_look = time + 1 + (uint64_t)size / BYTES_PER_MILLISECOND;
@@ -49,6 +51,16 @@ static bool look(struct client *client, uint64_t time)
 static bool is_asked(struct client *client, uint64_t time)
 {
 	return client->stop.is_asked || (time >= client->stop.next_look && look(client, time));
+}
+
+/* Many pragmas take effect when they are prepared, so a text is stopped before that. */
+bool quorate_stops_text(const struct client *client, const struct request_call *call)
+{
+	bool stops = client->stop.is_asked && IN(call->type, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL);
+	if (stops) {
+		quorate_answer_failure(call, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
+	}
+	return stops;
 }
 
 bool quorate_stops_at_start(struct client *client, sqlite3_stmt *statement)

@@ -211,6 +211,8 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		return quorate_list_sessions(patches->node, answer);
 	case COPY_END_SESSION:
 		return quorate_end_session(gateway, first, answer);
+	case COPY_STOP_SESSION:
+		return quorate_stop_session(patches->node, first, answer);
 	default:
 		return SQLITE_MISUSE;
 	}

@@ -94,6 +94,8 @@ impl DqliteSession {
                 .is_some_and(|kind| kind.has_counts() || kind.facts.defines)
         {
             self.take_lock(call)?;
+            // Its answer may have come after a cancel.
+            self.await_stopped(call)?;
         }
         let savepoints = self.savepoints_of(kinds.iter().copied(), call)?;
         let (part, rest) = kinds.split_at(savepoints.len());
@@ -178,7 +180,7 @@ impl DqliteSession {
             return self.end_by_rollback(call).map(drop).map_err(as_not_sent);
         }
         let error = self.channel.unexpected("RESULT");
-        if self.channel.is_broken() || error.kind() == ErrorKind::NotLeader {
+        if self.channel.is_broken() || error.kind() == ErrorKind::NotLeader || error.ends_call() {
             return Err(as_not_sent(error));
         }
         // The statements report any other error themselves.

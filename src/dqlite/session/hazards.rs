@@ -54,7 +54,8 @@ impl DqliteSession {
                  BEGIN IMMEDIATE",
             ),
             Some(Hazard::IncrementalVacuum)
-                if self.integer("PRAGMA auto_vacuum", call)? == INCREMENTAL =>
+                if !self.channel.is_native()
+                    && self.integer("PRAGMA auto_vacuum", call)? == INCREMENTAL =>
             {
                 refused("PRAGMA incremental_vacuum may crash a dqlite node: use VACUUM")
             }

@@ -35,17 +35,25 @@ pub(super) fn request<'a>(sql: &'a str, params: &'a [ValueRef<'a>]) -> Request<'
 impl DqliteSession {
     /// See [`SingleWriter::roll_back`](crate::pool::capabilities::SingleWriter::roll_back).
     pub(super) fn end_by_rollback(&mut self, call: &Call<'_>) -> Result<bool> {
-        match self.exec(&Text::rollback(), NO_PARAMS, call) {
-            Ok(_) => Ok(true),
+        if self.take_aborted() {
+            return Ok(true);
+        }
+        let error = match self.exec(&Text::rollback(), NO_PARAMS, call) {
+            Ok(_) => return Ok(true),
             Err(error) if error.code() == Some(SQLITE_ERROR) => {
                 self.apply(Kind::COMMIT);
-                Ok(false)
+                return Ok(false);
             }
-            Err(error) => {
-                self.channel.set_broken();
-                Err(error)
-            }
+            Err(error) => error,
+        };
+        if error.ends_call() && !self.transaction.is_aborted() {
+            self.drop_transaction();
         }
+        if error.ends_call() && self.take_aborted() {
+            return Ok(true);
+        }
+        self.channel.set_broken();
+        Err(error)
     }
 
     /// Runs a write and COMMIT as one text, which stops at an error. Whichever fails, the error says of the commit what it
@@ -59,7 +67,7 @@ impl DqliteSession {
     pub(super) fn begin_own(&mut self, sql: &str, call: &Call<'_>) -> Result<()> {
         (self.converse(&request(sql, &[]), call))
             .and_then(|()| self.take_result(Kind::BEGIN))
-            .map(drop)
+            .and_then(|_| self.check_begun_in_time())
             .map_err(as_not_sent)
     }
 
@@ -106,6 +114,8 @@ impl DqliteSession {
             })?;
         self.channel.stream.expect(ResponsePattern::Many);
         let answer = (self.channel.flush(call)).and_then(|()| self.receive_answer(call));
+        let answer =
+            answer.or_else(|error| self.receive_after_cancel(error, call, Self::receive_answer));
         let has_kept = self.has_kept_changes();
         let answers = answer.map(|answer| (answer, self.receive_own_text(call)));
         self.channel.stream.expect(ResponsePattern::One);
@@ -115,17 +125,17 @@ impl DqliteSession {
                 return Ok(Recorded::Applied(results));
             }
             Ok((Err(error), _) | (_, Err(error))) => error,
-            Err(error) if self.abandon(&error, Stake::Changes) => {
-                self.lose_transaction();
-                return Ok(Recorded::InDoubt(error.with_outcome(Outcome::Unknown)));
-            }
             Err(error) => {
-                self.channel.set_broken();
+                if !self.abandon(&error, Stake::Changes) {
+                    self.channel.set_broken();
+                }
                 error.with_outcome(self.channel.outcome(end))
             }
         };
         if error.outcome() == Outcome::Unknown {
-            self.channel.set_broken();
+            if !self.take_aborted() {
+                self.channel.set_broken();
+            }
             return Ok(Recorded::InDoubt(error));
         }
         if self.channel.is_broken() || self.end_by_rollback(call).is_err() {
@@ -195,7 +205,13 @@ impl DqliteSession {
             }
         };
         let text = read();
-        if self.reading.is_open() || self.channel.has_unanswered() {
+        let is_out_of_step = match &text {
+            Err(error) if self.abandon(error, Stake::Changes) => false,
+            // An INTERRUPT may have followed the query.
+            Ok(_) if self.stop.is_asked() => false,
+            _ => self.reading.is_open() || self.channel.has_unanswered(),
+        };
+        if is_out_of_step {
             self.channel.set_broken();
         }
         self.reading.clear();

@@ -8,7 +8,6 @@
 use crate::dqlite::channel::violation;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::stop_state::Stake;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::response::Response;
 use crate::dqlite::wire::rows::{DecodedRows, RowCursor, RowStep, RowsPart, is_last_part};
@@ -275,7 +274,7 @@ impl DqliteSession {
 
     /// Ends rows whose call has failed with `error`, and does not wait for the node.
     fn leave_rows(&mut self, error: &Error) {
-        if !(self.has_stoppable_rows() && self.abandon(error, Stake::Nothing)) {
+        if !self.abandon_amid_rows(error) {
             self.give_up();
         }
     }
@@ -395,7 +394,7 @@ impl DqliteSession {
         self.receive_next(call).map_err(|error| {
             let is_late = error.kind() == ErrorKind::Timeout && self.has_stoppable_rows();
             if error.kind() != ErrorKind::Cancelled && !is_late {
-                self.give_up();
+                self.leave_rows(&error);
             }
             error.with_outcome(self.outcome_of_unfinished(Outcome::Unknown))
         })?;

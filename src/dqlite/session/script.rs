@@ -57,7 +57,7 @@ impl DqliteSession {
         script: &Statement<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        check_no_returning(&script.sql)?;
+        self.check_script(&script.sql)?;
         let mut result = self.send_split(script, call)?;
         let mut statements = sql::statements(&script.sql, Dialect::Sqlite);
         if !statements.any(|one| sql::shape(one, Dialect::Sqlite).verb.is_dml()) {
@@ -65,6 +65,13 @@ impl DqliteSession {
             result.rows_affected = 0;
         }
         Ok(result)
+    }
+
+    fn check_script(&self, sql: &str) -> Result<()> {
+        match self.channel.is_native() {
+            true => Ok(()),
+            false => check_no_returning(sql),
+        }
     }
 
     fn send_split(&mut self, script: &Statement<'_>, call: &Call<'_>) -> Result<ExecResult> {
@@ -130,7 +137,7 @@ impl DqliteSession {
 
     /// Runs a text of many statements without parameters, [`SAFE_STATEMENTS`] at a time.
     pub(super) fn exec_in_parts(&mut self, sql: &str, call: &Call<'_>) -> Result<ExecResult> {
-        check_no_returning(sql)?;
+        self.check_script(sql)?;
         let statements: Vec<_> = sql::statements(sql, Dialect::Sqlite).collect();
         let mut result = ExecResult::default();
         for (index, part) in statements.chunks(SAFE_STATEMENTS).enumerate() {

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use crate::dqlite::session::draining::Drain;
 use crate::dqlite::session::kind::Kind;
 use crate::error::{Error, Result};
 use crate::net::deadline::Moment;
+use crate::net::dial::Dialer;
 
 /// The most statements of a batch whose answers a node can always write while nobody reads them.
 const MOST_UNREAD: usize = 2048;
@@ -36,6 +38,10 @@ pub(super) struct Stop {
     asked: Option<Moment>,
     /// The error of the call that has left the answers before it to the next call.
     abandoned: Option<Error>,
+    /// `Some` while a thread has the channel.
+    drain: Option<Drain>,
+    /// For a second connection to the node.
+    dialer: Option<Box<Dialer>>,
 }
 
 impl Stop {
@@ -54,6 +60,27 @@ impl Stop {
 
     pub(super) fn note_abandoned(&mut self, error: &Error) {
         self.abandoned = Some(error.copy());
+    }
+
+    pub(super) fn note_draining(&mut self, drain: Drain) {
+        self.asked.get_or_insert_with(Moment::now);
+        self.drain = Some(drain);
+    }
+
+    pub(super) fn drain(&mut self) -> Option<&mut Drain> {
+        self.drain.as_mut()
+    }
+
+    pub(super) fn note_drained(&mut self) {
+        self.drain = None;
+    }
+
+    pub(super) fn dialer(&self) -> Option<&Dialer> {
+        self.dialer.as_deref()
+    }
+
+    pub(super) fn set_dialer(&mut self, dialer: Dialer) {
+        self.dialer = Some(Box::new(dialer));
     }
 
     /// Returns what is left of `time`, counted from the INTERRUPT.
@@ -82,6 +109,6 @@ impl Stop {
     }
 
     pub(super) fn clear(&mut self) {
-        *self = Stop::default();
+        (self.asked, self.abandoned) = (None, None);
     }
 }

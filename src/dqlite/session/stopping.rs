@@ -2,33 +2,39 @@
 //!
 //! The call sends an INTERRUPT and returns, and the next one receives the answers that are owed. If the statement may have
 //! changed something, a ROLLBACK goes with the INTERRUPT, so the state of the transaction never depends on an answer that
-//! nobody has read. To save a transaction from that, a call that was cancelled waits a moment for its answer.
+//! nobody has read. If the node may not get that far by itself, a thread takes over (`draining`).
+//!
+//! A cancelled call that may change something first waits a moment for its answer, which has its outcome and saves the
+//! transaction of a short write.
 
 use std::time::Duration;
 
+use crate::dqlite::session::draining::{Drain, Overtaking};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Prepared;
 use crate::dqlite::session::stop_state::Stake;
 use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::request::Request;
-use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::net::call::Call;
+use crate::net::call::{Call, cancelled};
 use crate::net::deadline::Deadline;
+use crate::net::dial::Dialer;
 use crate::net::stream::ResponsePattern;
 use crate::sql::Writes;
 
-/// How long a cancelled call waits for the answer that saves its transaction or its session. A node stops within about 20 ms.
+/// How long a cancelled call waits for its answer. A node stops within about 20 ms.
 const GRACE: Duration = Duration::from_millis(250);
 /// After this long without an answer, a connection may be dead although its node is not. It is replaced if that loses nothing,
 /// or once a call has run out of time on it.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-fn ends_call(error: &Error) -> bool {
-    matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled)
-}
-
 impl DqliteSession {
+    /// Lets the session open a second connection to its node, to stop requests that fill the first.
+    pub(crate) fn with_dialer(mut self, dialer: Dialer) -> Self {
+        self.stop.set_dialer(dialer);
+        self
+    }
+
     /// Queues an INTERRUPT, unless one is on its way.
     pub(super) fn ask_to_stop(&mut self) -> Result<()> {
         if !self.stop.is_asked() {
@@ -38,8 +44,9 @@ impl DqliteSession {
         Ok(())
     }
 
-    /// Reports whether the node can be asked to stop. The rest of a request that counts as not sent must never follow.
-    fn can_stop(&self) -> bool {
+    /// Reports whether an INTERRUPT can be the next thing that is sent. The rest of a request that counts as not sent must never
+    /// follow by itself.
+    fn can_interrupt(&self) -> bool {
         let stream = &self.channel.stream;
         self.channel.is_native() && !self.channel.is_broken() && stream.sent() == stream.queued()
     }
@@ -49,28 +56,41 @@ impl DqliteSession {
         matches!(self.channel.stream.flush_some(), Ok(true))
     }
 
+    /// If `error` is a cancel, asks the node to stop, and gives `receive` a moment for the answer that the call has waited for.
+    #[cold]
+    pub(super) fn receive_after_cancel<R>(
+        &mut self,
+        error: Error,
+        call: &Call<'_>,
+        receive: impl FnOnce(&mut Self, &Call<'_>) -> Result<R>,
+    ) -> Result<R> {
+        let may_wait = error.kind() == ErrorKind::Cancelled && self.can_interrupt();
+        if !(may_wait && self.ask_to_stop().is_ok() && self.send_at_once()) {
+            return Err(error);
+        }
+        let grace = Deadline::after(self.stop.left_of(GRACE));
+        self.channel.stream.expect(ResponsePattern::Many);
+        let received = receive(self, &Call::until(call.deadline.min(grace)));
+        received.map_err(|other| if other.ends_call() { error } else { other })
+    }
+
     /// Handles the `error` of waiting for the answer to the request that ends at `end`. Succeeds if that answer has been
     /// received after all.
     #[cold]
     pub(super) fn stop_or_break(
         &mut self,
-        mut error: Error,
+        error: Error,
         stake: Stake,
         end: u64,
         call: &Call<'_>,
     ) -> Result<()> {
-        let has_more_to_lose =
-            stake == Stake::Lock || stake == Stake::Changes && self.transaction.is_open();
-        let may_save = has_more_to_lose && error.kind() == ErrorKind::Cancelled;
-        if may_save && self.can_stop() && self.ask_to_stop().is_ok() && self.send_at_once() {
-            let grace = Deadline::after(self.stop.left_of(GRACE));
-            self.channel.stream.expect(ResponsePattern::Many);
-            match self.receive(&Call::until(call.deadline.min(grace))) {
-                Ok(()) => return Ok(()),
-                Err(other) if !ends_call(&other) => error = other,
-                Err(_) => {}
-            }
-        }
+        let received = match stake {
+            Stake::Nothing => Err(error),
+            _ => self.receive_after_cancel(error, call, Self::receive),
+        };
+        let Err(error) = received else {
+            return Ok(());
+        };
         if !self.abandon(&error, stake) {
             self.channel.set_broken();
         }
@@ -80,7 +100,7 @@ impl DqliteSession {
     /// Returns the outcome of a statement whose call has ended. A query has left nothing in a transaction that stays.
     pub(super) fn outcome_of_unfinished(&self, outcome: Outcome) -> Outcome {
         let stays =
-            self.channel.is_native() && !self.channel.is_broken() && !self.transaction.is_doomed();
+            self.channel.is_native() && !self.channel.is_broken() && !self.transaction.is_aborted();
         let only_reads = self.writes == Writes::Nothing && self.steps.is_empty();
         match outcome == Outcome::Unknown && stays && only_reads && self.transaction.is_open() {
             true => Outcome::Rejected,
@@ -94,7 +114,7 @@ impl DqliteSession {
         if self.stop.is_abandoned() {
             return true;
         }
-        if !ends_call(error) || stake == Stake::Lock || !self.send_stop(stake) {
+        if !error.ends_call() || !self.send_stop(stake) {
             return false;
         }
         self.stop.note_abandoned(error);
@@ -102,25 +122,86 @@ impl DqliteSession {
         true
     }
 
+    /// Like [`abandon`](Self::abandon), amid rows.
+    pub(super) fn abandon_amid_rows(&mut self, error: &Error) -> bool {
+        let later = || self.steps.iter().map(|step| step.kind);
+        let stake = match self.reading.are_changed_rows() {
+            true => Stake::Lock,
+            false => self.stop.stake_of_batch(later().chain([Kind::QUERY])),
+        };
+        self.abandon(error, stake)
+    }
+
     /// Ends the transaction, whatever its state, and the session too unless that is native. Never blocks.
     #[cold]
     pub(super) fn drop_transaction(&mut self) {
-        if !self.send_stop(Stake::Changes) {
+        let stake = match self.stop.is_abandoned() {
+            // The rows of a query may be in the way.
+            true => Stake::Lock,
+            false => Stake::Changes,
+        };
+        if !self.send_stop(stake) {
             self.channel.set_broken();
         }
     }
 
+    /// Reports, once, whether a ROLLBACK was sent for the open transaction, which has ended then.
+    pub(super) fn take_aborted(&mut self) -> bool {
+        let is_aborted = self.transaction.is_aborted();
+        if is_aborted {
+            self.lose_transaction();
+        }
+        is_aborted
+    }
+
+    /// Ends a transaction of the driver, and fails, if its BEGIN was answered only after a cancel.
+    pub(super) fn check_begun_in_time(&mut self) -> Result<()> {
+        if !self.stop.is_asked() {
+            return Ok(());
+        }
+        self.drop_transaction();
+        self.lose_transaction();
+        Err(cancelled())
+    }
+
     fn send_stop(&mut self, stake: Stake) -> bool {
+        if !self.channel.is_native() || self.channel.is_broken() || self.stop.drain().is_some() {
+            return false;
+        }
+        let rolls_back = stake != Stake::Nothing;
         let rollback = own::request(own::ROLLBACK, &[]);
-        let is_sent = self.can_stop()
+        let is_sent = self.can_interrupt()
             && !self.channel.may_be_congested()
             && self.ask_to_stop().is_ok()
-            && (stake == Stake::Nothing || self.channel.queue(&rollback).is_ok())
+            && (!rolls_back || self.channel.queue(&rollback).is_ok())
             && self.send_at_once();
-        if is_sent && stake != Stake::Nothing {
-            self.transaction.doom();
+        let is_under_way = match is_sent {
+            true => stake != Stake::Lock || self.start_drain(None),
+            false => (self.overtaking(rolls_back)).is_some_and(|stop| self.start_drain(Some(stop))),
+        };
+        if is_under_way && rolls_back {
+            self.transaction.abort();
         }
-        is_sent
+        is_under_way
+    }
+
+    fn overtaking(&self, rolls_back: bool) -> Option<Overtaking> {
+        Some(Overtaking {
+            dialer: self.stop.dialer()?.clone(),
+            address: self.address.clone(),
+            session: self.channel.session_id()?,
+            rolls_back,
+        })
+    }
+
+    fn start_drain(&mut self, overtaking: Option<Overtaking>) -> bool {
+        let started = Drain::start(&mut self.channel, overtaking);
+        let started = started.map(|drain| self.stop.note_draining(drain));
+        if let Err(error) = &started {
+            let address = &self.address;
+            (self.logger).debug(format_args!("{address}: stopping a statement: {error}"));
+        }
+        started.is_ok()
     }
 
     /// Receives and discards the answers that an earlier call has left, if there are any.
@@ -142,34 +223,39 @@ impl DqliteSession {
         } else {
             call.at_most(patience)
         };
-        self.channel.stream.expect(ResponsePattern::Many);
-        while self.channel.has_unanswered() {
-            if let Err(error) = self.channel.receive(&waiting) {
-                return Err(self.still_owed(error, call));
-            }
-            if !self.channel.is_rows()
-                && let Response::StmtWithOffset { id, .. } = self.channel.response()?
-            {
-                let (parameters, kind) = (0, Kind::QUERY);
-                let unwanted = Prepared {
-                    id,
-                    parameters,
-                    kind,
-                };
-                self.statements.requeue_dropped(vec![unwanted]);
-            }
-        }
-        self.channel.stream.expect(ResponsePattern::One);
+        let mut prepared = Vec::new();
+        let received = (self.end_drain(&mut prepared, &waiting))
+            .and_then(|()| self.channel.discard_owed(&mut prepared, &waiting));
+        let (parameters, kind) = (0, Kind::QUERY);
+        let unwanted = prepared.into_iter().map(|id| Prepared {
+            id,
+            parameters,
+            kind,
+        });
+        self.statements.requeue_dropped(unwanted.collect());
+        received.map_err(|error| self.still_owed(error, call))?;
         self.stop.clear();
         self.ahead.clear();
         self.schema.note_answered();
         if self.channel.in_transaction() == Some(true)
-            && (!self.transaction.is_open() || self.transaction.is_doomed())
+            && (!self.transaction.is_open() || self.transaction.is_aborted())
         {
             self.channel.hang_up();
             let message = "the node has not rolled back the transaction of an earlier call";
             return Err(Error::new(ErrorKind::Disconnected, message));
         }
+        Ok(())
+    }
+
+    /// Takes the channel back from the thread that has it, if one does. A session that has broken meanwhile stays so.
+    fn end_drain(&mut self, prepared: &mut Vec<u32>, call: &Call<'_>) -> Result<()> {
+        let Some(drain) = self.stop.drain().filter(|_| !self.channel.is_broken()) else {
+            return Ok(());
+        };
+        let drained = drain.wait(call)?;
+        self.stop.note_drained();
+        let drained = drained.inspect_err(|_| self.channel.set_broken())?;
+        (self.channel, *prepared) = (drained.channel, drained.prepared);
         Ok(())
     }
 

@@ -17,7 +17,7 @@ pub(super) struct Transaction {
     examined: Option<(String, bool)>,
     /// Whether the driver has sent a ROLLBACK for it. It counts as open until its user has learned that, so the node refuses
     /// its statements.
-    is_doomed: bool,
+    is_aborted: bool,
     /// Whether a savepoint opened it.
     by_savepoint: bool,
     /// The savepoints of such a transaction, by the hashes of their names.
@@ -73,17 +73,17 @@ impl Transaction {
         self.savepoints.clear();
     }
 
-    pub(super) fn is_doomed(&self) -> bool {
-        self.is_doomed
+    pub(super) fn is_aborted(&self) -> bool {
+        self.is_aborted
     }
 
-    pub(super) fn doom(&mut self) {
-        self.is_doomed = self.is_open;
+    pub(super) fn abort(&mut self) {
+        self.is_aborted = self.is_open;
     }
 
     /// Records that it was rolled back, and not by a statement of its user.
     pub(super) fn lose(&mut self) {
-        (self.is_open, self.is_doomed) = (false, false);
+        (self.is_open, self.is_aborted) = (false, false);
         self.has_written = false;
         self.has_snapshot = false;
         self.by_savepoint = false;
@@ -107,7 +107,7 @@ impl Transaction {
                 // Within a transaction, only a text that has ended it before can begin one.
                 self.ended += u64::from(self.is_open);
                 self.is_open = true;
-                self.is_doomed = false;
+                self.is_aborted = false;
                 self.holds_lock = kind.facts.locks;
                 self.by_savepoint = false;
             }

@@ -84,11 +84,7 @@ impl SingleWriter for DqliteSession {
     }
 
     fn take_rollback(&mut self) -> bool {
-        let is_doomed = self.transaction.is_doomed();
-        if is_doomed {
-            self.lose_transaction();
-        }
-        is_doomed
+        self.take_aborted()
     }
 
     fn reports_transaction(&mut self, call: &Call<'_>) -> Result<Option<bool>> {

@@ -99,7 +99,7 @@ impl Parts {
     }
 
     pub(super) fn note_failed(&mut self, error: &Error) {
-        if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Cancelled) {
+        if error.ends_call() {
             let message = "an earlier statement of the batch was stopped";
             self.stopped_by = Some(Error::new(error.kind(), message));
         }
@@ -149,6 +149,8 @@ pub(super) struct Reported {
     /// What the inner session had reported when it was closed.
     had_state: bool,
     ended: u64,
+    /// The commits that only a receipt has shown to be applied.
+    settled: u64,
     /// How many of the transactions that have ended were not the program's, while it had one open.
     own_ended: u64,
 }
@@ -158,9 +160,8 @@ impl Reported {
         (self.had_state, self.ended) = (inner.has_session_state(), inner.transactions_ended());
     }
 
-    /// Counts the commit of the closed session, which a receipt has shown to be applied.
     pub(super) fn note_settled(&mut self) {
-        self.ended += 1;
+        self.settled += 1;
     }
 
     pub(super) fn note_own_ended(&mut self, count: u64) {
@@ -172,6 +173,6 @@ impl Reported {
     }
 
     pub(super) fn transactions_ended(&self, inner: Option<&dyn Session>) -> u64 {
-        inner.map_or(self.ended, Session::transactions_ended) - self.own_ended
+        inner.map_or(self.ended, Session::transactions_ended) + self.settled - self.own_ended
     }
 }

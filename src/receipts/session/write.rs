@@ -49,20 +49,31 @@ impl ReceiptSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        match self.try_recorded(sql, params, call) {
-            // Its receipt was closed, or the table dropped.
-            Err(error)
-                if error.kind() == ErrorKind::Busy
-                    && !self.holder.has_receipt()
-                    && !self.is_broken() =>
-            {
+        let done = match self.try_recorded(sql, params, call) {
+            Err(error) if self.needs_second_attempt(&error) => {
                 match self.get_receipt(IfMissing::Create, call)? {
                     true => self.try_recorded(sql, params, call),
                     false => self.inner()?.exec(sql, params, call),
                 }
             }
             done => done,
-        }
+        };
+        done.map_err(|error| match self.was_stopped(&error) {
+            true => error.with_kind(ErrorKind::Timeout),
+            false => error,
+        })
+    }
+
+    /// Reports whether a write is retried here. The pool retries it if the session is lost.
+    fn needs_second_attempt(&self, error: &Error) -> bool {
+        // Its receipt was closed, or the table dropped.
+        let lacks_receipt = error.kind() == ErrorKind::Busy && !self.holder.has_receipt();
+        lacks_receipt && !self.is_broken() || self.was_stopped(error)
+    }
+
+    /// Reports whether a write was not applied within its share of the time, and its session has stayed.
+    fn was_stopped(&self, error: &Error) -> bool {
+        error.kind() == ErrorKind::Disconnected && error.is_retryable() && !self.is_broken()
     }
 
     fn try_recorded(
@@ -115,7 +126,7 @@ impl ReceiptSession {
         }
         // Only the wait for an answer has ended, and the rest of the time is for another attempt.
         self.holder.set(Some(owned));
-        self.close_inner();
+        self.close_unless_stopped(call);
         Error::new(ErrorKind::Disconnected, "the server has not answered")
     }
 
