@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
+import threading
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
@@ -70,6 +71,36 @@ def test_a_row_after_the_first_error_of_many_ends_no_transaction(dqlite: str, be
             db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (1,), (None,), (3,)])
         db.commit()
         assert db.execute("SELECT n FROM t ORDER BY n").fetchall() == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("before", [1, 5, 3000])
+def test_an_interrupted_many_keeps_the_rows_that_sqlite3_has_committed(before: int) -> None:
+    def seen(module: Any) -> Any:
+        with closing(module.connect(":memory:", isolation_level=None)) as db:
+            db.executescript(SETUP)
+            timer = threading.Timer(1, db.interrupt)
+
+            def rows() -> Iterator[tuple[int]]:
+                yield from [(1,)] * before
+                timer.start()
+                yield from [(-1,), (1,)]
+
+            with pytest.raises(module.OperationalError, match="interrupted"):
+                db.executemany(f"INSERT INTO t SELECT count(*) FROM ({ENDLESS} SELECT n FROM c LIMIT ?)", rows())
+            timer.join()
+            return db.in_transaction, db.execute(STATE).fetchall()
+
+    assert seen(ours) == seen(sqlite3) == (False, [(before, 0, 1)])
+
+
+@pytest.mark.usefixtures("marked")
+def test_a_converter_gets_a_real_as_sqlite_spells_it() -> None:
+    spelled = {0.1 + 0.2: "0.3", 2 / 3: "0.666666666666667", 7.0: "7.0", -1e20: "-1.0e+20", 1.5e-7: "1.5e-07", 1e999: "Inf"}
+    query = 'SELECT ? AS "n [marked]"'
+    with closing(ours.connect(":memory:", detect_types=ours.PARSE_COLNAMES)) as db:
+        assert {real: db.execute(query, (real,)).fetchone()[0][0].decode() for real in spelled} == spelled
+    with closing(quorate.connect(":memory:", detect_types=quorate.PARSE_COLNAMES)) as own:
+        assert own.execute(query, (0.1 + 0.2,)).fetchall() == [([b"0.30000000000000004"],)]
 
 
 def test_a_transaction_that_a_deadline_has_ended_is_not_lost_in_silence(dqlite: str) -> None:

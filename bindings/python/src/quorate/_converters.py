@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -13,11 +14,22 @@ from quorate._other_servers import Ask, DerivedTypes
 _IN_NAME = re.compile(r"(.*?) ?\[([^\[\]]*)\]", re.DOTALL)
 
 
+def as_sqlite_text(value: Any) -> str:
+    """Return a value as SQLite casts it to TEXT, where a REAL has 15 digits at most and always a point."""
+    if not isinstance(value, float):
+        return str(value)
+    if math.isinf(value):
+        return "Inf" if value > 0 else "-Inf"
+    digits, mark, exponent = f"{value:.15g}".partition("e")
+    return f"{digits}{'' if '.' in digits else '.0'}{mark}{exponent}"
+
+
 class Converters:
     """The state of `detect_types` and `text_factory` on one connection."""
 
-    def __init__(self, detect_types: int) -> None:
-        self.detect_types = detect_types
+    def __init__(self, detect_types: int, spell: Callable[[Any], str] = str) -> None:
+        """`spell` returns the text that a converter gets for a number or a string."""
+        self.detect_types, self._spell = detect_types, spell
         self.text_factory: Callable[[bytes], Any] = str
         self.derived: DerivedTypes | None = None
         """Finds the declared types, if they are needed and the server of the last result has not sent them."""
@@ -61,7 +73,7 @@ class Converters:
         def convert(index: int, value: Any) -> Any:
             if index not in chosen:
                 return text(value.encode()) if text is not str and isinstance(value, str) else value
-            stored = value if value is None or isinstance(value, bytes) else str(value).encode()
+            stored = value if value is None or isinstance(value, bytes) else self._spell(value).encode()
             # sqlite3 takes an empty value for NULL here.
             return chosen[index](stored) if stored else None
 

@@ -93,6 +93,9 @@ class Many:
         """End the transaction if it is that of this call, and give an error the outcome of the whole call."""
         if not self.connection.pool.has_transactions:
             self._tell_rows(error)
+        failure = error if isinstance(error, Error) else error.__cause__
+        if own and self._is_sending and isinstance(failure, Error):
+            failure._sets_undone = max(0, self._all.failed - 1)
         if not isinstance(error, Error):
             if own:
                 with suppress(Error):

@@ -15,7 +15,7 @@ import quorate
 import quorate._errors as errors
 from quorate._callbacks import guarded
 from quorate._config import sets_option
-from quorate._converters import Converters
+from quorate._converters import Converters, as_sqlite_text
 from quorate._library import shown
 from quorate._standard import sqlite3
 from quorate._values import Parameters
@@ -75,7 +75,7 @@ class Connection(Session):
         self._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
         self._trace, self._callbacks = None, Callbacks()
         self._last_rowid, self._progress = 0, None
-        self._converters = Converters(detect_types)
+        self._converters = Converters(detect_types, as_sqlite_text)
         self.row_factory: Callable[[Any, Any], Any] | None = None
         url, is_read_only = place_of(database, uri)
         # As in sqlite3, a statement takes as long as it needs.

@@ -97,7 +97,12 @@ class Cursor:
         native = self._prepare(sql)
         if not read(sql, True).writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        self._connection._run(Many(native, self._connection, _checked_set).run, _without_comment_start(sql), seq_of_parameters)
+        many, sql = Many(native, self._connection, _checked_set), _without_comment_start(sql)
+        try:
+            self._connection._run(many.run, sql, seq_of_parameters)
+        except BaseException as error:
+            many.keep_interrupted(sql, error)
+            raise
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:

@@ -3,12 +3,17 @@
 The driver sends many rows at once, and the server goes on after one that fails. So such a part is undone, and its rows are
 run one by one. So are all rows that may call a function of the program, which must not be called twice, and all
 that may roll the transaction back, which a row after the first error must not do.
+
+Outside of a transaction, a part is one of its own, which an interrupt undoes. sqlite3 has committed the rows before the
+interrupted one, so these are run again.
 """
 
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from quorate._adapters import adapters
@@ -21,6 +26,8 @@ from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._session import Session
 
 _PART = 1024
+# Outside of a transaction, the least rows of a part, and the seconds that a larger one should take: an interrupt waits as long again.
+_SMALL_PART, _PART_TIME = 32, 1.0
 _SAVEPOINT = "quorate_many"
 # The triggers and constraints that may end a transaction.
 _SCHEMA = " UNION ALL ".join(
@@ -37,6 +44,7 @@ class Many:
         self._check = check
         self._cursor, self._session, self._rows, self._has_run = cursor, session, 0, False
         self._schema_rolls_back: bool | None = None
+        self._interrupted: list[Parameters] = []
 
     def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, and give the cursor the number of all their rows."""
@@ -44,11 +52,12 @@ class Many:
         is_list = type(seq_of_parameters) in (list, tuple) and not any(kind in _BUILT_IN for kind, _ in adapters)
         sets = iter(seq_of_parameters) if is_list else self._prepared(sql, seq_of_parameters)
         self._cursor._forget()
+        least = size = _PART if self._cursor.connection.in_transaction else _SMALL_PART
         try:
             while True:
                 part: list[Parameters] = []
                 try:
-                    take(sets, _PART, part)
+                    take(sets, size, part)
                     if is_list and not are_plain(part):
                         given, part = part, []
                         part.extend(self._prepared(sql, given))
@@ -57,13 +66,27 @@ class Many:
                     raise
                 if not part:
                     break
+                began = time.monotonic()
                 self._run_part(sql, part)
+                fitting = len(part) * _PART_TIME / max(time.monotonic() - began, 1e-6)
+                size = max(least, min(_PART, int(fitting)))
         except Error as error:
             if self._has_run:
                 mark_unknown(error)
             raise
         self._cursor._forget()
         self._cursor._rowcount = self._rows
+
+    def keep_interrupted(self, sql: str, error: BaseException) -> None:
+        """Write the rows that the interrupt `error` has undone. It needs a call of its own, which is not cancelled."""
+        if not self._interrupted or self._cursor.connection.in_transaction:
+            return
+        if isinstance(error, Error):
+            mark_unknown(error)
+        # The program gets the interrupt. Without these rows it is as if that had come earlier.
+        with suppress(Error):
+            self._run_part(sql, self._interrupted)
+        self._cursor._forget()
 
     def _prepared(self, sql: str, sets: Iterable[Parameters]) -> Iterator[Parameters]:
         return as_given((self._cursor._adapted(self._check(one), sql) for one in sets), sql, is_dqlite=True)
@@ -107,8 +130,13 @@ class Many:
             connection._savepoint(f"SAVEPOINT {_SAVEPOINT}")
         try:
             self._count(sql, self._cursor.executemany(sql, part))
-        except Exception as error:
-            if isinstance(error, Error) and error.kind not in OF_A_ROW:
+        except BaseException as error:
+            # The exception of a signal handler replaces the driver's.
+            failure = error if isinstance(error, Error) else error.__cause__
+            if isinstance(failure, Error) and failure.kind == "cancelled":
+                self._interrupted = part[: failure._sets_undone]
+                raise
+            if not isinstance(error, Exception) or (isinstance(error, Error) and error.kind not in OF_A_ROW):
                 raise
             if not in_transaction:
                 # The rows were a transaction of their own.
