@@ -321,3 +321,18 @@ fn a_text_that_is_not_utf8_is_shown_as_its_bytes() {
     let select = "select cast(x'ff61' as text) as a, 1 as b";
     assert_eq!(run(&[&url, select]).good(), "a,b\nx'ff61',1\n");
 }
+
+#[test]
+fn a_mistyped_data_directory_starts_no_node_in_the_folder_around_it() {
+    let folder = TempDir::new();
+    let url = |rest| format!("dqlite://{}/{rest}", folder.path().display());
+    run(&[&url("shop.db/main"), "create table t (a)"]).good();
+    let ended = run(&[&url("shpo.db"), "select 1"]);
+    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+    assert!(ended.err.contains(&url("shop.db/main")), "{ended:?}");
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    // Other names are databases of the folder, and then so is that one.
+    for name in ["app", "shpo.db"] {
+        run(&[&url(name), "create table t (a)"]).good();
+    }
+}

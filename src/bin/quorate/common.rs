@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::fs::DirBuilder;
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -176,6 +176,33 @@ pub(crate) fn check_directory_exists(config: &Config) -> quorate::Result<()> {
             )),
             Err(_) => error,
         }
+    })
+}
+
+/// Fails if the name of the database looks like that of a data directory beside it, as `shpo.db` does beside `shop.db`. To open it
+/// would start a node in the folder around them.
+pub(crate) fn check_not_mistyped(config: &Config) -> Result<(), Stop> {
+    let is_data_directory = |path: &Path| node::check_directory(path).is_ok();
+    let Some(folder) = config.directory().filter(|one| !is_data_directory(one)) else {
+        return Ok(());
+    };
+    let whole = folder.join(config.name());
+    // The library judges a path that exists, and a folder that cannot be read.
+    let (Some(extension), false, Ok(entries)) =
+        (whole.extension(), whole.exists(), folder.read_dir())
+    else {
+        return Ok(());
+    };
+    let paths = entries.flatten().map(|entry| entry.path());
+    let similar =
+        paths.filter(|path| path.extension() == Some(extension) && is_data_directory(path));
+    similar.min().map_or(Ok(()), |similar| {
+        Err(Stop::Usage(format!(
+            "there is no data directory {0}, but there is {1}: open that as dqlite://{1}/main, or create a new one as \
+             dqlite://{0}/main",
+            whole.display(),
+            similar.display()
+        )))
     })
 }
 
