@@ -94,11 +94,11 @@ fn pragmas_that_move_pages_work_or_are_refused() {
     }
     let large = "INSERT INTO t VALUES (zeroblob(100000)); DELETE FROM t";
     connection.exec(large, ()).unwrap();
-    let free_pages = || {
-        let (free,): (i64,) = pool.query_row("PRAGMA freelist_count", ()).unwrap();
+    let free_pages = |connection: &mut quorate::Connection| {
+        let (free,): (i64,) = connection.query_row("PRAGMA freelist_count", ()).unwrap();
         free
     };
-    let before = free_pages();
+    let before = free_pages(&mut connection);
     for (sql, left) in [
         ("DELETE FROM t; PRAGMA incremental_vacuum(5)", before - 5),
         ("BEGIN; PRAGMA incremental_vacuum = 2; COMMIT", before - 7),
@@ -106,7 +106,7 @@ fn pragmas_that_move_pages_work_or_are_refused() {
     ] {
         if cluster.has_own_engine() {
             connection.exec(sql, ()).unwrap();
-            assert_eq!(free_pages(), left, "{sql}");
+            assert_eq!(free_pages(&mut connection), left, "{sql}");
         } else if !sql.starts_with("BEGIN") {
             let error = connection.exec(sql, ()).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Unsupported, "{sql}: {error}");

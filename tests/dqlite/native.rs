@@ -53,6 +53,17 @@ fn ended(
     by: ErrorKind,
     call: impl FnOnce(&mut Connection) -> Result<(), Error>,
 ) -> Error {
+    let error = error_of_ended(connection, by, call);
+    assert_eq!(error.kind(), by, "{error}");
+    error
+}
+
+/// The same, for a call that may report what it has waited for.
+fn error_of_ended(
+    connection: &mut Connection,
+    by: ErrorKind,
+    call: impl FnOnce(&mut Connection) -> Result<(), Error>,
+) -> Error {
     let (handle, brief) = (connection.cancel_handle(), Duration::from_millis(100));
     connection.set_timeout((by == ErrorKind::Timeout).then_some(brief));
     let (done, is_done) = std::sync::mpsc::channel::<()>();
@@ -70,7 +81,6 @@ fn ended(
         ended.unwrap_err()
     });
     connection.set_timeout(None);
-    assert_eq!(error.kind(), by, "{error}");
     error
 }
 
@@ -226,7 +236,7 @@ fn a_cancelled_write_learns_that_it_was_not_applied() {
             connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
             let mut cancel = |sql: &str| {
                 let run = |one: &mut Connection| one.exec(sql, ()).map(drop);
-                let error = ended(connection, ErrorKind::Cancelled, run);
+                let error = error_of_ended(connection, ErrorKind::Cancelled, run);
                 assert_ne!(error.outcome(), Outcome::Unknown, "{sql}: {error}");
             };
             cancel(&write);

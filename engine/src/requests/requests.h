@@ -55,7 +55,7 @@ bool quorate_stops_at_start(struct client *client, sqlite3_stmt *statement);
 bool quorate_stops_between_rows(struct client *client);
 bool quorate_stops_amid(struct client *client, uint64_t time);
 /* Returns false unless it has answered the request, as one that is stopped. */
-bool quorate_stops_text(const struct client *client, const struct request_call *call);
+bool quorate_stops_on_arrival(const struct client *client, const struct request_call *call);
 
 /* turns.c. The first begins a request whose header has `extra`, and reports whether it may run. */
 bool quorate_turn_admits(struct client *client, uint16_t extra);

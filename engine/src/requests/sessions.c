@@ -194,7 +194,8 @@ static struct conn *find(struct dqlite_node *node, uint64_t id)
 int quorate_stop_session(struct dqlite_node *node, uint64_t id, struct buffer *answer)
 {
 	struct conn *connection = find(node, id);
-	struct client *client = connection == NULL ? NULL : quorate_client_of(&connection->gateway);
+	/* To ask SQLite for the client would wait for the end of its statement. */
+	struct client *client = connection == NULL ? NULL : CONTAINER_OF(session_of(connection), struct client, session);
 	if (client == NULL || !client->is_native) {
 		return SQLITE_MISUSE;
 	}

@@ -166,7 +166,7 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 		client->gateway = gateway;
 		client->writer.has_run = client->writer.has_committed = false;
 		client->stop.is_asked = client->stop.is_asked && call->type != DQLITE_REQUEST_INTERRUPT;
-		if (quorate_stops_text(client, call)) {
+		if (quorate_stops_on_arrival(client, call)) {
 			return 0;
 		}
 		if (!quorate_turn_admits(client, extra)) {

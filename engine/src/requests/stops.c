@@ -53,10 +53,11 @@ static bool is_asked(struct client *client, uint64_t time)
 	return client->stop.is_asked || (time >= client->stop.next_look && look(client, time));
 }
 
-/* Many pragmas take effect when they are prepared, so a text is stopped before that. */
-bool quorate_stops_text(const struct client *client, const struct request_call *call)
+/* Such a request waits for neither the lock nor a thread. Nor is it prepared, which is when many pragmas take effect. */
+bool quorate_stops_on_arrival(const struct client *client, const struct request_call *call)
 {
-	bool stops = client->stop.is_asked && IN(call->type, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL);
+	bool stops = client->stop.is_asked &&
+		     IN(call->type, DQLITE_REQUEST_EXEC, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL);
 	if (stops) {
 		quorate_answer_failure(call, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
 	}
