@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter;
 use crate::connection::transaction::undo_statements;
-use crate::connection::transaction_state::has_lost_transaction;
+use crate::connection::transaction_state::{AUTOCOMMIT_ERROR, has_lost_transaction};
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -160,9 +160,9 @@ impl Connection {
         if cleaned.is_err() && lease.in_transaction() {
             self.session.lose_transaction();
         }
-        let failure = cleaned.err().filter(|error| {
-            !(error.ends_call() && lease.session().is_ok_and(|one| ends_by_itself(one, &call)))
-        });
+        let mut stays =
+            |error: &Error| (lease.session()).is_ok_and(|one| outlasts(one, error, &call));
+        let failure = cleaned.err().filter(|error| !stays(error));
         if was_in_transaction && !lease.in_transaction() {
             lease.writers().wake_first();
         }
@@ -246,11 +246,19 @@ impl Connection {
     }
 }
 
-/// Reports whether a session whose clean-up has run out of time stays, because its node completes that and a rollback.
-fn ends_by_itself(session: &mut dyn Session, ended: &Call<'_>) -> bool {
-    let is_open = session.in_transaction();
-    !session.is_broken()
-        && (session.single_writer()).is_some_and(|one| !is_open || one.roll_back(ended).is_ok())
+/// Reports whether a session with dqlite stays although its clean-up has failed with `error`. It has no transaction then.
+fn outlasts(session: &mut dyn Session, error: &Error, call: &Call<'_>) -> bool {
+    let (is_open, is_broken) = (session.in_transaction(), session.is_broken());
+    let Some(writer) = session.single_writer().filter(|_| !is_broken) else {
+        return false;
+    };
+    if error.ends_call() {
+        // The node completes the rollback.
+        return !is_open || writer.roll_back(call).is_ok();
+    }
+    // SQLite has rolled back by itself, as after an interrupted write.
+    error.code() == Some(AUTOCOMMIT_ERROR)
+        && matches!(writer.reports_transaction(call), Ok(Some(false)))
 }
 
 /// Returns the result of the next statement of a batch, without its rows; `None` after the last one.

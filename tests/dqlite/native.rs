@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use quorate::{Batch, Connection, Error, ErrorKind, Outcome, Pool, ValueRef};
+use quorate::{Batch, Connection, Error, ErrorKind, Outcome, Pool, TransactionMode, ValueRef};
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
@@ -249,6 +249,23 @@ fn a_cancelled_write_learns_that_it_was_not_applied() {
             assert_eq!(count(connection), 1);
         });
     }
+}
+
+#[test]
+fn dropping_a_transaction_that_sqlite_has_ended_keeps_the_session() {
+    let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
+    let in_transaction = |one: &mut Connection, sql: &str| {
+        let mut transaction = one.begin(TransactionMode::Immediate)?;
+        transaction.exec(sql, ()).map(drop)
+    };
+    in_session(|connection| {
+        let conflict = "INSERT OR ROLLBACK INTO t VALUES (1), (1)";
+        in_transaction(connection, conflict).unwrap_err();
+        for by in ENDS {
+            ended(connection, by, |one| in_transaction(one, &write));
+        }
+        assert_eq!(count(connection), 0);
+    });
 }
 
 #[test]

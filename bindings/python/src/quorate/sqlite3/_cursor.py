@@ -101,7 +101,8 @@ class Cursor:
         try:
             self._connection._run(many.run, sql, seq_of_parameters)
         except BaseException as error:
-            many.keep_interrupted(sql, error)
+            with translated:
+                many.keep_interrupted(sql, error)
             raise
         return self
 

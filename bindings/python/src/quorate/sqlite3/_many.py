@@ -13,7 +13,6 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from typing import Any
 
 from quorate._adapters import adapters
@@ -83,9 +82,12 @@ class Many:
             return
         if isinstance(error, Error):
             mark_unknown(error)
-        # The program gets the interrupt. Without these rows it is as if that had come earlier.
-        with suppress(Error):
+        try:
             self._run_part(sql, self._interrupted)
+        except Error as failure:
+            # If another connection is in the way, it is as if the interrupt had come before these rows.
+            if failure.kind not in ("busy", "constraint"):
+                raise
         self._cursor._forget()
 
     def _prepared(self, sql: str, sets: Iterable[Parameters]) -> Iterator[Parameters]:
