@@ -25,7 +25,8 @@ from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._session import Session
 
 _PART = 1024
-# Outside of a transaction, the least rows of a part, and the seconds that a larger one should take: an interrupt waits as long again.
+# Outside of a transaction: the least rows of a part, and the seconds that a larger one should take.
+# An interrupt waits as long again.
 _SMALL_PART, _PART_TIME = 32, 1.0
 _SAVEPOINT = "quorate_many"
 # The triggers and constraints that may end a transaction.
