@@ -131,7 +131,8 @@ class Generator:
         elif kind == wire.TRANSFER:
             body = word(99) + body
         elif kind == wire.COPY and choice([True, False]):
-            body = word(choice([wire.SESSIONS, wire.END_SESSION])) + word(choice(NUMBERS)) * 2 + body + word(0)
+            action = choice([wire.SESSIONS, wire.END_SESSION, wire.STOP_SESSION])
+            body = word(action) + word(choice(NUMBERS)) * 2 + body + word(0)
         elif kind in (wire.EXEC, wire.QUERY, wire.FINALIZE):
             body = word(choice([0, 1, 9]) << 32) + types + body
         elif kind in (wire.PREPARE, wire.EXEC_SQL, wire.QUERY_SQL) and choice([True, False]):

@@ -9,7 +9,7 @@ import time
 OPEN, PREPARE, EXEC, QUERY, FINALIZE, EXEC_SQL, QUERY_SQL = range(3, 10)
 INTERRUPT, CONNECT, ADD, ASSIGN, REMOVE, TRANSFER, COPY = 10, 11, 12, 13, 14, 17, 100
 # Actions of COPY.
-SESSIONS, END_SESSION = 6, 7
+SESSIONS, END_SESSION, STOP_SESSION = 6, 7, 8
 FAILURE, ROWS = 0, 7
 # Of the native protocol: two values of `extra` in a request, a bit of it in an answer, and a type of value.
 OPENS_NATIVE, NEEDS_TRANSACTION, IS_NATIVE, SIZED_TEXT = 0x4E31, 0x4E32, 4, 12
