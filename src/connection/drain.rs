@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter;
 use crate::connection::transaction::undo_statements;
-use crate::connection::transaction_state::has_lost_transaction;
+use crate::connection::transaction_state::{AUTOCOMMIT_ERROR, has_lost_transaction};
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -45,7 +45,7 @@ impl Connection {
                 "the rows of a call that failed cannot be closed: {error}"
             ));
         }
-        if session.is_broken() && session.in_transaction() {
+        if session.in_transaction() && has_lost_transaction(session) {
             self.session.lose_transaction();
         }
     }
@@ -157,18 +157,21 @@ impl Connection {
         let cleaned = lease
             .session()
             .and_then(|session| clean_up(session, &call, &mut self.session));
+        if cleaned.is_err() && lease.in_transaction() {
+            self.session.lose_transaction();
+        }
+        let mut stays =
+            |error: &Error| (lease.session()).is_ok_and(|one| outlasts(one, error, &call));
+        let failure = cleaned.err().filter(|error| !stays(error));
         if was_in_transaction && !lease.in_transaction() {
             lease.writers().wake_first();
         }
         self.session.lease = Some(lease);
-        if let Err(error) = cleaned {
+        if let Some(error) = failure {
             self.session.pool.config.logger.debug(format_args!(
                 "{}: closing the connection: {error}",
                 self.node()
             ));
-            if self.is_open_on_server() {
-                self.session.lose_transaction();
-            }
             self.session.discard();
         }
     }
@@ -241,6 +244,21 @@ impl Connection {
     pub(crate) fn is_replaced(&self) -> bool {
         self.session.is_replaced
     }
+}
+
+/// Reports whether a session with dqlite stays although its clean-up has failed with `error`. It has no transaction then.
+fn outlasts(session: &mut dyn Session, error: &Error, call: &Call<'_>) -> bool {
+    let (is_open, is_broken) = (session.in_transaction(), session.is_broken());
+    let Some(writer) = session.single_writer().filter(|_| !is_broken) else {
+        return false;
+    };
+    if error.ends_call() {
+        // The node completes the rollback.
+        return !is_open || writer.roll_back(call).is_ok();
+    }
+    // SQLite has rolled back by itself, as after an interrupted write.
+    error.code() == Some(AUTOCOMMIT_ERROR)
+        && matches!(writer.reports_transaction(call), Ok(Some(false)))
 }
 
 /// Returns the result of the next statement of a batch, without its rows; `None` after the last one.

@@ -344,6 +344,7 @@ impl Prober {
         )?
         .check_name(&self.name, call)?
         .with_logger(self.logger.clone())
+        .with_dialer(self.dialer.clone())
         .with_busy_timeout(self.busy_timeout)
         .with_shared_commits(Arc::clone(&self.shared_commits))
         .with_forms(self.placeholders, self.convert_types)
