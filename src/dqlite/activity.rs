@@ -7,7 +7,7 @@ use crate::dqlite::channel::Channel;
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::pages::{invalid, read_text, read_word, unwrapped};
 use crate::dqlite::wire::extensions::{
-    COPY_END_SESSION, COPY_SESSIONS, COPY_STOP_SESSION, REQUEST_COPY, SESSION_ACTIVE,
+    COPY_END_SESSION, COPY_SESSIONS, REQUEST_COPY, SESSION_ACTIVE,
     SESSION_COMMITTING, SESSION_ENDING, SESSION_HAS_NONE, SESSION_IDLE, SESSION_IN_TRANSACTION,
     SESSION_SENDING, SESSION_TEXT, SESSION_WAITING,
 };
@@ -94,11 +94,6 @@ pub fn sessions(client: &ClusterClient) -> Result<Vec<Session>> {
 pub fn end(client: &ClusterClient, id: u64) -> Result<Option<Session>> {
     let ended = client.on_leader(|channel, call| ask(channel, COPY_END_SESSION, id, call));
     ended.map(|(_, _, mut sessions)| sessions.pop())
-}
-
-/// Has the node of a new channel stop all requests of a native session, up to its next INTERRUPT.
-pub(super) fn stop(channel: &mut Channel, id: u64, call: &Call<'_>) -> Result<()> {
-    ask(channel, COPY_STOP_SESSION, id, call).map(drop)
 }
 
 fn ask(channel: &mut Channel, action: u64, id: u64, call: &Call<'_>) -> Result<Vec<Session>> {

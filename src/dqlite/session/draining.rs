@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::dqlite::activity;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::session::{DB, own};
 use crate::dqlite::wire::VERSION;
+use crate::dqlite::wire::extensions::{COPY_STOP_SESSION, REQUEST_COPY};
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
@@ -97,12 +97,33 @@ impl Drop for Drain {
     }
 }
 
+/// Has the node of a new channel stop all requests of a native session, up to its next INTERRUPT.
+fn stop_session(channel: &mut Channel, id: u64, call: &Call<'_>) -> Result<()> {
+    // Another server may have taken the address, and COPY hangs dqlite 1.11.
+    channel.request(&Request::Client { id: 0 }, call)?;
+    if !channel.has_own_engine() {
+        let message = "another server has taken the node's address";
+        return Err(Error::new(ErrorKind::Disconnected, message));
+    }
+    let request = Request::Copy {
+        action: COPY_STOP_SESSION,
+        first: id,
+        count: 0,
+        name: "",
+    };
+    channel.request(&request, call)?;
+    match channel.kind() {
+        REQUEST_COPY => Ok(()),
+        _ => Err(channel.unexpected("COPY")),
+    }
+}
+
 fn drain_channel(channel: &mut Channel, overtaking: Option<Overtaking>) -> Result<Vec<u32>> {
     let call = Call::until(Deadline::after(TIME_LIMIT));
     if let Some(stop) = overtaking {
         let socket = stop.dialer.dial(&stop.address, &call)?;
         let mut second = Channel::new(socket, VERSION, channel.max_message);
-        activity::stop(&mut second, stop.session, &call)?;
+        stop_session(&mut second, stop.session, &call)?;
         // Only now may the rest follow of a request whose caller was told that it was not sent: the node will not run it.
         channel.unqueue_unsent();
         channel.queue(&Request::Interrupt { db: u64::from(DB) })?;

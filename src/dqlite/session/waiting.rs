@@ -14,12 +14,15 @@ use crate::net::deadline::Deadline;
 use crate::pool::writers::time_to_wait;
 use crate::sql::{Effect, Writes};
 
+/// Far more than a node lets a request without a limit wait for one owner of the lock.
+const AMPLE_TIME: Duration = Duration::from_secs(1);
+
 /// What the header of a request tells a native node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Terms {
     /// It is meant for an open transaction, and must not run without one.
     pub(super) needs_transaction: bool,
-    /// `None` if it needs no lock.
+    /// `None` if it needs no lock, or leaves its wait to the node.
     pub(super) wait: Option<Duration>,
 }
 
@@ -75,9 +78,14 @@ impl DqliteSession {
             true => time_to_wait(Duration::MAX, call.deadline),
             false => self.lock_wait(call),
         };
+        // Without a limit, the node lets a write wait behind short ones only. So do go-dqlite's, whose replacement has this setting.
+        let is_up_to_node = || {
+            let has_time = call.deadline.remaining().is_none_or(|left| left > AMPLE_TIME);
+            !waits_later && self.setup.busy_timeout().is_zero() && has_time
+        };
         Terms {
             needs_transaction: self.transaction.is_open() && kind.is_inner(),
-            wait: kind.may_need_lock().then(wait),
+            wait: (kind.may_need_lock() && !is_up_to_node()).then(wait),
         }
     }
 
