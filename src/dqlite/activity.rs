@@ -7,9 +7,9 @@ use crate::dqlite::channel::Channel;
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::pages::{invalid, read_text, read_word, unwrapped};
 use crate::dqlite::wire::extensions::{
-    COPY_END_SESSION, COPY_SESSIONS, REQUEST_COPY, SESSION_ACTIVE,
-    SESSION_COMMITTING, SESSION_ENDING, SESSION_HAS_NONE, SESSION_IDLE, SESSION_IN_TRANSACTION,
-    SESSION_SENDING, SESSION_TEXT, SESSION_WAITING,
+    COPY_END_SESSION, COPY_SESSIONS, REQUEST_COPY, SESSION_ACTIVE, SESSION_COMMITTING,
+    SESSION_ENDING, SESSION_HAS_NONE, SESSION_IDLE, SESSION_IN_TRANSACTION, SESSION_SENDING,
+    SESSION_TEXT, SESSION_WAITING,
 };
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, ErrorKind, Result};

@@ -30,6 +30,7 @@ void quorate_conclude_write(struct client *client, bool is_taken_here)
 	pthread_mutex_lock(&writers->lock);
 	bool is_lost = writers->is_lost;
 	writer->has_commit = writer->may_share && !is_lost && quorate_seal(writer->file);
+	writer->has_seen = true;
 	writer->awaited = writers->made += writer->has_commit;
 	/* With any other commit, the statement keeps the lock until dqlite has replicated or discarded that. */
 	if (!goes_on && !quorate_has_wal_lock(writer->file)) {
@@ -211,7 +212,7 @@ void quorate_resume_writer(struct client *client)
 	gateway->work.work = leave_status;
 	client->run(client->work);
 	/* The connection may remember a schema that is lost. */
-	if (!IN(failure, RAFT_BUSY, RAFT_ERROR, RAFT_CANCELED)) {
+	if (client->writer.has_seen) {
 		quorate_withdraw_answers(client, failure == RAFT_NOTLEADER);
 		conn__on_leadership_lost(CONTAINER_OF(gateway, struct conn, gateway));
 	}

@@ -107,11 +107,14 @@ static void *serve(void *argument)
 			place = &(*place)->next;
 		}
 		*place = client->next;
-		threads->idle++;
 		threads->slow -= client->is_slow;
+		/* A thread that may give itself the next writer is not free for another statement. */
+		bool has_lock = client->has_lock;
+		threads->idle += !has_lock;
 		pthread_mutex_unlock(&threads->lock);
 		conclude(client, true);
 		pthread_mutex_lock(&threads->lock);
+		threads->idle += has_lock;
 	}
 	threads->idle--;
 	threads->count--;
@@ -334,7 +337,7 @@ static void plan(struct client *client, struct exec *exec, struct raft_io_async_
 	client->needs_lock = begins && !client->has_lock && !sqlite3_stmt_readonly(statement);
 	client->runs_on_loop =
 		quorate_is_brief(client, sqlite3_sql(statement)) && (!client->needs_lock || quorate_is_lock_free(client->writer.writers));
-	client->writer.may_share = false;
+	client->writer.may_share = client->writer.has_seen = false;
 	if (client->has_lock) {
 		exec->leader->db->active_leader = NULL;
 	}

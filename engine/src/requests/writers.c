@@ -48,7 +48,7 @@ void quorate_limit_wait(struct client *client, uint16_t extra)
 
 static bool may_grant(struct writers *writers, uint64_t now)
 {
-	return writers->owner == NULL && !(writers->proposed > writers->applied && now - writers->proposed_at > STALLED_ENTRY) &&
+	return writers->owner == NULL && !(writers->proposed > writers->applied && now > writers->proposed_at + STALLED_ENTRY) &&
 	       !quorate_is_backed_up(writers->pages, &writers->db->config->vfs);
 }
 
@@ -56,6 +56,8 @@ static void grant(struct writers *writers, struct client *client, uint64_t now)
 {
 	writers->owner = client->gateway->leader;
 	writers->locked_at = now;
+	/* The wait is no part of a turn. */
+	client->turn.began = now;
 	client->has_lock = true;
 	client->writer.place = WRITER_ELSEWHERE;
 	quorate_begin_writing(client->writer.file);
@@ -86,7 +88,7 @@ void quorate_finish_writer(struct client *client, int failure)
 
 static bool has_expired(const struct writers *writers, const struct writer *writer, uint64_t now)
 {
-	return now >= writer->expires_at && (!writer->is_patient || now - writers->locked_at >= SLOW_OWNER);
+	return now >= writer->expires_at && (!writer->is_patient || now >= writers->locked_at + SLOW_OWNER);
 }
 
 static void refuse(struct client *client)

@@ -45,7 +45,8 @@ struct writer {
 	_Atomic enum { WRITER_ELSEWHERE, WRITER_WAITING, WRITER_HELD } place;
 	/* Whether the statement has ended with a commit that can share an entry, and whether that is sealed. */
 	bool may_share, has_commit;
-	/* The last commit that it may have seen. */
+	/* Whether it has run with the lock, and the last commit that it may have seen then. */
+	bool has_seen;
 	uint64_t awaited;
 	/* If not 0, the code of raft with which the statement fails, whatever it has returned. */
 	int failure;

@@ -80,7 +80,10 @@ impl DqliteSession {
         };
         // Without a limit, the node lets a write wait behind short ones only. So do go-dqlite's, whose replacement has this setting.
         let is_up_to_node = || {
-            let has_time = call.deadline.remaining().is_none_or(|left| left > AMPLE_TIME);
+            let has_time = call
+                .deadline
+                .remaining()
+                .is_none_or(|left| left > AMPLE_TIME);
             !waits_later && self.setup.busy_timeout().is_zero() && has_time
         };
         Terms {

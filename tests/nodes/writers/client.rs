@@ -67,7 +67,11 @@ impl Client {
 
     /// Sends a request for each statement, all at once.
     pub(super) fn send(&mut self, statements: &[&str]) {
-        let requests = statements.iter().flat_map(|sql| statement(sql, LONG_WAIT));
+        self.send_with(statements, LONG_WAIT);
+    }
+
+    pub(super) fn send_with(&mut self, statements: &[&str], extra: u16) {
+        let requests = statements.iter().flat_map(|sql| statement(sql, extra));
         self.write(&requests.collect::<Vec<_>>());
     }
 

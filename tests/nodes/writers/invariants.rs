@@ -184,8 +184,7 @@ fn a_writer_that_fails_is_slow_or_is_stopped_changes_no_other() {
         &[
             &["INSERT INTO t (x) VALUES (1)"],
             &["INSERT OR ROLLBACK INTO t (x) VALUES (11), (1)"],
-            // SQLite commits this when it is reset, although its request has failed.
-            &["INSERT INTO t (x) VALUES (12) returning x"],
+            &["BEGIN; INSERT INTO t (x) VALUES (12); INSERT OR ROLLBACK INTO t (x) VALUES (1)"],
             &["INSERT INTO t (x) VALUES (2)"],
             &[&slow],
             &["INSERT INTO t (x) VALUES (3)"],
@@ -196,7 +195,7 @@ fn a_writer_that_fails_is_slow_or_is_stopped_changes_no_other() {
     let one = Answer::Changes(1);
     assert_eq!(
         answers,
-        [one, Answer::Failure(2067), Answer::Failure(1), one]
+        [one, Answer::Failure(2067), Answer::Failure(2067), one]
     );
     assert_eq!(owner.run("SELECT sum(x) FROM t"), Answer::Last(3));
     writers[4].interrupt();

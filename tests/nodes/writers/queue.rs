@@ -49,6 +49,25 @@ fn a_writer_that_has_given_up_never_runs() {
 }
 
 #[test]
+fn the_turn_of_a_released_pool_begins_with_the_lock() {
+    let (begins_turn, continues_turn) = (0x5431, 0x5432);
+    let Some(cluster) = start(1, &[]) else { return };
+    let (mut owner, mut writer) = (connect(&cluster), connect(&cluster));
+    // A busy machine may end a turn too.
+    let has_run = (0..30).any(|_| {
+        owner.exec("BEGIN IMMEDIATE");
+        writer.send_with(&["BEGIN; INSERT INTO t (x) VALUES (random())"], begins_turn);
+        writer.send_with(&["INSERT INTO t (x) VALUES (random())"], continues_turn);
+        std::thread::sleep(Duration::from_millis(60));
+        owner.exec("COMMIT");
+        let answers = [writer.answer(), writer.answer()];
+        writer.run("ROLLBACK");
+        answers == [Answer::Changes(1); 2]
+    });
+    assert!(has_run);
+}
+
+#[test]
 fn a_writer_waits_for_its_limit() {
     let Some(cluster) = start(1, &[]) else { return };
     let (mut owner, mut writer) = (connect(&cluster), connect(&cluster));
