@@ -219,6 +219,7 @@ impl RecoveringSession {
             end_waits_at(session, end_of_waits.and(Some(Deadline::NONE)));
             let error = match done {
                 Ok(result) => {
+                    lease.note_success();
                     if let Some(began) = began {
                         let cluster = &self.pool.cluster;
                         cluster.answered(lease.endpoint(), system::elapsed(began));

@@ -91,6 +91,20 @@ impl Lease {
         }
     }
 
+    /// Tells the trial, if there is one, that its statement has succeeded.
+    #[inline]
+    pub(crate) fn note_success(&mut self) {
+        if let Some(slot) = self.slot.as_deref_mut()
+            && let (Some(trial), Some(session)) = (&mut slot.trial, &slot.session)
+        {
+            trial.succeed(!session.is_silent());
+        }
+    }
+
+    pub(super) fn shared(&self) -> &Waiting {
+        &self.endpoint.shared
+    }
+
     pub(crate) fn endpoint(&self) -> &Arc<str> {
         &self.endpoint.address
     }

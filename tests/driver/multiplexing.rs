@@ -351,3 +351,65 @@ fn a_warning_of_a_neighbour_of_a_cancelled_statement_is_no_error() {
         assert_eq!((second.rows(), third.rows()), (vec![2], vec![3]));
     });
 }
+
+const NUMBER: &str = "SELECT ?";
+
+#[test]
+fn calls_that_time_out_do_not_keep_others_from_sharing() {
+    let database = TestDatabase::new("");
+    if !database.has_own_engine() {
+        return quorate_testing::not_run("only on the engine does a connection outlive a timeout");
+    }
+    let (pool, _proxy) = on_dqlite(&database, "1");
+    teach(&pool, NUMBER);
+    let mut texts = (0..).map(|number| format!("SELECT {number}"));
+    wait_for("the text shares right after a timeout", LONG, || {
+        let text = texts.next()?;
+        let failure = || Some(pool.within(ROUND_TRIP / 10).exec(&text, ()).err()?.kind());
+        // A call that has to wait has its text tried by the next one.
+        let held = pool.acquire().unwrap();
+        let waited = failure();
+        drop(held);
+        // On a busy machine, a deadline may pass before its call has begun.
+        ([waited, failure()] == [ErrorKind::PoolTimeout, ErrorKind::Timeout].map(Some))
+            .then_some(())?;
+        run(&pool, (NUMBER, 1)).unwrap();
+        (shared(&pool, [(NUMBER, 1); 4]) == 4).then_some(())
+    });
+}
+
+#[test]
+fn sharing_goes_on_after_the_round_trip_has_grown() {
+    let database = TestDatabase::new("");
+    let (pool, proxy) = on_dqlite(&database, "1");
+    proxy.delay(Direction::ToClient, Duration::ZERO);
+    teach(&pool, NUMBER);
+    proxy.delay(Direction::ToClient, ROUND_TRIP);
+    teach(&pool, NUMBER);
+}
+
+#[test]
+fn calls_with_short_deadlines_share_after_the_round_trip_has_shrunk() {
+    let database = TestDatabase::new("");
+    let (pool, proxy) = on_dqlite(&database, "1");
+    teach(&pool, NUMBER);
+    proxy.delay(Direction::ToClient, Duration::ZERO);
+    let before = pool.stats().multiplexed;
+    wait_for("a call shares", LONG, || {
+        // Less than four times the limit for the earlier round trip.
+        let calls = || (0..5).for_each(|_| call(&pool.within(8 * ROUND_TRIP)));
+        thread::scope(|scope| drop([(); 4].map(|()| scope.spawn(calls))));
+        (pool.stats().multiplexed > before).then_some(())
+    });
+
+    fn call(pool: &Pool) {
+        match run(pool, (NUMBER, 1)) {
+            Ok(rows) => assert_eq!(rows, [1]),
+            // The machine may be busy.
+            Err(error) => assert!(
+                matches!(error.kind(), ErrorKind::Timeout | ErrorKind::PoolTimeout),
+                "{error}"
+            ),
+        }
+    }
+}

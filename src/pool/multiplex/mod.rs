@@ -9,11 +9,13 @@
 //! | file | contents |
 //! | --- | --- |
 //! | `timings` | which texts may share, and which of them are quick |
+//! | `round_trip` | the distance of an endpoint, and so the time after which a statement is slow |
 //! | `waiting` | the statements that wait at an endpoint, and how many runners it has |
 //! | `runner` | how a call comes to share, and the threads that run the rounds |
 //! | `round` | one round: its answers, and what is done if one takes long |
 
 mod round;
+mod round_trip;
 pub(crate) mod runner;
 pub(crate) mod timings;
 pub(crate) mod waiting;

@@ -55,6 +55,7 @@ pub(super) fn run(pool: &PoolInner, mut lease: Lease, mut members: Vec<Arc<Membe
     let (now, mut wakes) = (Moment::now(), Wakes::default());
     pool.counters.acquires.add(1);
     let endpoint = Arc::clone(lease.endpoint());
+    let round_trip = Arc::clone(&lease.shared().round_trip);
     let Some(session) = lease.session().ok().and_then(|one| one.pipeline()) else {
         return send_back(members);
     };
@@ -70,7 +71,7 @@ pub(super) fn run(pool: &PoolInner, mut lease: Lease, mut members: Vec<Arc<Membe
         wakes,
         endpoint: &endpoint,
         origin,
-        limit: pool.timings.limit(),
+        limit: round_trip.limit(),
         awaited: None,
         is_first_cancelled: false,
         has_cancelled: false,
@@ -78,9 +79,15 @@ pub(super) fn run(pool: &PoolInner, mut lease: Lease, mut members: Vec<Arc<Membe
     };
     round.send(session);
     let mut read = || {
-        if !round.members.is_empty() && pool.cluster.measures_latency() {
+        if let Some(first) = round.members.front().cloned() {
             round.await_answer(session)?;
-            pool.cluster.answered(&endpoint, Moment::now().since(now));
+            let answered = Moment::now();
+            if pool.cluster.measures_latency() {
+                pool.cluster.answered(&endpoint, answered.since(now));
+            }
+            round.answer(session, &first)?;
+            // Only now is it known that the wait has not ended with the connection.
+            round_trip.note(now, answered);
         }
         while let Some(first) = round.members.front().cloned() {
             round.answer(session, &first)?;

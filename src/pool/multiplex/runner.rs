@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::error::Outcome;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::answer::{Answer, Origin};
+use crate::pool::answer::Answer;
 use crate::pool::capabilities::{Request, Wanted};
 use crate::pool::driver::{Route, RoutingHint};
 use crate::pool::inner::PoolInner;
@@ -84,8 +84,8 @@ impl PoolInner {
         if !endpoint.may_share || !endpoint.shared.is_crowded() && !would_wait() {
             return None;
         }
-        let request = self.admit(sql, params, wanted, queued.deadline)?;
-        Some(self.enqueue(endpoint, request, Ticket::new(queued.deadline, None)))
+        let request = self.timings.admit(sql, params, wanted, Moment::recent())?;
+        self.enqueue(endpoint, request, queued.deadline, None)
     }
 
     /// Queues a statement for a host program, which has found that it would wait for a connection. Never blocks.
@@ -95,7 +95,7 @@ impl PoolInner {
         send_by: Deadline,
         caller: Caller,
     ) -> Option<Queued> {
-        let request = self.admit(sql, params, wanted, send_by)?;
+        let request = self.timings.admit(sql, params, wanted, Moment::recent())?;
         if !self.backend.knows_route() {
             return None;
         }
@@ -105,30 +105,23 @@ impl PoolInner {
         let route = route.ok()??;
         let endpoint = self.endpoint(&route.endpoint, route.exclusive).ok()?;
         endpoint.may_share.then_some(())?;
-        Some(self.enqueue(endpoint, request, Ticket::new(send_by, Some(caller))))
-    }
-
-    fn admit(
-        &self,
-        sql: &str,
-        params: ParamsRef<'_>,
-        wanted: Wanted,
-        send_by: Deadline,
-    ) -> Option<Request> {
-        let (request, limit) = self.timings.admit(sql, params, wanted, Moment::recent())?;
-        // It may wait that long for a round, and as long behind a slow statement, and must still have time to run alone.
-        send_by.leaves(4 * limit).then_some(request)
+        self.enqueue(endpoint, request, send_by, Some(caller))
     }
 
     fn enqueue(
         self: &Arc<Self>,
         endpoint: Arc<NodePool>,
         request: Request,
-        ticket: Ticket<Origin>,
-    ) -> Queued {
+        send_by: Deadline,
+        caller: Option<Caller>,
+    ) -> Option<Queued> {
+        if !self.timings.has_time(send_by, &endpoint.shared.round_trip) {
+            return None;
+        }
+        let ticket = Ticket::new(send_by, caller);
         let member = Arc::new(Member { request, ticket });
         Runner::start(endpoint.shared.enter(&member), self, &endpoint);
-        Queued { member, endpoint }
+        Some(Queued { member, endpoint })
     }
 
     /// Measures how long a statement holds the connection that was checked out for it, if its text is to be tried.
@@ -138,7 +131,9 @@ impl PoolInner {
             && let Some(session) = lease.session().ok().and_then(|one| one.pipeline())
         {
             let facts = || self.backend.texts().facts_of(sql);
-            if let Some(trial) = self.timings.trial(sql, facts, session.proves_reads()) {
+            let (proves_reads, shared) = (session.proves_reads(), lease.shared());
+            if let Some(trial) = (self.timings).trial(sql, facts, proves_reads, &shared.round_trip)
+            {
                 lease.set_trial(trial);
             }
         }
@@ -185,7 +180,8 @@ impl Runner {
         };
         let goes_on = || endpoint.shared.has_members() && !pool.has_room_besides(&endpoint.address);
         loop {
-            let lease = endpoint.take_open(&call, (pool.timings.limit(), &goes_on), PING_TIMEOUT);
+            let limit = endpoint.shared.round_trip.limit();
+            let lease = endpoint.take_open(&call, (limit, &goes_on), PING_TIMEOUT);
             self.is_seeking = Some(false);
             let (members, start) = endpoint.shared.take();
             Runner::start(start, pool, endpoint);

@@ -1,6 +1,6 @@
 //! Which texts may share a connection, and which of them have been quick.
 //!
-//! A text shares only after a trial: a run on a connection of its own, which it has held for a short time. So its result was
+//! A text shares only after a trial: a run on a connection of its own, which has succeeded in a short time. So its result was
 //! small too. One that turns out slow or large in a round runs alone for a while. Texts are tried only while calls wait.
 
 use std::num::NonZeroUsize;
@@ -13,8 +13,9 @@ use lru::LruCache;
 use crate::config::{Config, Database, Multiplexing};
 use crate::lock::Mutex;
 use crate::net::address::Address;
-use crate::net::deadline::Moment;
+use crate::net::deadline::{Deadline, Moment};
 use crate::pool::capabilities::{Request, Wanted};
+use crate::pool::multiplex::round_trip::RoundTrip;
 use crate::sql::{Facts, Keyword, SessionEffect, Work};
 use crate::value::params::{BatchItem, ParamsRef};
 
@@ -22,10 +23,6 @@ use crate::value::params::{BatchItem, ParamsRef};
 const MAX_SIZE: usize = 16 * 1024;
 
 const MAX_TEXTS: NonZeroUsize = NonZeroUsize::new(512).expect("BUG: it is not 0");
-
-/// A statement is slow if it takes this much longer than two of the fastest trials, which stand for the round trip.
-const SLOW: Duration = Duration::from_millis(20);
-const MAX_ROUND_TRIP: Duration = Duration::from_millis(100);
 
 /// A slow text runs alone for so many times as long as it has taken, which limits the share of the time that it can cost.
 const PAUSE_FACTOR: u32 = 10;
@@ -48,7 +45,6 @@ pub(crate) struct Timings {
 
 struct State {
     texts: LruCache<Arc<str>, Standing>,
-    fastest: Duration,
     trials_until: Moment,
 }
 
@@ -70,7 +66,9 @@ pub(crate) struct Trial {
     timings: Arc<Timings>,
     sql: Arc<str>,
     shareable: Shareable,
+    round_trip: Arc<RoundTrip>,
     began: Moment,
+    has_succeeded: bool,
 }
 
 impl Timings {
@@ -89,7 +87,6 @@ impl Timings {
             wants_trials: AtomicBool::new(false),
             state: Mutex::new(State {
                 texts: LruCache::sparse(MAX_TEXTS),
-                fastest: MAX_ROUND_TRIP,
                 trials_until: Moment::LONG_AGO,
             }),
         }
@@ -111,19 +108,28 @@ impl Timings {
         self.wants_trials.load(Ordering::Relaxed)
     }
 
-    /// Returns the time after which a statement counts as slow.
-    pub(super) fn limit(&self) -> Duration {
-        self.state.lock().limit()
+    fn want_trials(&self, state: &mut State, now: Moment) {
+        state.trials_until = now.after(TRIAL_PERIOD);
+        self.wants_trials.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the request for a statement that may share now, and the [`limit`](Timings::limit).
+    /// Reports whether a call can wait until a round takes it, as long again behind a slow statement, and still run alone.
+    pub(super) fn has_time(&self, send_by: Deadline, round_trip: &RoundTrip) -> bool {
+        let (has_time, now) = (send_by.leaves(4 * round_trip.limit()), Moment::recent());
+        if !has_time && round_trip.is_stale(now) {
+            self.want_trials(&mut self.state.lock(), now);
+        }
+        has_time
+    }
+
+    /// Returns the request for a statement that may share now.
     pub(super) fn admit(
         &self,
         sql: &str,
         params: ParamsRef<'_>,
         wanted: Wanted,
         now: Moment,
-    ) -> Option<(Request, Duration)> {
+    ) -> Option<Request> {
         if !self.is_on() || sql.len().saturating_add(params.size()) >= MAX_SIZE {
             return None;
         }
@@ -132,35 +138,34 @@ impl Timings {
             Some((sql, Standing::Quick(shareable))) => (Arc::clone(sql), *shareable),
             Some((_, Standing::AloneUntil(end))) if now < *end => return None,
             _ => {
-                state.trials_until = now.after(TRIAL_PERIOD);
-                self.wants_trials.store(true, Ordering::Relaxed);
+                self.want_trials(&mut state, now);
                 return None;
             }
         };
-        let limit = state.limit();
         drop(state);
         // Only a session that discards rows itself counts those that were changed.
         if wanted == Wanted::Count && shareable.has_rows {
             return None;
         }
-        let request = Request {
+        Some(Request {
             statement: BatchItem {
                 sql,
                 params: params.into(),
             },
             wanted,
             is_read: shareable.is_read,
-        };
-        Some((request, limit))
+        })
     }
 
-    /// Begins the trial of a text that is about to run, if one is due. `proves_reads` is that of its session.
+    /// Begins the trial of a text that is about to run, if one is due for it or for the round trip. `proves_reads` is that of its
+    /// session.
     #[cold]
     pub(super) fn trial(
         self: &Arc<Self>,
         sql: &str,
         facts: impl FnOnce() -> Facts,
         proves_reads: bool,
+        round_trip: &Arc<RoundTrip>,
     ) -> Option<Box<Trial>> {
         let now = Moment::now();
         let is_on = proves_reads || self.shares_all;
@@ -171,7 +176,7 @@ impl Timings {
             return None;
         }
         match state.texts.peek(sql) {
-            Some(Standing::Quick(_)) => return None,
+            Some(Standing::Quick(_)) if !round_trip.is_stale(now) => return None,
             Some(Standing::AloneUntil(end)) if now < *end => return None,
             _ if sql.len() >= MAX_SIZE => return None,
             _ => drop(state),
@@ -185,7 +190,9 @@ impl Timings {
             timings: Arc::clone(self),
             sql: sql.into(),
             shareable,
+            round_trip: Arc::clone(round_trip),
             began: now,
+            has_succeeded: false,
         }))
     }
 
@@ -217,23 +224,24 @@ impl Timings {
     }
 }
 
-impl State {
-    fn limit(&self) -> Duration {
-        SLOW + 2 * self.fastest
+impl Trial {
+    /// Records that the statement has succeeded. `is_from_server` is false for a local read.
+    #[cold]
+    pub(crate) fn succeed(&mut self, is_from_server: bool) {
+        if !std::mem::replace(&mut self.has_succeeded, true) && is_from_server {
+            self.round_trip.note(self.began, Moment::now());
+        }
     }
 }
 
 impl Drop for Trial {
     fn drop(&mut self) {
         let time = Moment::now().since(self.began);
-        let mut state = self.timings.state.lock();
-        state.fastest = state.fastest.min(time);
-        if time < state.limit() {
-            let standing = Standing::Quick(self.shareable);
-            state.texts.put(Arc::clone(&self.sql), standing);
-        } else {
-            drop(state);
+        if time >= self.round_trip.limit() {
             self.timings.note_slow(&self.sql, time);
+        } else if self.has_succeeded {
+            let texts = &mut self.timings.state.lock().texts;
+            texts.put(Arc::clone(&self.sql), Standing::Quick(self.shareable));
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::net::call::Call;
 use crate::net::waker::Waker;
 use crate::pool::answer::Origin;
 use crate::pool::capabilities::Request;
+use crate::pool::multiplex::round_trip::RoundTrip;
 use crate::pool::ticket::{Ticket, Wakes};
 
 /// The most statements in a round.
@@ -35,6 +36,7 @@ pub(crate) struct Waiting {
     /// The number of calls that have a ticket.
     callers: AtomicU32,
     connections: usize,
+    pub(super) round_trip: Arc<RoundTrip>,
     state: Mutex<State>,
 }
 
@@ -55,6 +57,7 @@ impl Waiting {
         Waiting {
             callers: AtomicU32::new(0),
             connections: connections as usize,
+            round_trip: Arc::new(RoundTrip::new()),
             state: Mutex::new(State {
                 members: VecDeque::new(),
                 runners: 0,
