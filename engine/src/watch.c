@@ -28,6 +28,7 @@ struct observation {
 	uint64_t elections, committed, applied, log_entries, write_began, write_size;
 	struct session_totals sessions;
 	struct page_totals pages;
+	uint64_t commits, commit_entries, lost_commits;
 };
 
 struct watch_calls {
@@ -137,6 +138,9 @@ static void report(struct watch *watch, struct raft *raft, bool with_totals)
 		.log_entries = logNumEntries(raft->log),
 		.write_began = watch->write_began,
 		.write_size = watch->write_size,
+		.commits = raft->patches->commit_totals.commits,
+		.commit_entries = raft->patches->commit_totals.entries,
+		.lost_commits = raft->patches->commit_totals.lost,
 	};
 	if (with_totals) {
 		count_sessions(raft->patches->node, &watch->sessions);

@@ -68,6 +68,8 @@ fn the_metrics_are_those_of_the_manual_and_follow_the_node() {
         };
         let names = [
             "peer_up{",
+            "commits_total",
+            "commit_entries_total",
             "commit_duration_seconds_count",
             "fsync_duration_seconds_count",
             "wal_size_bytes",

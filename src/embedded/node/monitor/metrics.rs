@@ -92,7 +92,7 @@ pub(super) fn text(board: &Board, status: Option<&Status>, now: Instant) -> Stri
     text.histogram(
         "quorate_commit_duration_seconds",
         &board.commits,
-        "The time from a transaction's entry in the leader's log until it is replicated and applied.",
+        "The time from an entry of commits in the leader's log until it is replicated and applied.",
     );
     text.histogram(
         "quorate_fsync_duration_seconds",
@@ -189,8 +189,23 @@ fn peers(text: &mut Text, report: &Report) {
 }
 
 fn work(text: &mut Text, report: &Report) {
-    let totals = &report.totals;
+    let (totals, commits) = (&report.totals, &report.commits);
     for (name, value, help) in [
+        (
+            "commits_total",
+            commits.transactions,
+            "The transactions that the node has committed as a leader.",
+        ),
+        (
+            "commit_entries_total",
+            commits.entries,
+            "The entries of the log that those transactions have shared.",
+        ),
+        (
+            "commits_lost_total",
+            commits.lost,
+            "The commits that the node has given up unacknowledged, with their entry or its leadership.",
+        ),
         (
             "connections",
             totals.connections,

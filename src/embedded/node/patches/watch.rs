@@ -11,7 +11,7 @@ use crate::node_store::NodeRole;
 pub(crate) trait Watcher: Send + Sync {
     /// Called at the start, with each heartbeat, and when the node's standing has changed.
     fn observe(&self, report: Report);
-    /// A transaction of this leader was committed and applied.
+    /// An entry of this leader, with one commit or several, was committed and applied.
     fn note_commit(&self, took: Duration);
     /// A write has reached the disk.
     fn note_flush(&self, flush: Flush);
@@ -80,6 +80,7 @@ pub(crate) struct Report {
     pub(crate) writing: Option<Flush>,
     pub(crate) log: Log,
     pub(crate) totals: Totals,
+    pub(crate) commits: Commits,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -103,6 +104,16 @@ pub(crate) struct Totals {
     pub(crate) databases: u64,
     pub(crate) data_bytes: u64,
     pub(crate) wal_bytes: u64,
+}
+
+/// What the node has committed as a leader, since it was started.
+#[derive(Debug, Clone, Copy, Default)]
+#[repr(C)]
+pub(crate) struct Commits {
+    pub(crate) transactions: u64,
+    pub(crate) entries: u64,
+    /// The commits that were made in memory, and given up with their entry or the leadership.
+    pub(crate) lost: u64,
 }
 
 #[repr(C)]
@@ -130,6 +141,7 @@ struct Observation {
     write_began: u64,
     write_size: u64,
     totals: Totals,
+    commits: Commits,
 }
 
 pub(super) type Context = *const Arc<dyn Watcher>;
@@ -198,6 +210,7 @@ unsafe extern "C" fn observe(watcher: Context, seen: *const Observation) {
         }),
         log: seen.log,
         totals: seen.totals,
+        commits: seen.commits,
     });
 }
 
