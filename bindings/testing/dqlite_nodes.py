@@ -29,15 +29,16 @@ class DqliteNodes(Processes):
     def node_id(self, index):
         return index + 1
 
+    def options(self, index):
+        return [] if LATENCY_MS is None else ["--network-latency", str(LATENCY_MS)]
+
     def launch(self, index):
         """Start a node without waiting until it is a member."""
         if self.processes[index] is not None:
             raise RuntimeError(f"node {index} runs already")
         program = os.environ.get("QUORATE_PROGRAM", ROOT / "target/debug/quorate")
         command = [*self.prefix(index), program, "node", "--die-with-parent", "--id", str(self.node_id(index))]
-        command += ["--address", self.address(index), "--dir", self.directory / str(index)]
-        if LATENCY_MS is not None:
-            command += ["--network-latency", str(LATENCY_MS)]
+        command += ["--address", self.address(index), "--dir", self.directory / str(index), *self.options(index)]
         if index > 0:
             command += ["--join", ",".join(self.addresses()[:index])]
         with open(self.directory / f"{index}.log", "ab") as log:

@@ -88,7 +88,7 @@ test-damage: engine
 # Power cuts at each flush: tests/power/README.md.
 .PHONY: test-power test-power-quick
 POWER := python3 tests/power/run.py
-test-power: engine
+test-power: engine faults-judge
 	@scripts/install-deps.sh power-all
 	$(DEBUG_BUILD)
 	$(POWER) --seed $(SEED)
@@ -98,10 +98,10 @@ test-power: engine
 	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
 
 # The lives mostly wait, so they run at the same time.
-test-power-quick:
+test-power-quick: faults-judge
 	@scripts/install-deps.sh power
 	$(DEBUG_BUILD)
-	printf '%s\n' cluster alone 'rot restore' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
+	printf '%s\n' cluster alone 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
 
 # Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader

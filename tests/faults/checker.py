@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
@@ -9,6 +10,7 @@ from typing import NamedTuple
 
 # Either all values of one of these calls are stored, or none.
 ATOMIC = {"insert", "transaction", "many"}
+READS = {"read", "sum"}
 # How long calls may go on failing after the last fault, and how long a client pauses after each call, in seconds.
 RECOVERY, PAUSE = 6.0, 0.002
 
@@ -43,6 +45,14 @@ def calls(journal: Path) -> Iterator[Call]:
             begun = None
     if begun is not None:
         yield Call(*begun, ["unknown"], 0.0)
+
+
+def is_writing(journal: Path) -> bool:
+    """Report whether a client that runs has begun a write, and not ended it."""
+    with journal.open("rb") as file:
+        file.seek(max(file.seek(0, os.SEEK_END) - 256, 0))
+        words = file.read().decode().rstrip().rpartition("\n")[2].split("\t")
+    return len(words) == 3 and words[0] == "begin" and words[1] not in READS
 
 
 class Checker:
@@ -82,7 +92,7 @@ class Checker:
         failing = 0.0
         for call in journal:
             self.calls += 1
-            is_read = call.kind in ("read", "sum")
+            is_read = call.kind in READS
             if "unknown" in call.outcomes and not is_read:
                 self.unknown += 1
                 self.unknown_by_kind[name if name == "global" else call.kind] += 1

@@ -42,7 +42,7 @@ bench-cluster: build
 # For make test-all: short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'
 # Clusters of one, two and three nodes. Only on the engine are the reads with the defaults current on a starved machine too.
-QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit \
+QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit,cut-amid-commits \
 	$(if $(if $(QUORATE_LIBDQLITE),,$(wildcard target/engine)),,--readers linearizable)
 faults-quick: faults-judge
 	python3 -m unittest discover --start-directory tests/faults

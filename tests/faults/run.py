@@ -28,14 +28,18 @@ At the end other programs than the driver read the tables, and these counts must
     grown     a client that uses more and more descriptors, threads or memory
     stuck     a client whose calls all fail for six seconds, although the faults are over
 
+On the engine, each fault waits for a moment at which several writes are open, and the nodes count shared commits:
+
+    missed    no fault has met several open writes, or no commit was shared
+
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
 
 With `--linearizable` the clients have `consistency=linearizable`.
 
 With `--multiplexing` the clients have `multiplexing=on` and two connections to a server, and that in Rust has more threads.
 
-With `--exactly-once` the clients have that option and `group_commit=on`. Another process settles their tokens at the end,
-and its answers are compared with the tables like all others. No write may stay unknown:
+With `--exactly-once` the clients have that option, and `group_commit=on` for nodes that share no commits. Another process
+settles their tokens at the end, and its answers are compared with the tables like all others. No write may stay unknown:
 
     unsettled   a write whose outcome is unknown, and that has no token
 
@@ -56,11 +60,12 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from checker import RECOVERY, Checker, Found, calls
+from checker import RECOVERY, Checker, Found, calls, is_writing
+from commits import SEVERAL, has_engine
 from network import Network
 from resources import Resources, grew
 from schedule import carry_out
-from servers import ACCOUNTS, AMOUNT, DATABASES, ROOT, Servers, fillings
+from servers import ACCOUNTS, AMOUNT, DATABASES, ROOT, Dqlite, Servers, fillings
 
 DEBUG = ROOT / "target/debug"
 # How long a call may run past its time limit on a machine that is so busy, in seconds.
@@ -107,6 +112,15 @@ def read(servers: Servers) -> Found:
     return Found(written, counters, [int(total) for (total,) in servers.rows("SELECT sum(amount) FROM account")])
 
 
+def await_writes(servers: Dqlite, directory: Path) -> int:
+    """Wait up to a second for several open writes, and return their number. The fault may end a node, and its counts."""
+    servers.count_commits()
+    journals, end = list(directory.glob("journal-*")), time.monotonic() + 1
+    while (count := sum(map(is_writing, journals))) < SEVERAL and time.monotonic() < end:
+        time.sleep(0.002)
+    return count
+
+
 def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     database = DATABASES[arguments.database]
     network = Network(database.residents + database.guests)
@@ -130,10 +144,18 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
             clients[one] = start(one, url, seconds, directory, arguments)
         resources = Resources(clients)
         resources.start()
-        faults = carry_out(servers, network, arguments.seed, arguments.seconds)
+        counted = servers if isinstance(servers, Dqlite) and has_engine() else None
+        open_writes: list[int] = []
+
+        def aim() -> None:
+            if counted:
+                open_writes.append(await_writes(counted, directory))
+
+        faults = carry_out(servers, network, arguments.seed, arguments.seconds, aim)
         # The last fault takes longer if it has to wait for an election.
         ends_calmly = clients_end - time.monotonic() >= RECOVERY
         failed = [language for language, client in clients.items() if client.wait(60) != 0]
+        commits = counted.count_commits() if counted else None
         if not servers.has_transactions:
             for journal in directory.glob("journal-*"):
                 journal.write_text(re.sub(r"(?m)^(begin\tmany\t.*\nend\tunknown)=[\w-]+", r"\1", journal.read_text()))
@@ -153,6 +175,9 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     excused = checker.unknown_by_kind["many"] + checker.unknown_by_kind["global"] if not servers.has_transactions else 0
     if arguments.exactly_once and checker.unknown > excused:
         checker.fault("unsettled", f"{checker.unknown - excused} writes have no outcome and no token")
+    amid = sum(count >= SEVERAL for count in open_writes)
+    if commits and not (amid and commits.shared()):
+        checker.fault("missed", f"{amid} faults amid several writes, {commits}")
 
     print(f"{arguments.database}, seed {arguments.seed}, {arguments.seconds:g} s: {checker.calls} calls,", end=" ")
     unknown = checker.unknown + applied + not_applied
@@ -161,6 +186,8 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     print(f"  tokens: {applied} applied, {not_applied} not applied; reads without an answer: {checker.unanswered_reads}")
     print("  unknown without a token:", ", ".join(f"{kind} {count}" for kind, count in checker.unknown_by_kind.items()) or 0)
     print("  faults:", ", ".join(f"{name} {count}" for name, count in sorted(faults.items())))
+    if commits:
+        print(f"  {amid} of {len(open_writes)} faults amid several open writes, at most {max(open_writes)}; {commits}")
     for language, (_, after) in used.items():
         print(f"  {language}: {after.descriptors:.0f} descriptors, {after.threads:.0f} threads, {after.memory:.0f} MiB")
     for example in checker.examples:

@@ -46,9 +46,9 @@ def faults(servers: Servers, network: Network, index: int) -> list[Fault]:
     return found
 
 
-def carry_out(servers: Servers, network: Network, seed: int, seconds: float) -> Counter[str]:
+def carry_out(servers: Servers, network: Network, seed: int, seconds: float, aim: Callable[[], object]) -> Counter[str]:
     """Cause faults for `seconds`, and count them. Most of them hit the leader. A reset may come during another fault,
-    and the members of a dqlite cluster change all the time."""
+    and the members of a dqlite cluster change all the time. `aim` is called right before each fault."""
     chance = random.Random(seed)
     end = time.monotonic() + seconds
     done: Counter[str] = Counter()
@@ -61,6 +61,7 @@ def carry_out(servers: Servers, network: Network, seed: int, seconds: float) -> 
         index = servers.leader() if aimed or servers.processes[other] is None else other
         fault = chance.choice(faults(servers, network, index))
         lasts, also_reset = chance.uniform(0.1, 3.0), chance.random() < 0.3
+        aim()
         fault.begin()
         done[fault.name] += 1
         if also_reset:

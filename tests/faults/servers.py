@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Union
 
+from commits import MONITOR_PORT, Commits, has_engine
 from network import Network, run
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -90,6 +91,7 @@ class Dqlite(Machines, DqliteNodes):
         self.network = network
         # A node that has left returns with a new id.
         self.guest_id = self.GUEST + 1
+        self.commits = Commits()
         for index in range(self.count):
             disk = directory / str(index)
             disk.mkdir()
@@ -101,6 +103,15 @@ class Dqlite(Machines, DqliteNodes):
 
     def node_id(self, index: int) -> int:
         return self.guest_id if index == self.GUEST else index + 1
+
+    def options(self, index: int) -> list[str]:
+        return [*super().options(index), *["--monitor", f"{self.host_of(index)}:{MONITOR_PORT}"] * has_engine()]
+
+    def count_commits(self) -> Commits:
+        for index, process in enumerate(self.processes):
+            if process is not None:
+                self.commits.look(process.pid, self.host_of(index))
+        return self.commits
 
     def start(self) -> None:
         for index in range(self.GUEST):

@@ -32,7 +32,8 @@ class Journal:
             raise OSError("the journal is full")
 
     def note(self, **facts: Any) -> None:
-        """Record an `operation` that begins, a `row` that was acknowledged, or the `plan` for a cut from now on."""
+        """Record an `operation` that begins, a `row` that was acknowledged, a `call` of the crowd that begins or has ended,
+        or the `plan` for a cut from now on."""
         self.add(NOTE, data=json.dumps(facts).encode())
 
 
@@ -74,6 +75,7 @@ class Cut:
     flushed: int
     share: float
     rows: list[Any]
+    calls: list[Any]
     plan: dict[str, Any]
 
 
@@ -84,6 +86,7 @@ def cuts(path: Path, count: int) -> Iterator[Cut]:
     """
     disks = [Disk() for _ in range(count)]
     rows: list[Any] = []
+    calls: list[Any] = []
     operation, plan, number = None, {}, 0
     with path.open("rb") as journal:
         while head := journal.read(HEAD.size):
@@ -93,7 +96,7 @@ def cuts(path: Path, count: int) -> Iterator[Cut]:
             if operation and ((kind == FLUSH and disks[disk].cached) or "operation" in facts):
                 for share in (0.0, 0.5) if len(disks[disk].cached) > 1 else (0.0,):
                     number += 1
-                    yield Cut(operation, number, disks, disk, share, rows, plan)
+                    yield Cut(operation, number, disks, disk, share, rows, calls, plan)
             if kind == WRITE:
                 disks[disk].write(offset, data)
             elif kind == FLUSH:
@@ -101,3 +104,5 @@ def cuts(path: Path, count: int) -> Iterator[Cut]:
             operation, plan = facts.get("operation", operation), facts.get("plan", plan)
             if "row" in facts:
                 rows.append(facts["row"])
+            if "call" in facts:
+                calls.append(facts["call"])

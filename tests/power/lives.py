@@ -13,6 +13,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import probe
+from commits import MONITOR_PORT, Commits
+from crowd import Crowd
 from journal import Journal
 from mounts import run
 from nodes import DATABASES, ROOT, TABLE, Nodes, command, content
@@ -44,6 +47,7 @@ class Life:
     | `any_two` | whether any two of the nodes must serve, before the third starts |
     | `waits` | whether nodes 1 and 2 must wait for node 0, and say so |
     | `damaged` | whether the disk has damaged a file |
+    | `crowd` | whether the cut needs several open writes, and Porcupine judges the calls |
     | `released` | whether the database `main` has the table of a release |
     """
 
@@ -187,6 +191,37 @@ def cluster(life: Life) -> None:
     life.write(1)
 
 
+def crowd(life: Life) -> None:
+    """Many writers share commits, under one leader and through its death."""
+    life.begin(None, nodes=[[*member, "--monitor", f"127.0.0.1:{MONITOR_PORT + n}"] for n, member in enumerate(MEMBERS)])
+    nodes, commits = life.nodes, Commits()
+    for number in range(3):
+        life.start(number)
+    life.wait_for_voters()
+    with nodes.pool(probe.DATABASE) as pool:
+        for statement in probe.SCHEMA:
+            nodes.execute(pool, statement)
+
+    def shared() -> int:
+        for number, process in nodes.processes.items():
+            commits.look(process.pid, "127.0.0.1", MONITOR_PORT + number)
+        return commits.shared()
+
+    def share() -> None:
+        before, answered = shared(), clients.answered
+        nodes.wait_for("shared commits", lambda: (clients.answered > answered + 40 and shared() > before) or None)
+
+    with Crowd(life.journal, nodes) as clients:
+        life.begin("shared-commits", any_two=True, crowd=True)
+        share()
+        leader = nodes.wait_for("a leader", lambda: next((n for n, at in nodes.addresses.items() if probe.leads(at)), None))
+        life.begin("shared-election")
+        life.stop(leader, how=signal.SIGKILL)
+        share()
+        life.begin(None)
+    print(f"    the leaders have made {commits}", flush=True)
+
+
 def rot(life: Life) -> None:
     """A bit flips in the last entry, which only one other node has. It is acknowledged, and has blank sectors."""
     life.begin(None, nodes=MEMBERS)
@@ -234,6 +269,7 @@ def migrate(archive: Path, folders: list[str], life: Life) -> None:
 LIVES: dict[str, tuple[int, Callable[[Life], None]]] = {
     "alone": (1, alone),
     "cluster": (3, cluster),
+    "crowd": (3, crowd),
     "rot": (3, rot),
     "restore": (1, restore),
 }

@@ -12,10 +12,13 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT / "bindings/python/src"), str(ROOT / "bindings/testing")]
+sys.path += [str(ROOT / "tests/faults"), str(ROOT / "tests/faults/operations")]
 os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"))
 os.environ["PATH"] += ":/usr/sbin:/sbin"
 
+import crowd  # noqa: E402
 import mounts  # noqa: E402
+from commits import SEVERAL  # noqa: E402
 from journal import Cut, Journal, cuts  # noqa: E402
 from lives import LIVES, Life  # noqa: E402
 from nodes import DATABASES, TABLE, Failure, Nodes, command, content  # noqa: E402
@@ -25,7 +28,7 @@ from not_run import not_run  # noqa: E402
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc"]
 
 
-def check(cut: Cut, chance: random.Random) -> list[str]:
+def check(cut: Cut, chance: random.Random, counts: Counter[str]) -> list[str]:
     """Start the machines after a cut, and fail unless they serve all rows. Return what the nodes have said."""
     plan = cut.plan
     if plan.get("again"):
@@ -51,6 +54,8 @@ def check(cut: Cut, chance: random.Random) -> list[str]:
                     raise Failure(f"{database} is corrupt: {verdict}")
                 if plan.get("released") and database == "main" and len(nodes.select(pool, "SELECT 1 FROM fruit")) != 2:
                     raise Failure("the rows of the release are lost")
+        if plan.get("crowd"):
+            counts.update(crowd.check(cut.calls, nodes))
         for number in late:
             nodes.launch(number, plan["nodes"][number])
         nodes.wait_until_ready()
@@ -69,9 +74,13 @@ def choose(journal: Path, count: int, options: argparse.Namespace) -> dict[str, 
     numbers = defaultdict(list)
     for cut in cuts(journal, count):
         if not options.operations or cut.operation in options.operations:
-            numbers[cut.operation].append(cut.number)
+            found = numbers[cut.operation]
+            if not cut.plan.get("crowd") or len(crowd.open_writes(cut.calls)) >= SEVERAL:
+                found.append(cut.number)
     chance = random.Random(options.seed)
     for operation, found in numbers.items():
+        if not found:
+            raise Failure(f"no cut of {operation} has several open writes")
         numbers[operation] = chance.sample(found, min(len(found), options.cuts or len(found)))
         print(f"    {operation}: {len(numbers[operation])} of {len(found)} cuts", flush=True)
     return numbers
@@ -95,7 +104,7 @@ def try_life(name: str, options: argparse.Namespace, counts: Counter[str]) -> No
         with mounts.after(cut, options.file_system, chance):
             left = ", ".join(sorted(f"{file} ({file.stat().st_size})" for file in Path().glob("disk*/*/data/*")))
             try:
-                counts["with a torn write"] += any("is incomplete" in text for text in check(cut, chance))
+                counts["with a torn write"] += any("is incomplete" in text for text in check(cut, chance, counts))
             except Failure as failure:
                 counts["failed"] += 1
                 print(f"FAILED: cut {cut.number}, in {cut.operation}: {failure}\n    it has left {left}", flush=True)

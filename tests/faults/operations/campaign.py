@@ -13,9 +13,14 @@ from collections import Counter
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from pathlib import Path
 
+import strikes
 from events import EVENTS
 from machines import Build
 from one_run import SIZES, Result, live, plan
+
+# isort: split
+# `machines` has made this one importable.
+from commits import has_engine
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -36,6 +41,13 @@ def report(result: Result) -> str:
     return "\n".join(lines + [f"  the logs and the directories are in {result.folder}"] * bool(result.failures))
 
 
+def answers(results: list[Result]) -> Counter[str]:
+    found: Counter[str] = Counter()
+    for result in results:
+        found.update(result.answers)
+    return found
+
+
 def summary(results: list[Result], seconds: float) -> str:
     calls, events, actions, excused = (
         sum((getattr(result, name) for result in results), Counter[str]()) for name in ("calls", "events", "actions", "excused")
@@ -46,7 +58,9 @@ def summary(results: list[Result], seconds: float) -> str:
             f"{len(results)} runs in {seconds:.0f} s: {sum(calls.values())} calls, {sum(events.values())} events",
             f"  runs by nodes: {listed(Counter(f'{result.plan.size}:' for result in results))}",
             f"  calls: {listed(calls)}",
+            f"  answered writes: {listed(answers(results))}",
             f"  events: {listed(events)}",
+            *(f"  {line}" for line in strikes.describe(one for result in results for one in result.strikes)),
             f"  operator: {listed(actions)}",
             f"  acknowledged writes that were allowed to go: {listed(excused)}",
             f"  runs with failures: {listed(failures)}",
@@ -74,7 +88,8 @@ def parse() -> argparse.Namespace:
 def main() -> int:
     arguments = parse()
     programs, libraries = (arguments.prefix / name if arguments.prefix else ROOT / "target/debug" for name in ("bin", "lib"))
-    build = Build(programs.absolute() / "quorate", libraries.absolute() / "libquorate.so", arguments.package.absolute())
+    shares = has_engine() and not arguments.prefix
+    build = Build(programs.absolute() / "quorate", libraries.absolute() / "libquorate.so", arguments.package.absolute(), shares)
     began, seeds = time.monotonic(), itertools.count(arguments.seed)
     results: list[Result] = []
 
@@ -92,7 +107,10 @@ def main() -> int:
     print(summary(results, time.monotonic() - began))
     for one in jobs:
         one.result()
-    return int(any(result.failures for result in results))
+    missed = strikes.misses([one for result in results for one in result.strikes], answers(results))
+    for path in missed:
+        print(f"FAILED: {path}")
+    return int(bool(missed) or any(result.failures for result in results))
 
 
 if __name__ == "__main__":

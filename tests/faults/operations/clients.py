@@ -45,6 +45,10 @@ class Clients:
         """Let the clients work on the present members of the cluster."""
         self.order(self.cluster.url(seconds=1))
 
+    def rush(self) -> None:
+        """Let them work without pauses, so that writes wait for each other and share commits."""
+        self.order(f"rush {self.cluster.url(seconds=1)}")
+
     def pause(self) -> None:
         """Return when no call is running."""
         self.order("")

@@ -10,16 +10,20 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import disks
+import probe
 from ledger import destroyed
 from machines import Machine
 from manual import Operator
 from network import run
+from strikes import CUT, Strike, open_at
 
 LARGE_WRITE = "INSERT OR REPLACE INTO large VALUES (1, randomblob(2000000))"
 # So many large writes close a segment of 8 MiB, and use up the three that a node has reserved.
 FILL_SEGMENT, FILL_RESERVE = 5, 16
 # Long enough for an election at raft's own pace, in seconds.
 ELECTION = 8.0
+# How often a fault is repeated that has missed the commits in flight, and how long it waits for shared ones, in seconds.
+ATTEMPTS, RUN_UP = 3, 5.0
 
 Damage = Callable[[Machine, list[disks.Piece]], tuple[str, list[disks.Piece]]]
 
@@ -131,14 +135,86 @@ class Event:
             self.leave_behind(victim)
             self.cluster.note(f"{victim}: {put_back(victim, [])[0]}")
 
+    def amid_commits(self, event: str, fault: Callable[[Machine], int], repair: Callable[[Machine], object]) -> None:
+        """Cause a fault while the clients rush, and count what it has met. Both get the leader; `fault` returns its time."""
+        cluster, operator = self.cluster, self.operator
+        for _ in range(ATTEMPTS):
+            leader, commits = operator.leader, cluster.count_commits()
+            shared, lost, end = commits.shared(), commits.total("lost"), time.monotonic() + RUN_UP
+            self.clients.rush()
+            operator.wait_for_writes(50)
+            while cluster.build.shares_commits and cluster.count_commits().shared() == shared and time.monotonic() < end:
+                time.sleep(0.05)
+            moment = fault(leader)
+            self.clients.work()
+            repair(leader)
+            if not cluster.build.shares_commits:
+                return
+            operator.restore_service()
+            # The writes that were open are in the journal then.
+            self.clients.pause()
+            cluster.count_commits()
+            open_writes = open_at(moment, self.clients.calls())
+            strike = Strike(event, open_writes, commits.shared() - shared, commits.total("lost") - lost)
+            cluster.note(str(strike))
+            operator.strikes.append(strike)
+            self.clients.work()
+            if strike.has_hit():
+                return
+
+    def kill_amid_commits(self) -> None:
+        def kill(leader: Machine) -> int:
+            moment = time.monotonic_ns()
+            for machine in [leader, *self.cluster.others(leader) * kills_all]:
+                self.cluster.stop(machine)
+            return moment
+
+        kills_all, pause = self.maybe(0.3), self.chance.uniform(0, 2)
+        self.amid_commits("kill-amid-commits", kill, lambda _: time.sleep(pause))
+
+    def transfer_amid_commits(self) -> None:
+        def transfer(leader: Machine) -> int:
+            self.cluster.note(f"takes the leadership from {leader}")
+            moment = time.monotonic_ns()
+            self.cluster.sql(".transfer")
+            return moment
+
+        self.amid_commits("transfer-amid-commits", transfer, lambda _: None)
+
+    def cut_amid_commits(self) -> None:
+        """Let only clients reach the leader, writers too. So it makes commits in memory that it must give up."""
+
+        def cut(leader: Machine) -> int:
+            self.cluster.note(f"cuts {leader} off from the other nodes")
+            network.firewall(leader.index, [machine.index for machine in self.cluster.others(leader)], rejects)
+            return time.monotonic_ns()
+
+        def repair(leader: Machine) -> None:
+            self.operator.wait("another leader", lambda: any(probe.leads(one.address) for one in self.cluster.others(leader)))
+            self.operator.wait_for_writes(10)
+            self.cluster.note("removes the firewall")
+            network.remove_firewall(leader.index)
+
+        network, rejects = self.cluster.network, self.maybe(0.5)
+        self.amid_commits(CUT, cut, repair)
+
     def full_disk(self) -> None:
-        victim = self.victim()
-        self.cluster.note(f"fills the disk of {victim}")
-        victim.fill_disk()
-        all(self.cluster.sql(LARGE_WRITE) for _ in range(FILL_RESERVE))
-        time.sleep(self.chance.uniform(0, 2))
-        self.cluster.note("makes room")
-        victim.make_room()
+        def fill(_: Machine) -> int:
+            self.cluster.note(f"fills the disk of {victim}")
+            victim.fill_disk()
+            for _write in range(FILL_RESERVE):
+                moment = time.monotonic_ns()
+                if not self.cluster.sql(LARGE_WRITE):
+                    break
+            return moment
+
+        def make_room(_: Machine) -> None:
+            time.sleep(pause)
+            self.cluster.note("makes room")
+            victim.make_room()
+
+        victim, pause = self.victim(), self.chance.uniform(0, 2)
+        self.amid_commits("full-disk", fill, make_room)
         if self.maybe(0.5):
             self.operator.wait_for_writes(10)
             self.cluster.stop(victim)
@@ -253,6 +329,9 @@ EVENTS: dict[str, tuple[Callable[[Event], None], int, int]] = {
     "old-image": (Event.old_image, 1, 1),
     "full-disk": (Event.full_disk, 1, 2),
     "kill-in-large-write": (Event.kill_in_large_write, 1, 2),
+    "kill-amid-commits": (Event.kill_amid_commits, 1, 1),
+    "transfer-amid-commits": (Event.transfer_amid_commits, 3, 1),
+    CUT: (Event.cut_amid_commits, 3, 2),
     "restart-of-all": (Event.restart_of_all, 1, 1),
     "leader-behind-drop": (Event.leader_behind_drop, 2, 1),
     "leader-behind-reject": (Event.leader_behind_reject, 2, 1),

@@ -1,4 +1,7 @@
-"""Has Porcupine judge the calls. Each key is a set, to which a write adds a value and which a read returns whole."""
+"""Has Porcupine judge the calls. Each key is a set, to which a write adds a value and which a read returns whole.
+
+The answer to a write may show the size of the set too. So a row, a count or an error that rests on a lost commit is illegal.
+"""
 
 from __future__ import annotations
 
@@ -15,23 +18,38 @@ JUDGE = Path(__file__).resolve().parents[3] / "target/faults/porcupine"
 COPY = "copy"
 
 
-def operation(client: str, kind: str, values: Iterable[str], begin: int, end: int | None) -> dict[str, object]:
-    return {"client": client, "kind": kind, "values": sorted(values), "begin": begin, "end": end}
+def operation(
+    client: str, kind: str, values: Iterable[str], begin: int, end: int | None, size: int | None = None
+) -> dict[str, object]:
+    return {"client": client, "kind": kind, "values": sorted(values), "begin": begin, "end": end, "size": size}
 
 
 def operations(calls: Sequence[Call], losses: Iterable[Loss]) -> list[dict[str, object]]:
     """Return the history of one key. A refused write has no effect, and a read without an answer says nothing."""
     found = []
     for call in calls:
-        if call.kind == "write" and call.outcome != "refused":
-            found.append(operation(call.client, "add", call.values, call.begin, call.end if call.outcome == "ok" else None))
-        elif call.outcome == "ok":
-            found.append(operation(call.client, "read", call.values, call.begin, call.end))
+        if call.outcome == "ok":
+            kind = "add" if call.kind == "write" else "read"
+            found.append(operation(call.client, kind, call.values, call.begin, call.end, call.found))
+            continue
+        if call.found is not None:
+            found.append(operation(call.client, "reach", [], call.begin, call.end, call.found))
+        if call.kind == "write" and call.outcome == "unknown":
+            found.append(operation(call.client, "add", call.values, call.begin, None))
     written = {call.values[0] for call in calls if call.kind == "write"}
     for loss in losses:
         if loss.values & written:
             found.append(operation("operator", "lose", loss.values & written, loss.moment, loss.moment))
     return found
+
+
+def final_reads(calls: Iterable[Call], stored: Iterable[str], begin: int, end: int) -> list[Call]:
+    """Return a read of each key that was written, from the values of a copy."""
+    keys = {call.values[0]: call.key for call in calls if call.kind == "write"}
+    sets: dict[int, list[str]] = defaultdict(list, {key: [] for key in keys.values()})
+    for value in stored:
+        sets[keys.get(value, 0)].append(value)
+    return [Call("operator", COPY, key, values, "ok", begin, end) for key, values in sets.items()]
 
 
 def judge(calls: Iterable[Call], losses: Sequence[Loss], pictures: Path) -> list[tuple[int, Failure]]:

@@ -23,6 +23,12 @@ class Call(NamedTuple):
     outcome: str
     begin: int
     end: int
+    # How a write was sent, and the size of its set without it, if an answer has shown that. After a failure it is a minimum.
+    form: str = ""
+    found: int | None = None
+
+    def is_answered(self) -> bool:
+        return self.outcome == "ok" or self.found is not None
 
 
 class Loss(NamedTuple):

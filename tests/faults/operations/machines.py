@@ -16,6 +16,7 @@ import probe
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
+from commits import MONITOR_PORT, Commits
 from network import Network, run
 
 # How long anything that has to happen may take, in seconds. A run that passes never waits for that long.
@@ -36,6 +37,8 @@ class Build(NamedTuple):
     library: Path
     # The folder with the Python package.
     package: Path
+    # Whether its nodes share commits, and count them.
+    shares_commits: bool
 
 
 class Machine:
@@ -100,6 +103,7 @@ class Cluster:
         self.machines = [Machine(index, self.network, folder) for index in range(self.writers_machine)]
         self.members = self.machines[:size]
         self.began = time.monotonic()
+        self.commits = Commits()
 
     def note(self, text: str) -> None:
         """Add to the record of what was done and seen."""
@@ -135,6 +139,7 @@ class Cluster:
         command = [*self.network.prefix(machine.index), str(self.build.program), "node", "--die-with-parent", *self.options]
         command += ["--address", machine.address, "--dir", str(machine.directory)]
         command += ["--join", ",".join(other.address for other in join)] if join else []
+        command += ["--monitor", f"{self.network.host(machine.index)}:{MONITOR_PORT}"] * self.build.shares_commits
         with machine.log.open("a") as log:
             print(f"--- started at {time.monotonic() - self.began:.1f}", file=log, flush=True)
             machine.log_start = log.tell()
@@ -159,6 +164,12 @@ class Cluster:
 
     def leader(self) -> Machine | None:
         return next((member for member in self.members if member.runs() and probe.leads(member.address)), None)
+
+    def count_commits(self) -> Commits:
+        for machine in self.members:
+            if machine.process is not None and self.build.shares_commits:
+                self.commits.look(machine.process.pid, self.network.host(machine.index))
+        return self.commits
 
     def end(self, keep_disks: bool) -> None:
         self.stop_all()

@@ -14,6 +14,7 @@ from clients import Clients
 from ledger import Ledger, cut_by_salvage, left_by_recover
 from machines import PATIENCE, Cluster, Machine, Stuck
 from probe import Copy
+from strikes import Strike
 
 # What a node says if it needs more than another start.
 ASKS_FOR_HELP = re.compile(r"quorate salvage|quorate recover|empty directory|move the directory away")
@@ -37,6 +38,7 @@ class Operator:
         self.intact: dict[Machine, list[disks.Piece]] = {}
         self.endings: Counter[Machine] = Counter()
         self.actions: Counter[str] = Counter()
+        self.strikes: list[Strike] = []
         self.mark = 0
 
     def wait(self, what: str, condition: Callable[[], object]) -> None:

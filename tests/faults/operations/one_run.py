@@ -6,7 +6,7 @@ import random
 import shutil
 import tempfile
 import time
-from collections import Counter, defaultdict
+from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
@@ -18,6 +18,7 @@ from ledger import Call, Failure, compare
 from machines import Build, Cluster, Stuck
 from manual import Operator
 from probe import Copy
+from strikes import Strike
 
 SIZES = [1, 2, 3, 5, 3]
 EVENTS_OF_A_RUN = 4
@@ -40,6 +41,9 @@ class Result:
     events: Counter[str] = field(default_factory=Counter)
     actions: Counter[str] = field(default_factory=Counter)
     excused: Counter[str] = field(default_factory=Counter)
+    # The writes by their form, if they were answered. For `constraint`, only the errors count.
+    answers: Counter[str] = field(default_factory=Counter)
+    strikes: list[Strike] = field(default_factory=list)
     # Each with the event in which it came.
     failures: list[tuple[str, Failure]] = field(default_factory=list)
     folder: Path | None = None
@@ -60,7 +64,7 @@ class Run:
     def __init__(self, plan: Plan, operator: Operator) -> None:
         self.plan, self.operator = plan, operator
         self.cluster, self.clients, self.ledger = operator.cluster, operator.clients, operator.ledger
-        self.result = Result(plan, actions=operator.actions)
+        self.result = Result(plan, actions=operator.actions, strikes=operator.strikes)
         # When each event began.
         self.times = [(0, "the start")]
         # The operator's reads of the copies.
@@ -79,12 +83,7 @@ class Run:
         copy = copies[str(self.operator.leader)]
         if not copy.flaw:
             self.fail(self.ledger.audit(self.clients.calls(), copy))
-            keys = {call.values[0]: call.key for call in self.clients.calls() if call.kind == "write"}
-            sets: dict[int, list[str]] = defaultdict(list, {key: [] for key in keys.values()})
-            for value in copy.debits:
-                sets[keys.get(value, 0)].append(value)
-            end = time.monotonic_ns()
-            self.reads += [Call("operator", history.COPY, key, values, "ok", begin, end) for key, values in sets.items()]
+            self.reads += history.final_reads(self.clients.calls(), copy.debits, begin, time.monotonic_ns())
         return copy
 
     def carry_out(self) -> None:
@@ -118,6 +117,9 @@ class Run:
             last = max((call.begin for call in calls if call.key == key and call.kind == "write"), default=0)
             self.result.failures.append((max(entry for entry in self.times if entry[0] <= last)[1], failure))
         self.result.calls.update(f"{call.kind} {call.outcome}" for call in calls)
+        for call in calls:
+            if call.kind == "write":
+                self.result.answers[call.form] += call.found is not None if call.form == "constraint" else call.outcome == "ok"
         acknowledged = {call.values[0] for call in calls if call.kind == "write" and call.outcome == "ok"}
         for loss in self.ledger.losses:
             self.result.excused[loss.reason] += len(loss.values & acknowledged)

@@ -22,7 +22,7 @@ SILENCE = 3.0
 # Each write of a client is a row of `debit` and, in the same transaction, one of `credit`.
 SCHEMA = [
     "CREATE TABLE IF NOT EXISTS credit (value TEXT)",
-    "CREATE TABLE IF NOT EXISTS debit (key INTEGER, value TEXT, filling BLOB)",
+    "CREATE TABLE IF NOT EXISTS debit (key INTEGER, value TEXT, filling BLOB NOT NULL)",
     "CREATE INDEX IF NOT EXISTS by_key ON debit (key)",
     "CREATE TRIGGER IF NOT EXISTS book AFTER INSERT ON debit BEGIN INSERT INTO credit VALUES (new.value); END",
     "CREATE TABLE IF NOT EXISTS large (id INTEGER PRIMARY KEY, content BLOB)",

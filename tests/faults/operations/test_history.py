@@ -10,8 +10,8 @@ from history import COPY, judge
 from ledger import Call, Loss
 
 
-def write(value: str, begin: int, end: int, outcome: str = "ok") -> Call:
-    return Call("w", "write", 0, [value], outcome, begin, end)
+def write(value: str, begin: int, end: int, outcome: str = "ok", found: int | None = None) -> Call:
+    return Call("w", "write", 0, [value], outcome, begin, end, found=found)
 
 
 def read(values: str, begin: int, end: int, kind: str = "default", outcome: str = "ok") -> Call:
@@ -48,6 +48,17 @@ class Histories(unittest.TestCase):
         self.assertEqual(faulty(unknown, read("", 3, 4), read("a", 5, 6)), [])
         self.assertEqual(faulty(unknown, read("a", 3, 4), read("", 7, 8, COPY)), ["default"])
 
+    def test_no_answer_to_a_write_shows_a_commit_that_is_lost(self) -> None:
+        unknown = write("a", 1, 9, "unknown")
+        for outcome, own in [("ok", "b"), ("refused", ""), ("unknown", "")]:
+            shows = write("b", 2, 3, outcome, found=1)
+            self.assertEqual(faulty(unknown, shows, read("a" + own, 10, 11, COPY)), [])
+            self.assertEqual(faulty(unknown, shows, read(own, 10, 11, COPY)), ["all"])
+
+    def test_two_writes_do_not_both_come_first(self) -> None:
+        self.assertEqual(faulty(write("a", 1, 4, found=1), write("b", 2, 3, found=0)), [])
+        self.assertEqual(faulty(write("a", 1, 4, found=0), write("b", 2, 3, found=0)), ["all"])
+
     def test_many_unknown_writes_that_nobody_saw_cost_nothing(self) -> None:
         unknown = [write(str(number), 1, 2, "unknown") for number in range(100)]
         self.assertEqual(faulty(*unknown, write("a", 3, 4), read("", 5, 6)), ["default"])
@@ -58,3 +69,4 @@ class Histories(unittest.TestCase):
         self.assertEqual(faulty(*calls, read("a", 5, 6), lost="b"), ["default"])
         self.assertEqual(faulty(*calls, read("ab", 60, 61), lost="b"), ["default"])
         self.assertEqual(faulty(*calls, read("", 60, 61), lost="b"), ["default"])
+        self.assertEqual(faulty(write("a", 1, 9, "unknown"), write("b", 2, 3, "refused", found=1), lost="a"), [])

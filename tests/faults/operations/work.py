@@ -1,0 +1,104 @@
+"""The calls of a client. Each write adds one value to the set of a key, and most tell how large they have found that set."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import quorate
+from ledger import Call
+
+# All clients use the same key for so many nanoseconds, which keeps the sets small.
+KEY_TIME = 500_000_000
+SIZE = "SELECT count(*) FROM debit WHERE key = ?1"
+INSERT = "INSERT INTO debit VALUES (?1, ?2, zeroblob(200))"
+# NULL violates a constraint.
+INSERT_UNLESS_GROWN = f"INSERT INTO debit VALUES (?1, ?2, CASE WHEN ({SIZE}) <= ?3 THEN zeroblob(200) END)"
+INSERT_RETURNING = f"INSERT INTO debit VALUES (?1, ?2, zeroblob(200 + ({SIZE}))) RETURNING length(filling) - 200"
+READ = "SELECT coalesce(group_concat(value, ' '), '') FROM debit WHERE key = ?"
+
+
+def outcome_of(error: quorate.Error) -> str:
+    return "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused"
+
+
+class Write:
+    """One write, in each of its forms. `found` is the size of the set that an answer has shown, even if the write fails."""
+
+    def __init__(self, pool: quorate.Pool, key: int, value: str) -> None:
+        self.pool, self.key, self.value = pool, key, value
+        self.found: int | None = None
+        # Whether the write itself may have been sent.
+        self.is_sent = True
+
+    def autocommit(self) -> None:
+        self.pool.exec(INSERT, (self.key, self.value))
+
+    def returning(self) -> None:
+        (self.found,) = self.pool.query_row(INSERT_RETURNING, (self.key, self.value))
+
+    def constraint(self) -> None:
+        """The error shows a commit that came after the read, and so is probably still in flight."""
+        self.is_sent = False
+        (size,) = self.pool.query_row(SIZE, (self.key,))
+        self.is_sent = True
+        try:
+            self.pool.exec(INSERT_UNLESS_GROWN, (self.key, self.value, size))
+        except quorate.IntegrityError:
+            self.found = size + 1
+            raise
+
+    def string(self) -> None:
+        self.pool.exec(f"BEGIN IMMEDIATE; INSERT INTO debit VALUES ({self.key}, '{self.value}', zeroblob(200)); COMMIT")
+
+    def batch(self) -> None:
+        statements: list[tuple[str, Any]] = [(SIZE, (self.key,)), (INSERT, (self.key, self.value))]
+        begin, size, insert, commit = self.pool.send_batch([("BEGIN IMMEDIATE", ()), *statements, ("COMMIT", ())])
+        # An INSERT behind a BEGIN that has failed is a transaction of its own.
+        is_whole = not isinstance(begin, quorate.Error)
+        if is_whole and isinstance(size, list):
+            self.found = size[0][0]
+        for answer in [insert, commit] if is_whole else [insert]:
+            if isinstance(answer, quorate.Error):
+                raise answer
+
+    def interactive(self) -> None:
+        with self.pool.transaction("immediate") as connection:
+            self.is_sent = False
+            self.found = connection.execute(SIZE, (self.key,)).fetchall()[0][0]
+            connection.execute(INSERT, (self.key, self.value))
+            self.is_sent = True
+
+
+FORMS: dict[str, Callable[[Write], None]] = {
+    form.__name__: form
+    for form in (Write.autocommit, Write.returning, Write.constraint, Write.string, Write.batch, Write.interactive)
+}
+
+
+def next_write(client: str, numbers: Iterator[int], chance: random.Random) -> Call:
+    """Return a write that begins now, and has no outcome yet."""
+    begin = time.monotonic_ns()
+    value = f"#{client}-{next(numbers):06}#"
+    return Call(client, "write", begin // KEY_TIME, [value], "unknown", begin, begin, chance.choice(list(FORMS)))
+
+
+def write(pool: quorate.Pool, call: Call) -> Call:
+    attempt, outcome = Write(pool, call.key, call.values[0]), "ok"
+    try:
+        FORMS[call.form](attempt)
+    except quorate.Error as error:
+        outcome = outcome_of(error) if attempt.is_sent else "refused"
+    return call._replace(outcome=outcome, end=time.monotonic_ns(), found=attempt.found)
+
+
+def read(pool: quorate.Pool, client: str, kind: str, chance: random.Random) -> Call:
+    begin = time.monotonic_ns()
+    key = begin // KEY_TIME - (chance.random() < 0.2)
+    try:
+        values, outcome = pool.query_row(READ, (key,))[0].split(), "ok"
+    except quorate.Error as error:
+        values, outcome = [], outcome_of(error)
+    return Call(client, kind, key, values, outcome, begin, time.monotonic_ns())
