@@ -75,14 +75,14 @@ class Row(NamedTuple):
 
 
 @contextmanager
-def delayed(address: str, milliseconds: int = 1) -> Iterator[str]:
-    """Yield the address of a relay to a server, with this round trip."""
+def delayed(address: str, milliseconds: int = 1, of_requests: int = 0) -> Iterator[str]:
+    """Yield the address of a relay to a server, which holds its replies back for so long, and requests for `of_requests`."""
     program, (host, port) = TARGET / "peers/delay", address.rsplit(":", 1)
     # An earlier relay may be running.
     program.unlink(missing_ok=True)
     run(os.environ.get("CC", "cc"), "-O2", "-Wall", "-Wextra", "-o", program, HERE / "delay.c")
     own = str(int(port) + 1000 + milliseconds)
-    command: list[Any] = [program, host, own, port, str(milliseconds)]
+    command: list[Any] = [program, host, own, port, str(milliseconds), str(of_requests)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as relay:
         if not relay.stdout or not relay.stdout.readline():
             raise RuntimeError("the relay has not started")

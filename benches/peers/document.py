@@ -63,14 +63,11 @@ def table(corner: str, cells: Iterable[tuple[str, str, str]]) -> str:
 
 
 def many_writers(page: Path, quick: bool) -> str:
-    figures = list(writers.measure(program("go")[0], 1 if quick else 5))
-    if failed := [one for one in figures if one.errors]:
-        sys.exit(f"calls have failed, so their rate says nothing: {failed}")
-    page.with_name("writers.svg").write_text(writers.chart(figures))
-    cells = []
-    for one in figures:
-        cells.append((str(one.writers), writers.NAMES.get(one.driver, one.driver), f"{one.rate:,.0f} ({one.p99_ms:,.0f} ms)"))
-    return table("writers", cells)
+    figures = writers.measure(1, 0.1) if quick else writers.measure()
+    if failures := figures.failures():
+        sys.exit(f"calls have failed, so their rate says nothing: {failures}")
+    page.with_name("writers.svg").write_text(figures.chart())
+    return figures.tables()
 
 
 def beside_sqlite(page: Path, quick: bool) -> str:
@@ -174,6 +171,9 @@ def main() -> None:
     parser.add_argument("--trial", metavar="COPY", type=Path, help="take a rough look, and write it into this copy of the page")
     asked = parser.parse_args()
     parts, page = asked.parts or list(PARTS), asked.trial or ROOT / "docs/performance.md"
+    if not asked.parts and not os.environ.get("RQLITED"):
+        print("the part writers is left out: it needs RQLITED", file=sys.stderr)
+        parts.remove("writers")
     for part in parts:
         if part not in PARTS:
             parser.error(f"unknown part {part}")
@@ -181,14 +181,18 @@ def main() -> None:
     os.environ["QUORATE_PROGRAM"] = str(PREFIX / "bin/quorate")
     # Everything is built before anything is measured.
     build_library()
-    needs = {"embedded": list(LANGUAGES), "writers": ["go"], "callers": list(LANGUAGES)}
+    needs = {"embedded": list(LANGUAGES), "callers": list(LANGUAGES)}
     for language in {one for part in parts for one in needs.get(part, [part])} & set(LANGUAGES):
         program(language)
+    if "writers" in parts:
+        writers.build()
     clock = Clock()
     for part in [] if asked.build else parts:
         measured = PARTS[part](page, asked.trial is not None)
         before, after = around(page, part)
-        source = f"`make bench-docs PARTS={part}`: {output(PREFIX / 'bin/quorate', '--version').strip()}, {machine()}."
+        option, peer = (" RQLITED=PATH", f", {writers.rqlite_version()}") if part == "writers" else ("", "")
+        version = output(PREFIX / "bin/quorate", "--version").strip()
+        source = f"`make bench-docs PARTS={part}{option}`: {version}{peer}, {machine()}."
         page.write_text(f"{before}\n{measured}\n\n{source}\n\n{after}", "utf-8")
         clock.done(part)
 

@@ -5,7 +5,6 @@
 - Each workload at ten times its usual size, divided by ten times the usual one: time and memory must not grow faster.
 - What reading Picodata's topology costs the worker of a pool.
 - The first write after the death of a leader, beside the election.
-- INSERTs from many writers on three nodes, beside go-dqlite: see writers.py.
 """
 
 import json
@@ -18,7 +17,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import writers
 from build import ENVIRONMENT
 from servers import ROOT, running
 
@@ -114,12 +112,6 @@ def failover(quick):
     yield row("after the death of dqlite's leader", "first acknowledged write", text, found, later <= AFTER_ELECTION)
 
 
-def many_writers(commands: dict[str, list[Path]], quick: bool) -> Iterator[dict[str, Any]]:
-    if "go" in commands:
-        for one in writers.measure(commands["go"][0], 2 if quick else 7):
-            yield row("INSERTs on three nodes", f"{one.writers} writers, {one.driver}", str(one), one._asdict())
-
-
 def measure(commands, quick, clock):
     """Return all rows, measured one after the other."""
     rows = []
@@ -127,7 +119,6 @@ def measure(commands, quick, clock):
         "idle connections": idle(commands),
         "growth": growth(commands, quick),
         "loss of a leader": failover(quick),
-        "many writers": many_writers(commands, quick),
         "topology": topology(),
     }.items():
         rows += found

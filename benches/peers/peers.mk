@@ -12,7 +12,14 @@ bench-many-rows: bindings-prefix
 	@scripts/install-deps.sh peers
 	python3 benches/peers/many_rows.py $(ARGUMENTS)
 
-# Writes the tables of docs/performance.md. PARTS chooses among them, and ARGUMENTS are those of document.py.
+# Concurrent writes beside rqlite: RQLITED is its program, of version 8, and ARGUMENTS are those of writers.py.
+.PHONY: bench-writers
+bench-writers: engine
+	@scripts/install-deps.sh peers
+	@scripts/install-deps.sh faults
+	python3 benches/peers/writers.py $(ARGUMENTS)
+
+# Writes the tables of docs/performance.md. PARTS chooses among them, and ARGUMENTS are those of document.py. The part writers needs RQLITED.
 .PHONY: bench-docs
 bench-docs: engine
 	@scripts/install-deps.sh peers
