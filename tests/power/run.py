@@ -26,6 +26,8 @@ from not_run import not_run  # noqa: E402
 
 # The end of the first process there ends all others, and with them the mounts.
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc"]
+# The cuts of each operation unless `--cuts` is given, for a life whose flushes are many and alike.
+SAMPLES = {"crowd": 30}
 
 
 def check(cut: Cut, chance: random.Random, counts: Counter[str]) -> list[str]:
@@ -69,7 +71,7 @@ def check(cut: Cut, chance: random.Random, counts: Counter[str]) -> list[str]:
     return said
 
 
-def choose(journal: Path, count: int, options: argparse.Namespace) -> dict[str, list[int]]:
+def choose(journal: Path, count: int, most: int | None, options: argparse.Namespace) -> dict[str, list[int]]:
     """Return the numbers of the cuts to try, by their operations."""
     numbers = defaultdict(list)
     for cut in cuts(journal, count):
@@ -81,7 +83,7 @@ def choose(journal: Path, count: int, options: argparse.Namespace) -> dict[str, 
     for operation, found in numbers.items():
         if not found:
             raise Failure(f"no cut of {operation} has several open writes")
-        numbers[operation] = chance.sample(found, min(len(found), options.cuts or len(found)))
+        numbers[operation] = chance.sample(found, min(len(found), most or len(found)))
         print(f"    {operation}: {len(numbers[operation])} of {len(found)} cuts", flush=True)
     return numbers
 
@@ -95,7 +97,7 @@ def try_life(name: str, options: argparse.Namespace, counts: Counter[str]) -> No
         live(life)
         life.begin(None)
         os.close(life.journal.descriptor)
-    chosen = choose(path, count, options)
+    chosen = choose(path, count, options.cuts or SAMPLES.get(name), options)
     for cut in cuts(path, count):
         if cut.number not in chosen.get(cut.operation, ()):
             continue

@@ -164,7 +164,7 @@ class Operator:
                 cluster.start(machine)
         self.wait("a complete cluster", self.is_complete)
         # The tables are gone if no disk has held them.
-        self.wait("the tables", lambda: cluster.sql("BEGIN", *probe.SCHEMA, "COMMIT"))
+        self.wait("the tables", lambda: cluster.sql("BEGIN IMMEDIATE", *probe.SCHEMA, "COMMIT"))
         self.clients.work()
         now, everyone = time.monotonic_ns(), self.clients.processes.keys()
         self.wait("a call of each client", lambda: everyone <= {call.client for call in self.clients.served_since(now)})
