@@ -18,7 +18,9 @@ from network import run
 from strikes import CUT, Strike, open_at
 
 LARGE_WRITE = "INSERT OR REPLACE INTO large VALUES (1, randomblob(2000000))"
-# So many large writes close a segment of 8 MiB, and use up the three that a node has reserved.
+# As much in commits that are small enough to share an entry with those of the clients.
+SHARED_WRITES = 10 * ["INSERT OR REPLACE INTO large VALUES (2, randomblob(200000))"]
+# So many times 2 MB close a segment of 8 MiB, and use up the three that a node has reserved.
 FILL_SEGMENT, FILL_RESERVE = 5, 16
 # Long enough for an election at raft's own pace, in seconds.
 ELECTION = 8.0
@@ -199,12 +201,14 @@ class Event:
         self.amid_commits(CUT, cut, repair)
 
     def full_disk(self) -> None:
-        def fill(_: Machine) -> int:
+        def fill(leader: Machine) -> int:
+            nonlocal victim
+            victim = leader if hits_leader else victim
             self.cluster.note(f"fills the disk of {victim}")
             victim.fill_disk()
             for _write in range(FILL_RESERVE):
                 moment = time.monotonic_ns()
-                if not self.cluster.sql(LARGE_WRITE):
+                if not self.cluster.sql(*SHARED_WRITES):
                     break
             return moment
 
@@ -214,6 +218,7 @@ class Event:
             victim.make_room()
 
         victim, pause = self.victim(), self.chance.uniform(0, 2)
+        hits_leader = victim is self.nodes[0]
         self.amid_commits("full-disk", fill, make_room)
         if self.maybe(0.5):
             self.operator.wait_for_writes(10)
