@@ -201,6 +201,9 @@ class Event:
         self.amid_commits(CUT, cut, repair)
 
     def full_disk(self) -> None:
+        victim, pause = self.victim(), self.chance.uniform(0, 2)
+        hits_leader = victim is self.nodes[0]
+
         def fill(leader: Machine) -> int:
             nonlocal victim
             victim = leader if hits_leader else victim
@@ -217,8 +220,6 @@ class Event:
             self.cluster.note("makes room")
             victim.make_room()
 
-        victim, pause = self.victim(), self.chance.uniform(0, 2)
-        hits_leader = victim is self.nodes[0]
         self.amid_commits("full-disk", fill, make_room)
         if self.maybe(0.5):
             self.operator.wait_for_writes(10)
