@@ -20,6 +20,8 @@ from ledger import Call, Ledger
 from nodes import Failure, Nodes
 
 WRITERS = 12
+# In place of the outcome of a write that has not ended.
+OPEN = "open"
 # The pauses after a read, and after a write without an answer, in seconds.
 AFTER_READ, AFTER_FAILURE = 0.005, 0.2
 
@@ -43,13 +45,16 @@ class Crowd:
         for client in self.clients:
             client.result()
 
+    def note_open(self, call: Call) -> None:
+        self.journal.note(call=call._replace(outcome=OPEN))
+
     def write(self, number: int) -> None:
         chance = random.Random(number)
         with self.nodes.pool(probe.DATABASE) as pool:
             while not self.ended.is_set():
                 call = work.next_write(f"w{number}", self.numbers, chance)
-                self.journal.note(call=call)
-                call = work.write(pool, call)
+                self.note_open(call)
+                call = work.write(pool, call, self.note_open)
                 self.journal.note(call=call)
                 self.answered += call.is_answered()
                 if not call.is_answered():
@@ -63,17 +68,18 @@ class Crowd:
 
 
 def latest(notes: Iterable[Any]) -> list[Call]:
-    """Return each call as it was at a cut. A write has a note before it is sent, and one after its end."""
+    """Return each call as it was at a cut. A write has a note before it is sent, and one after each answer that shows something."""
     return list({(call.client, call.begin): call for call in itertools.starmap(Call, notes)}.values())
 
 
 def open_writes(notes: Iterable[Any]) -> set[str]:
-    return {call.values[0] for call in latest(notes) if call.kind == "write" and call.end == call.begin}
+    return {call.values[0] for call in latest(notes) if call.outcome == OPEN}
 
 
 def check(notes: list[Any], nodes: Nodes) -> Counter[str]:
     """Fail unless the nodes have what each answer before the cut has shown. Return the counts of the cut."""
-    calls, begin = latest(notes), time.monotonic_ns()
+    calls = [call._replace(outcome="unknown") if call.outcome == OPEN else call for call in latest(notes)]
+    begin = time.monotonic_ns()
     with nodes.pool(probe.DATABASE) as pool:
         tables = [nodes.select(pool, f"SELECT value FROM {name}") for name in ("debit", "credit")]
         debits, credits = (tuple(value for (value,) in rows) for rows in tables)

@@ -12,6 +12,8 @@ from ledger import Call
 
 # All clients use the same key for so many nanoseconds, which keeps the sets small.
 KEY_TIME = 500_000_000
+# About as many commits come before a write that waits in the queue.
+MOST_GROWTH = 8
 SIZE = "SELECT count(*) FROM debit WHERE key = ?1"
 INSERT = "INSERT INTO debit VALUES (?1, ?2, zeroblob(200))"
 # NULL violates a constraint.
@@ -27,8 +29,9 @@ def outcome_of(error: quorate.Error) -> str:
 class Write:
     """One write, in each of its forms. `found` is the size of the set that an answer has shown, even if the write fails."""
 
-    def __init__(self, pool: quorate.Pool, key: int, value: str) -> None:
-        self.pool, self.key, self.value = pool, key, value
+    def __init__(self, pool: quorate.Pool, call: Call, tell: Callable[[Call], object]) -> None:
+        self.pool, self.call, self.tell = pool, call, tell
+        self.key, self.value = call.key, call.values[0]
         self.found: int | None = None
         # Whether the write itself may have been sent.
         self.is_sent = True
@@ -40,9 +43,10 @@ class Write:
         (self.found,) = self.pool.query_row(INSERT_RETURNING, (self.key, self.value))
 
     def constraint(self) -> None:
-        """The error shows a commit that came after the read, and so is probably still in flight."""
+        """The error shows commits that came after the read. The last of them may still be in flight."""
         self.is_sent = False
         (size,) = self.pool.query_row(SIZE, (self.key,))
+        size += random.Random(self.value).randrange(MOST_GROWTH)
         self.is_sent = True
         try:
             self.pool.exec(INSERT_UNLESS_GROWN, (self.key, self.value, size))
@@ -68,6 +72,7 @@ class Write:
         with self.pool.transaction("immediate") as connection:
             self.is_sent = False
             self.found = connection.execute(SIZE, (self.key,)).fetchall()[0][0]
+            self.tell(self.call._replace(end=time.monotonic_ns(), found=self.found))
             connection.execute(INSERT, (self.key, self.value))
             self.is_sent = True
 
@@ -85,8 +90,9 @@ def next_write(client: str, numbers: Iterator[int], chance: random.Random) -> Ca
     return Call(client, "write", begin // KEY_TIME, [value], "unknown", begin, begin, chance.choice(list(FORMS)))
 
 
-def write(pool: quorate.Pool, call: Call) -> Call:
-    attempt, outcome = Write(pool, call.key, call.values[0]), "ok"
+def write(pool: quorate.Pool, call: Call, tell: Callable[[Call], object] = lambda _: None) -> Call:
+    """Return the call with its outcome. `tell` gets it with what an answer before the last one has shown."""
+    attempt, outcome = Write(pool, call, tell), "ok"
     try:
         FORMS[call.form](attempt)
     except quorate.Error as error:
