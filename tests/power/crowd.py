@@ -68,7 +68,7 @@ class Crowd:
 
 
 def latest(notes: Iterable[Any]) -> list[Call]:
-    """Return each call as it was at a cut. A write has a note before it is sent, and one after each answer that shows something."""
+    """Return each call as it was at a cut. A write has a note before it is sent, and further ones after its answers."""
     return list({(call.client, call.begin): call for call in itertools.starmap(Call, notes)}.values())
 
 
