@@ -14,6 +14,7 @@ from clients import Clients
 from ledger import Ledger, cut_by_salvage, left_by_recover
 from machines import PATIENCE, Cluster, Machine, Stuck
 from probe import Copy
+from strikes import Strike
 
 # What a node says if it needs more than another start.
 ASKS_FOR_HELP = re.compile(r"quorate salvage|quorate recover|empty directory|move the directory away")
@@ -37,6 +38,7 @@ class Operator:
         self.intact: dict[Machine, list[disks.Piece]] = {}
         self.endings: Counter[Machine] = Counter()
         self.actions: Counter[str] = Counter()
+        self.strikes: list[Strike] = []
         self.mark = 0
 
     def wait(self, what: str, condition: Callable[[], object]) -> None:
@@ -162,7 +164,7 @@ class Operator:
                 cluster.start(machine)
         self.wait("a complete cluster", self.is_complete)
         # The tables are gone if no disk has held them.
-        self.wait("the tables", lambda: cluster.sql("BEGIN", *probe.SCHEMA, "COMMIT"))
+        self.wait("the tables", lambda: cluster.sql("BEGIN IMMEDIATE", *probe.SCHEMA, "COMMIT"))
         self.clients.work()
         now, everyone = time.monotonic_ns(), self.clients.processes.keys()
         self.wait("a call of each client", lambda: everyone <= {call.client for call in self.clients.served_since(now)})
