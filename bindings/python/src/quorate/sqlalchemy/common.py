@@ -16,12 +16,27 @@ from quorate._statements import RECEIPTS_TABLE
 from quorate.connection import Connection
 
 
+class _StreamsOnlyRows:
+    """The part of an execution context for a connection with `stream_results`. SQLAlchemy would also fetch the first row of a
+    savepoint or of DDL, which PEP 249 makes an error."""
+
+    def post_exec(self: Any) -> None:
+        super().post_exec()  # type: ignore[misc]
+        if self.execution_options.get("stream_results") and self.cursor.description is None:
+            self.execution_options = self.execution_options.union({"stream_results": False})
+
+
 class OverQuorate:
     """A dialect that uses quorate. Its `driver` is the scheme of the driver's connection strings."""
 
     driver: str
     default_paramstyle = "qmark"
     returns_native_bytes = True
+
+    def __init_subclass__(cls: Any) -> None:
+        super().__init_subclass__()
+        if not issubclass(context := cls.execution_ctx_cls, _StreamsOnlyRows):
+            cls.execution_ctx_cls = type(context.__name__, (_StreamsOnlyRows, context), {})
 
     @classmethod
     def import_dbapi(cls) -> Any:
