@@ -105,6 +105,13 @@
 #define HAS_SHARED_COMMIT 64
 /* The code of a statement that an INTERRUPT behind it has stopped, or has kept from running. Its lowest byte is SQLITE_INTERRUPT. */
 #define STATEMENT_STOPPED 0x4e09
+/* Types of requests for a result that stays open beside other statements (parked.c). The body of the first is a word that means nothing,
+ * that of the second the id of a result and a number of bytes, and that of the third an id. Only the second is answered. */
+#define REQUEST_PARK 101
+#define REQUEST_RESUME 102
+#define REQUEST_DROP_ROWS 103
+/* A bit of `extra` in the last ROWS of an answer whose result has more rows. Behind any state, the body begins with its id. */
+#define IS_PARKED 128
 /* The type of a text that has a NUL, in rows and in parameters. It is sent as a blob is. */
 #define TYPE_SIZED_TEXT 12
 /* A bit in the number of columns of ROWS. Their names are followed by their declared types, of which a missing one is empty. */

@@ -199,6 +199,7 @@ static void free_client(void *argument)
 	if (client->patches != NULL) {
 		client->patches->client_count--;
 	}
+	quorate_parking_end(client);
 	quorate_callbacks_end(client);
 	quorate_memory_end(client);
 	free(client->report.message);

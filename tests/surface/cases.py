@@ -69,6 +69,7 @@ class Generator:
     def round(self) -> list[Case]:
         """Return cases that have each name of the table."""
         cases = [*self.functions(), *self.pragmas(), *self.modules(), *self.databases(), *self.messages(), *self.sessions()]
+        cases += self.parked()
         cases += self.slow() if self.is_heavy else []
         self.random.shuffle(cases)
         for case in cases[::2]:
@@ -142,7 +143,7 @@ class Generator:
 
     def messages(self) -> Iterator[Case]:
         choice, prepare = self.random.choice, (wire.PREPARE, word(0) + text("SELECT ?"), 0)
-        for kind in [*range(22), wire.COPY, 255] * 3:
+        for kind in [*range(22), wire.COPY, wire.PARK, wire.RESUME, wire.DROP_ROWS, 255] * 3:
             before = [*queries(choice(STEPS)), prepare, prepare, (wire.FINALIZE, word(0), 0)]
             # What follows CONNECT is raft's protocol, which trusts its peers.
             own = [self.message(kind) for _ in range(1 if kind == wire.CONNECT else 4)]
@@ -159,6 +160,19 @@ class Generator:
             kinds = self.random.choices([wire.QUERY_SQL, wire.EXEC_SQL, wire.EXEC_SQL, wire.PREPARE], k=len(steps))
             requests = [(kind, word(0) + text(sql), 0) for kind, sql in zip(kinds, steps)]
             yield Case("session", queries("PRAGMA writable_schema = ON") + requests, damages=damages)
+
+    def parked(self) -> Iterator[Case]:
+        choice = self.random.choice
+        for damages in [False] * 20 + [True] * 6:
+            requests: list[Request] = []
+            for _ in range(8):
+                source, number = choice(["t", "f4", "f5", "r", "sqlite_schema", "json_each('[1, 2]')"]), self.random.randrange(4)
+                rows = f"SELECT *, zeroblob(2000) FROM (SELECT i FROM n LIMIT 50), {source}"
+                query = f"{wire.PARKED_QUERY.decode()} {ENDLESS} {rows}"
+                resume = (wire.RESUME, word(number) + word(choice([0, 5000, -1])), 0)
+                requests += [*queries(query), choice([resume, resume, (wire.DROP_ROWS, word(number), 0)])]
+                requests.append((wire.EXEC_SQL, word(0) + text(choice(STEPS + DAMAGE * 3 * damages)), 0))
+            yield Case("parked results", requests, damages=damages)
 
     def slow(self) -> Iterator[Case]:
         long = "printf('%.*c', 5000000, 'a')"

@@ -148,6 +148,7 @@ class Cluster(ExitStack):
                         counts["succeeded"] += 1
                         if case.must_fail:
                             raise Fault("a function that is refused has run")
+                counts["parked"] += client.parked
                 client.socket.sendall(case.rest)
             except ConnectionError:
                 counts["disconnected"] += 1

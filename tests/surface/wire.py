@@ -8,6 +8,8 @@ import time
 
 OPEN, PREPARE, EXEC, QUERY, FINALIZE, EXEC_SQL, QUERY_SQL = range(3, 10)
 INTERRUPT, CONNECT, ADD, ASSIGN, REMOVE, TRANSFER, COPY = 10, 11, 12, 13, 14, 17, 100
+# Of these, a native connection gets an answer only to the second.
+PARK, RESUME, DROP_ROWS = 101, 102, 103
 # Actions of COPY.
 SESSIONS, END_SESSION, STOP_SESSION = 6, 7, 8
 FAILURE, ROWS = 0, 7
@@ -15,6 +17,8 @@ FAILURE, ROWS = 0, 7
 OPENS_NATIVE, NEEDS_TRANSACTION, IS_NATIVE, SIZED_TEXT = 0x4E31, 0x4E32, 4, 12
 # In a request, the bits below this one limit its wait for the write lock.
 LIMITS_WAIT = 0x8000
+# In the native protocol, a PARK is sent behind a query that has this comment.
+PARKED_QUERY, IS_PARKED = b"/* parked */", 128
 MORE_ROWS = b"\xee" * 8
 
 
@@ -43,7 +47,7 @@ class Client:
         self.socket = socket.create_connection((host, int(port)), timeout=patience)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.sendall(word(1))
-        self.patience, self.is_native = patience, False
+        self.patience, self.is_native, self.parked = patience, False, 0
 
     def close(self) -> None:
         self.socket.close()
@@ -67,7 +71,11 @@ class Client:
         deadline = time.monotonic() + self.patience
         self.socket.settimeout(self.patience)
         behind = header(1, INTERRUPT) + word(0) if interrupts else b""
+        parks = self.is_native and kind == QUERY_SQL and PARKED_QUERY in body
+        behind = header(1, PARK) + word(0) + behind if parks else behind
         self.socket.sendall(header(len(body) // 8, kind, schema, extra) + body + behind)
+        if self.is_native and kind in (PARK, DROP_ROWS):
+            return self._receive(deadline)[1] if interrupts else b""
         kind, answer = self._receive(deadline)
         if interrupts:
             self._receive(deadline)
@@ -79,6 +87,7 @@ class Client:
         while True:
             words, kind, _, extra = struct.unpack("<IBBH", self._read(8, deadline))
             self.is_native = bool(extra & IS_NATIVE)
+            self.parked += bool(extra & IS_PARKED)
             answer = self._read(words * 8, deadline)
             if kind != ROWS or not answer.endswith(MORE_ROWS):
                 return kind, bytes(answer)

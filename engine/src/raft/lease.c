@@ -254,7 +254,13 @@ static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *ent
 	return code;
 }
 
-/* Reports whether the request may take a new snapshot of a database. A transaction keeps the one that it has. */
+/* A transaction keeps the snapshot that it has. That of a parked result counts as new for each statement beside it. */
+bool quorate_may_begin_reading(sqlite3 *db)
+{
+	return sqlite3_get_autocommit(db) || sqlite3_txn_state(db, "main") == SQLITE_TXN_NONE;
+}
+
+/* Reports whether the request may take a new snapshot of a database. */
 static bool may_begin_reading(const struct request_call *call)
 {
 	const struct leader *connection = call->gateway->leader;
@@ -264,7 +270,7 @@ static bool may_begin_reading(const struct request_call *call)
 	case DQLITE_REQUEST_QUERY:
 	case DQLITE_REQUEST_EXEC_SQL:
 	case DQLITE_REQUEST_QUERY_SQL:
-		return connection != NULL && sqlite3_txn_state(connection->conn, "main") == SQLITE_TXN_NONE;
+		return connection != NULL && quorate_may_begin_reading(connection->conn);
 	default:
 		return false;
 	}

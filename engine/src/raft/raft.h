@@ -78,6 +78,8 @@ void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
 void quorate_note_heard(struct raft *raft);
 /* For the thread of a statement. Reports whether the client may begin a read that the loop does not see. */
 bool quorate_lease_is_fresh(const struct client *client);
+/* Reports whether the next statement of a connection needs the lease. */
+bool quorate_may_begin_reading(sqlite3 *db);
 /* Tells other threads and processes what holds now. */
 void quorate_lease_publish(struct patches *patches);
 /* Does that, and tells the followers that wait for it of the last commit. */

@@ -41,6 +41,13 @@ void quorate_refuse(struct client *client, const char *format, ...)
 	va_end(arguments);
 }
 
+void quorate_forget_refusal(struct client *client)
+{
+	client->refusal[0] = '\0';
+	client->denial = 0;
+	client->has_lost_row = false;
+}
+
 /* SQLite does without some of the memory that it is denied, and may then fail for another reason. */
 static bool is_denied(const struct client *client, sqlite3 *db)
 {
@@ -145,6 +152,9 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 static int authorize(void *client, int action, const char *first, const char *second, const char *schema, const char *trigger)
 {
 	(void)trigger;
+	if (((struct client *)client)->parking.survey != NULL) {
+		return quorate_survey(((struct client *)client)->parking.survey, action, first);
+	}
 	if (action == SQLITE_PRAGMA) {
 		return judge_pragma(client, first, second, schema);
 	}

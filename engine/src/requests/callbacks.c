@@ -278,6 +278,9 @@ void quorate_callbacks_define(struct client *client, sqlite3 *db)
 	client->has_own_state = true;
 	/* The program gets SQLite's code in the place of a run. */
 	int code = create(db, callbacks->next);
+	if (code == SQLITE_BUSY && quorate_spool_all(client)) {
+		code = create(db, callbacks->next);
+	}
 	struct datum answer;
 	char *bytes;
 	ask(begin_call(DEFINED, (void *)callbacks->next.number, (uint64_t)code), &answer, &bytes);

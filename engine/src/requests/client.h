@@ -3,6 +3,7 @@
 #define QUORATE_CLIENT_H
 
 #include "common.h"
+#include "requests/parked.h"
 #include "requests/sessions.h"
 #include "requests/writers.h"
 
@@ -48,6 +49,8 @@ struct stop {
 	unsigned ticks;
 	/* The messages of rows that the current statement has made. */
 	unsigned parts;
+	/* Whether the last look has found a PARK for it. */
+	bool parks;
 };
 
 /* What native.c tells of the current request. */
@@ -56,6 +59,9 @@ struct report {
 	/* If the code is not 0, the error with which the request is answered once its changes are committed. */
 	int code;
 	char *message;
+	/* parked.c: the id of the result that it leaves parked, or 0; the one that it resumes, and the bytes that are still wanted of that. */
+	uint64_t parked, window;
+	struct parked *resumed;
 };
 
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */
@@ -70,6 +76,7 @@ struct client {
 	bool is_native;
 	struct stop stop;
 	struct report report;
+	struct parking parking;
 	/* The time in milliseconds from which the socket is looked at, and whether the client was found to be gone. */
 	uint64_t next_look;
 	bool is_gone;

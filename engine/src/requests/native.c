@@ -43,6 +43,28 @@ static void discard_rows(struct client *client, struct exec *exec)
 	exec->status = code == SQLITE_DONE ? RAFT_OK : RAFT_ERROR;
 }
 
+/* A snapshot that the connection has only for parked results may be too old for a write. That fails before it has done anything. */
+static int run_write(struct client *client, struct raft_io_async_work *work, bool is_query)
+{
+	struct exec *exec = work->data;
+	if (sqlite3_stmt_busy(exec->stmt) || !quorate_has_parked_snapshot(client)) {
+		return work->work(work);
+	}
+	struct handle *request = client->gateway->req;
+	struct cursor values = request->cursor;
+	struct tuple_decoder decoder = request->decoder;
+	int code = work->work(work);
+	if (sqlite3_extended_errcode(client->db) != SQLITE_BUSY_SNAPSHOT || !IN(exec->status, RAFT_OK, RAFT_ERROR)) {
+		return code;
+	}
+	sqlite3_reset(exec->stmt);
+	request->cursor = values;
+	request->decoder = decoder;
+	request->parameters_bound = false;
+	exec->status = RAFT_OK;
+	return quorate_give_up_snapshot(client) ? work->work(work) : fail(exec, is_query);
+}
+
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
 	if (!client->is_native) {
@@ -52,27 +74,34 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 	struct report *report = &client->report;
 	sqlite3 *db = client->db;
 	bool is_query = IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL);
+	if (report->resumed != NULL) {
+		return quorate_resume_rows(client, exec);
+	}
 	if (sqlite3_stmt_busy(exec->stmt)) {
 		if (quorate_stops_between_rows(client)) {
 			quorate_undo_write(exec->stmt);
 			return fail(exec, is_query);
 		}
-	} else if (quorate_stops_at_start(client, exec->stmt)) {
+	} else if (quorate_stops_at_start(client, exec->stmt) || !quorate_make_way(client, exec->stmt)) {
 		return fail(exec, is_query);
 	} else if (report->needs_transaction && sqlite3_get_autocommit(db)) {
 		client->denial = TRANSACTION_ENDED;
 		return fail(exec, is_query);
 	}
 	if (sqlite3_stmt_readonly(exec->stmt)) {
-		return work->work(work);
+		int code = work->work(work);
+		return is_query && code == SQLITE_ROW && quorate_look_after_rows(client) ? quorate_park(client, exec) : code;
 	}
 	/* A write with RETURNING makes all its changes in its first step. */
 	bool has_written = sqlite3_stmt_busy(exec->stmt);
 	uint64_t writes = quorate_count_writes(db);
 	report->has_committed = false;
-	int code = work->work(work);
+	int code = run_write(client, work, is_query);
 	if (!is_query) {
 		discard_rows(client, exec);
+	} else if (code == SQLITE_ROW) {
+		/* It is never parked, since it has the lock. */
+		quorate_look_after_rows(client);
 	}
 	if (is_query ? IN(code, SQLITE_ROW, SQLITE_DONE) : exec->status == RAFT_OK) {
 		report->has_row_id = is_query && code == SQLITE_DONE;
@@ -111,6 +140,10 @@ size_t quorate_report(struct client *client, const struct gateway *gateway, stru
 		header->extra |= HAS_SESSION_ID;
 		words[count++] = client->session.id;
 	}
+	if (header->type == DQLITE_RESPONSE_ROWS && client->report.parked != 0) {
+		header->extra |= IS_PARKED;
+		words[count++] = client->report.parked;
+	}
 	if (header->type == DQLITE_RESPONSE_FAILURE && client->report.has_kept_changes) {
 		header->extra |= HAS_KEPT_CHANGES;
 	}
@@ -142,6 +175,15 @@ static bool turn_into_failure(struct conn *connection, struct report *report)
 	return true;
 }
 
+/* Reports whether the answer says that SQLite's commit has not reached the log. A later statement of a text fails otherwise. */
+static bool has_lost_commit(const struct conn *connection, const struct report *report)
+{
+	struct cursor body = { (const char *)connection->write.data + sizeof connection->response, sizeof(uint64_t) };
+	uint64_t code;
+	return report->has_committed && connection->response.type == DQLITE_RESPONSE_FAILURE && uint64__decode(&body, &code) == 0 &&
+	       !IN(code, SQLITE_ERROR, BUSY_AMID_TEXT, STATEMENT_STOPPED);
+}
+
 bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
 {
 	struct client *client = quorate_client_of(&connection->gateway);
@@ -150,6 +192,7 @@ bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
 	if (client == NULL) {
 		return true;
 	}
+	client->parking.is_spoiled |= has_lost_commit(connection, &client->report);
 	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
 		return false;
 	}

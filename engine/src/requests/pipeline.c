@@ -295,7 +295,7 @@ static bool take(struct run *run, struct handle *request)
 		begin_statement(run, statement);
 		return true;
 	default:
-		return false;
+		return quorate_parked_take(client, request);
 	}
 }
 
@@ -309,7 +309,7 @@ static bool await_statement(struct run *run)
 	       header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
 		quorate_begin_request(client, header.extra, 0);
 		if (!quorate_turn_admits(client, header.extra) || !may_go_on(run) ||
-		    (sqlite3_txn_state(client->db, "main") == SQLITE_TXN_NONE && !quorate_lease_is_fresh(client))) {
+		    (quorate_may_begin_reading(client->db) && !quorate_lease_is_fresh(client)) || quorate_may_have_missed_commit(client)) {
 			return false;
 		}
 		/* The parameters are used in place, and may outlast the run. */

@@ -56,6 +56,8 @@ bool quorate_stops_between_rows(struct client *client);
 bool quorate_stops_amid(struct client *client, uint64_t time);
 /* Returns false unless it has answered the request, as one that is stopped. */
 bool quorate_stops_on_arrival(const struct client *client, const struct request_call *call);
+/* For after each message of rows that is not the last. Reports whether the client has asked to park the rest. */
+bool quorate_look_after_rows(struct client *client);
 
 /* turns.c. The first begins a request whose header has `extra`, and reports whether it may run. */
 bool quorate_turn_admits(struct client *client, uint16_t extra);
@@ -81,6 +83,8 @@ void quorate_callbacks_end(struct client *client);
 /* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */
 int quorate_restrict(struct client *client, sqlite3 *db);
 __attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client, const char *format, ...);
+/* For after a failure that is not that of the current request. */
+void quorate_forget_refusal(struct client *client);
 
 /* memory.c. The first returns false if there is no memory. */
 bool quorate_memory_begin(struct client *client);

@@ -120,6 +120,9 @@ static void on_applied(struct raft_apply *entry, int status)
 		struct client *client = quorate_pop(&writers->held);
 		client->writer.place = WRITER_ELSEWHERE;
 		client->writer.has_committed |= client->writer.has_commit;
+		if (client->writer.has_commit && client->writer.awaited == writers->applied) {
+			quorate_note_own_commit(client);
+		}
 		if (client->writer.has_commit && count > 1) {
 			client->writer.shared = entry->index << 16 | count;
 		}
@@ -183,6 +186,7 @@ void quorate_note_own_entry(struct leader *leader)
 	struct client *client = sqlite3_get_clientdata(leader->conn, CLIENT_DATA);
 	if (client != NULL) {
 		client->writer.has_committed = true;
+		quorate_note_own_commit(client);
 		client->patches->commit_totals.commits++;
 		client->patches->commit_totals.entries++;
 	}

@@ -162,9 +162,13 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 		       quorate_dumps_handle(call))) {
 		return 0;
 	}
+	struct request_call passed = *call;
 	if (client != NULL) {
 		client->gateway = gateway;
 		client->writer.has_run = client->writer.has_committed = false;
+		if (is_new && quorate_parked_handle(client, &passed)) {
+			return 0;
+		}
 		client->stop.is_asked = client->stop.is_asked && call->type != DQLITE_REQUEST_INTERRUPT;
 		if (quorate_stops_on_arrival(client, call)) {
 			return 0;
@@ -174,7 +178,7 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 			return 0;
 		}
 	}
-	return gateway__handle(gateway, call->request, call->type, call->schema, call->buffer, call->answer);
+	return gateway__handle(gateway, call->request, passed.type, passed.schema, call->buffer, call->answer);
 }
 
 int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,

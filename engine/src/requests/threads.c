@@ -256,7 +256,7 @@ bool quorate_is_brief(const struct client *client, const char *text)
 	static const char *const verbs[] = { "BEGIN", "COMMIT", "SAVEPOINT ", "RELEASE " };
 	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
 		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
-			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
+			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY && client->parking.first == NULL &&
 			       !quorate_has_written_virtual_table(client->db);
 		}
 	}
