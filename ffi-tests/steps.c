@@ -59,6 +59,29 @@ static void rows_in_memory(quorate_pool *pool, const quorate_connection *connect
     CHECK(rows == NULL);
 }
 
+/* Only the engine leaves a rest on the server. */
+static void rows_set_aside(const quorate_connection *connection)
+{
+    quorate_rows *rows[2] = {NULL, NULL};
+    bool more = true;
+    for (int i = 0; i < 2; i++) {
+        const char *many = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 60000) SELECT n FROM c";
+        OK(quorate_connection_query(connection, many, strlen(many), NULL, 0, DEFAULT, &rows[i], &error));
+        read_numbers(rows[i], 1, 10);
+        OK(quorate_rows_set_aside(rows[i], DEFAULT, &error));
+        OK(quorate_rows_set_aside(rows[i], DEFAULT, &error));
+        CHECK(current(rows[i]) == 10 && !quorate_rows_needs_connection(rows[i]));
+    }
+    OK(quorate_connection_ping(connection, DEFAULT, &error));
+    OK(quorate_rows_keep(rows[1], DEFAULT, &error));
+    for (int i = 0; i < 2; i++) {
+        read_numbers(rows[i], 11, 60000);
+        OK(quorate_rows_next(rows[i], &more, &error));
+        CHECK(!more && !quorate_rows_needs_connection(rows[i]));
+        quorate_rows_free(rows[i]);
+    }
+}
+
 /* Not every version of dqlite has RETURNING. */
 static void rows_of_a_write(quorate_pool *pool, const quorate_connection *connection)
 {
@@ -153,6 +176,7 @@ int main(void)
     exec_sql(pool, "CREATE TABLE c_steps (id INTEGER PRIMARY KEY)");
     OK(quorate_pool_acquire(pool, DEFAULT, &connection, &error));
     rows_in_memory(pool, connection);
+    rows_set_aside(connection);
     if (!is_dqlite()) rows_of_a_write(pool, connection);
     many_rows(pool, connection);
     retries();

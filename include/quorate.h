@@ -3479,7 +3479,8 @@ void quorate_params_free(struct quorate_params *params);
  * `QUORATE_STATUS_CONVERSION`, and the row stays current.
  *
  * Rows use their connection, so only one thread at a time may use them. When the connection is used for something else
- * they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
+ * they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` or
+ * `quorate_rows_set_aside` was called.
  *
  * Freeing rows early tells the server to stop. dqlite sends all rows
  * anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
@@ -3767,6 +3768,28 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows,
                                  int64_t timeout_ms,
                                  const struct quorate_cancel *cancel,
                                  struct quorate_error **out_error);
+
+/**
+ * Frees the connection for other statements, like `quorate_rows_keep`, but with this release's engine only about a
+ * megabyte of a query's rows is buffered. The rest waits on the node until it is read, or the rows or their connection
+ * are closed. It is lost with the session.
+ *
+ * The call that reads past the buffered rows then uses the connection, within the default timeout, and invalidates other
+ * rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
+ *
+ * Since 0.4.0.
+ */
+quorate_status quorate_rows_set_aside(const struct quorate_rows *rows,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_error **out_error);
+
+/**
+ * Returns whether rows that were set aside use their connection for the next row. Returns false for NULL.
+ *
+ * Since 0.4.0.
+ */
+bool quorate_rows_needs_connection(const struct quorate_rows *rows);
 
 /**
  * Waits for the last query of the connection to complete, within that query's own timeout. This is for a caller that

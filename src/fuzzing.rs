@@ -518,13 +518,45 @@ pub fn login(data: &[u8]) {
 
 /// Treats bytes as everything that a dqlite node sends.
 pub fn dqlite_session(data: &[u8]) {
-    let (socket, _peer) = socket(data);
-    let channel = Channel::new(socket, VERSION, 1 << 20);
-    let texts = std::sync::Arc::new(sql::Texts::new(Dialect::Sqlite));
-    match DqliteSession::open(channel, "node", "db", 8, texts, Default::default(), &call()) {
-        Ok(mut session) => use_session(&mut session),
-        Err(error) => assert!(!error.to_string().is_empty()),
+    for calls in [use_session, use_parking] {
+        let (socket, _peer) = socket(data);
+        let channel = Channel::new(socket, VERSION, 1 << 20);
+        let texts = std::sync::Arc::new(sql::Texts::new(Dialect::Sqlite));
+        match DqliteSession::open(channel, "node", "db", 8, texts, Default::default(), &call()) {
+            Ok(mut session) => calls(&mut session),
+            Err(error) => assert!(!error.to_string().is_empty()),
+        }
     }
+}
+
+/// Parks a result, resumes it, and drops its rest.
+fn use_parking(session: &mut dyn Session) {
+    let call = &call();
+    let mut calls = || -> Result<()> {
+        session.query(
+            &Text::new("SELECT a, b FROM t"),
+            ParamsRef::Positional(&[]),
+            call,
+        )?;
+        parking(session).ask_to_park();
+        read_all(session, call)?;
+        if let Some(parked) = parking(session).take_parked() {
+            parking(session).resume(&parked, call)?;
+            read_all(session, call)?;
+            parking(session).drop_parked(&parked);
+        }
+        session.ping(call)
+    };
+    if let Err(error) = calls() {
+        assert!(!error.to_string().is_empty());
+    }
+    assert!(call.check().is_ok(), "it has not ended by itself");
+}
+
+fn parking(session: &mut dyn Session) -> &mut dyn crate::pool::parking::Parking {
+    session
+        .parking()
+        .expect("BUG: a session with dqlite can park")
 }
 
 /// Parses bytes as Python's parameters for many runs of a statement.

@@ -81,6 +81,7 @@ impl Connection {
             && !self.session.lost_session_state
             && (self.session.settings.as_ref()).is_none_or(|one| one.is_empty())
             && !self.in_transaction()
+            && self.parked.is_empty()
             && !self.session.peek().is_some_and(Session::has_session_state)
             && takes_turns(&self.session.pool, sql)
     }

@@ -14,6 +14,7 @@
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
+//! | `parked` | results that wait on the server while other statements run |
 //! | `scan` | the rows of a Picodata table, page by page |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
@@ -31,6 +32,7 @@ mod gather;
 pub(crate) mod group;
 pub(crate) mod many;
 pub(crate) mod notifications;
+mod parked;
 mod pool_call;
 mod recovery;
 mod reporter;
@@ -63,6 +65,7 @@ use crate::pool::answer::Answer;
 use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::inner::PoolInner;
 use crate::pool::node_pool::Lease;
+use crate::pool::parking::Parked;
 use crate::sql::{Dialect, Text};
 use crate::value::convert::FromRow;
 use crate::value::params::{Params, ParamsRef};
@@ -91,6 +94,7 @@ pub struct Connection {
     copy: Option<Box<copy::CopyState>>,
     /// The scan whose rows are read in place of those of the session, until the next call.
     scan: Option<Box<scan::Scan>>,
+    parked: Vec<(u64, Parked)>,
 }
 
 /// What a call has got from its pool.
@@ -145,6 +149,7 @@ impl Connection {
             next_call: Some(begun),
             copy: None,
             scan: None,
+            parked: Vec::new(),
         }
     }
 
@@ -200,6 +205,7 @@ impl Connection {
             // The session is the parent's.
             return;
         }
+        self.drop_parked(|_| true);
         self.roll_back();
         if let Some(lease) = self.session.lease.take() {
             lease.discard();
@@ -527,6 +533,7 @@ impl Drop for Connection {
         {
             lease.discard();
         }
+        self.drop_parked(|_| true);
         self.roll_back();
         self.end_listening();
     }

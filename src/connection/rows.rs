@@ -380,7 +380,7 @@ impl Connection {
 
     /// Returns the error of reading a row, after which the remaining rows are discarded.
     #[cold]
-    fn reading_failed(&mut self, error: Error) -> Error {
+    pub(super) fn reading_failed(&mut self, error: Error) -> Error {
         self.cancel.set_reading(false);
         self.drain_rows();
         let error = self.judge_reading(error);

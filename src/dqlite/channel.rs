@@ -14,7 +14,7 @@ use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
     ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_SHARED_COMMIT, HAS_STATE, IN_TRANSACTION,
-    IS_NATIVE, STATE_IS_PLAIN,
+    IS_NATIVE, IS_PARKED, STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -90,6 +90,9 @@ pub(crate) struct Channel {
     /// The node's id of a native session.
     session_id: Option<u64>,
     broken: bool,
+    /// The result that the node has parked last, until the session takes it, and whether the last response has said that.
+    pub(super) parked: Option<u64>,
+    pub(super) is_paused: bool,
     /// The node's address in its cluster, if it has proved to be the leader at another one.
     pub(super) advertised: Option<String>,
     /// Only for the node of a directory.
@@ -126,6 +129,8 @@ impl Channel {
             shared_commit: None,
             session_id: None,
             broken: false,
+            parked: None,
+            is_paused: false,
             advertised: None,
             watch,
             checked_reads: 0,
@@ -298,6 +303,21 @@ impl Channel {
         Ok(end)
     }
 
+    /// Queues a request that has no answer, and no text.
+    pub(super) fn queue_unanswered(&mut self, request: &Request<'_>) {
+        self.broken |= request.encode(self.stream.output()).is_err();
+    }
+
+    /// Sends such a request now, or else with what waits before it. Never blocks.
+    pub(super) fn tell(&mut self, request: &Request<'_>) {
+        if self.broken || !self.stream.is_ours() {
+            return;
+        }
+        let is_next = self.stream.sent() == self.stream.queued();
+        self.queue_unanswered(request);
+        self.broken |= is_next && self.stream.flush_some().is_err();
+    }
+
     /// Removes everything queued after `position`. None of it may have been sent.
     pub(crate) fn unqueue(&mut self, position: u64) {
         self.stream.unqueue(position);
@@ -387,6 +407,8 @@ impl Channel {
             if header.kind == RESPONSE_DB {
                 self.session_id = self.take_word(HAS_SESSION_ID);
             }
+            let parked = self.take_word(IS_PARKED);
+            (self.parked, self.is_paused) = (parked.or(self.parked), parked.is_some());
             self.row_id = self.take_word(HAS_ROW_ID);
             self.shared_commit = self.take_word(HAS_SHARED_COMMIT);
         }

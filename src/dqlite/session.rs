@@ -4,6 +4,7 @@
 //! (`run`, `exchange`), and processes what the statement has changed (`effects`). If the call ends first, the node is asked
 //! to stop (`stopping`, `draining`). The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
 //! several statements. A request says how long it may be `waiting` for the write lock.
+//! The rest of a result may wait on the node meanwhile (`parking`).
 //!
 //! The engine speaks the native protocol (`engine/src/requests/PROTOCOL.md`). For what `others` lack, the driver has
 //! workarounds, which a native session never enters.
@@ -27,6 +28,7 @@ mod name;
 mod operands;
 mod others;
 mod own;
+mod parking;
 mod pending;
 mod pipeline;
 mod pragmas;
@@ -58,6 +60,7 @@ use crate::dqlite::session::effects::SchemaChanges;
 use crate::dqlite::session::kind::{Hazard, Kind};
 use crate::dqlite::session::local_state::{Local, LocalReads};
 use crate::dqlite::session::others::savepoint_state::Savepoints;
+use crate::dqlite::session::parking::ParkingState;
 use crate::dqlite::session::pending::{Ahead, Steps};
 use crate::dqlite::session::pragmas::Treatment;
 use crate::dqlite::session::rows::Reading;
@@ -81,6 +84,7 @@ use crate::pool::capabilities::{Pipeline, SingleWriter};
 use crate::pool::driver::{
     BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, lacks,
 };
+use crate::pool::parking::Parking;
 use crate::pool::shared_commits::SharedCommits;
 use crate::sql::statement_cache::StatementCache;
 use crate::sql::{Keyword, Text, Texts, Writes};
@@ -120,6 +124,7 @@ pub(crate) struct DqliteSession {
     ahead: Ahead,
     steps: Steps,
     reading: Reading,
+    parking: ParkingState,
     /// Whether the last statement that was run, or reached in a batch, writes, and its result if it has no rows.
     writes: Writes,
     written: ExecResult,
@@ -209,6 +214,7 @@ impl DqliteSession {
             ahead: Ahead::default(),
             steps: Steps::default(),
             reading: Reading::default(),
+            parking: ParkingState::default(),
             writes: Writes::Nothing,
             written: ExecResult::default(),
         })
@@ -218,6 +224,7 @@ impl DqliteSession {
     #[inline]
     fn begin_call(&mut self, call: &Call<'_>) -> Result<()> {
         self.await_stopped(call)?;
+        self.drop_rest();
         self.proof.obtain(self.transaction.is_open(), call)
     }
 
@@ -486,6 +493,10 @@ impl Session for DqliteSession {
     }
 
     fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        Some(self)
+    }
+
+    fn parking(&mut self) -> Option<&mut dyn Parking> {
         Some(self)
     }
 

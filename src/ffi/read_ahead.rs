@@ -83,6 +83,32 @@ pub unsafe extern "C" fn quorate_rows_keep(
     })
 }
 
+/// Frees the connection for other statements, like `quorate_rows_keep`, but with this release's engine only about a
+/// megabyte of a query's rows is buffered. The rest waits on the node until it is read, or the rows or their connection
+/// are closed. It is lost with the session.
+///
+/// The call that reads past the buffered rows then uses the connection, within the default timeout, and invalidates other
+/// rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_set_aside(
+    rows: *const quorate_rows,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        borrow(rows, "rows")?.set_aside(&bounds(timeout_ms, cancel)?)
+    })
+}
+
+/// Returns whether rows that were set aside use their connection for the next row. Returns false for NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_needs_connection(rows: *const quorate_rows) -> bool {
+    answer(false, || {
+        Some(rows.as_ref()?.enter().ok()?.needs_connection())
+    })
+}
+
 /// Waits for the last query of the connection to complete, within that query's own timeout. This is for a caller that
 /// has handed the rows over, for example to an Arrow stream, and needs the server's acknowledgement. Returns any error
 /// that the rows have not returned yet, even if they were freed. Rows that have not been received completely are

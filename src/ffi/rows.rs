@@ -10,7 +10,8 @@
 //! `QUORATE_STATUS_CONVERSION`, and the row stays current.
 //!
 //! Rows use their connection, so only one thread at a time may use them. When the connection is used for something else
-//! they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` was called.
+//! they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` or
+//! `quorate_rows_set_aside` was called.
 //!
 //! Freeing rows early tells the server to stop. dqlite sends all rows
 //! anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
@@ -46,7 +47,7 @@ use crate::value::row::{ColumnIndex, Columns, Row};
 /// The rows of a query, read as they arrive.
 pub struct quorate_rows {
     shared: Arc<SharedConnection>,
-    /// Takes the place of `shared` once the rows are all in memory and have left their connection.
+    /// Takes the place of `shared` once the rows have left their connection.
     detached: OnceLock<Arc<SharedConnection>>,
     /// 0 after the rows were given to an Arrow stream.
     handle_id: AtomicU64,
@@ -119,8 +120,19 @@ impl quorate_rows {
     /// Receives all remaining rows, and takes them away from the connection.
     pub(super) fn detach(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
         let mut inside = self.enter()?;
-        inside.read_ahead(&self.columns, usize::MAX, bounds)?;
-        self.detached.get_or_init(|| inside.detach_rows());
+        if let Some(detached) = inside.keep_rows(&self.columns, bounds)? {
+            self.detached.get_or_init(|| detached);
+        }
+        Ok(())
+    }
+
+    /// Takes the rows away from the connection, and leaves a large rest to a server that can keep it.
+    pub(super) fn set_aside(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
+        let mut inside = self.enter()?;
+        if inside.connection().is_ok() {
+            let detached = inside.set_rows_aside(&self.columns, bounds)?;
+            self.detached.get_or_init(|| detached);
+        }
         Ok(())
     }
 

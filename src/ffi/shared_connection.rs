@@ -8,6 +8,7 @@
 //! A handle that is freed while another thread is inside is recorded, and that thread cleans up. The shared
 //! connection keeps the pool alive, so handles may be freed in any order.
 
+mod aside;
 mod kept;
 mod rows;
 
@@ -23,6 +24,7 @@ use crate::connection::Connection;
 use crate::connection::batch::BatchProgress;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::ffi::cancel::Bounds;
+use crate::ffi::shared_connection::aside::Rest;
 use crate::ffi::shared_connection::kept::KeptRows;
 use crate::ffi::shared_connection::rows::{Cursor, Place};
 use crate::ffi::status::{Failure, FfiResult};
@@ -44,13 +46,15 @@ pub(super) struct SharedConnection {
 
 #[derive(Default)]
 pub(super) struct State {
-    /// `None` once it is closed, and for rows that are all in memory and need no connection.
+    /// `None` once it is closed, and for rows that have left their connection.
     connection: Option<Connection>,
     last_handle_id: HandleId,
     rows: HandleId,
     cursor: Cursor,
     /// The first rows of the current result set, if they were returned together with the query.
     kept: KeptRows,
+    /// What follows them, for rows that were set aside.
+    rest: Option<Rest>,
     /// The error of the last query, if its rows were freed before they reached it.
     unread_error: Option<Error>,
     batch: Option<(HandleId, BatchProgress)>,
@@ -334,8 +338,11 @@ impl State {
                 // The next result skips them.
                 self.rows = 0;
             } else {
+                self.rest = None;
                 self.finish_reading();
             }
+        } else if let Some(connection) = &mut self.connection {
+            connection.drop_parked(|key| key == handle_id);
         }
     }
 

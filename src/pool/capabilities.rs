@@ -12,6 +12,7 @@ pub(crate) use crate::pool::copying::Copying;
 use crate::pool::driver::{ExecResult, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::pages::Pages;
+pub(crate) use crate::pool::parking::Parking;
 use crate::sql::{RowInsert, Text};
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::{Value, ValueRef};

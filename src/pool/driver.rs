@@ -9,8 +9,8 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
-    Asynchronous, Copying, DeferredBegin, GatheredInserts, Instances, JoinedCommit, PicodataTexts,
-    Pipeline, PostgresProtocol, SingleWriter, TypedParams,
+    Asynchronous, Copying, DeferredBegin, GatheredInserts, Instances, JoinedCommit, Parking,
+    PicodataTexts, Pipeline, PostgresProtocol, SingleWriter, TypedParams,
 };
 use crate::pool::lookout::Silence;
 use crate::sql::{Facts, Text, Texts};
@@ -319,6 +319,8 @@ pub(crate) trait Session: Results {
     fn postgres_protocol(&mut self) -> Option<&mut dyn PostgresProtocol>;
 
     fn pipeline(&mut self) -> Option<&mut dyn Pipeline>;
+
+    fn parking(&mut self) -> Option<&mut dyn Parking>;
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams>;
 

@@ -43,6 +43,7 @@ pub(crate) mod multiplex;
 pub(crate) mod node_pool;
 pub(crate) mod opening;
 pub(crate) mod pages;
+pub(crate) mod parking;
 pub(crate) mod queue;
 pub(crate) mod running;
 pub(crate) mod shared_commits;

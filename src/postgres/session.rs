@@ -502,7 +502,7 @@ impl Session for PostgresSession {
         Some(taken)
     }
 
-    lacks!(single_writer: SingleWriter);
+    lacks!(single_writer: SingleWriter, parking: Parking);
 
     fn deferred_begin(&mut self) -> Option<&mut dyn DeferredBegin> {
         Some(self)

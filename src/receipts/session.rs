@@ -35,6 +35,7 @@ use crate::pool::answer::Answer;
 use crate::pool::capabilities::{Asynchronous, DeferredBegin, Pipeline, SingleWriter, TypedParams};
 use crate::pool::copying::Copying;
 use crate::pool::driver::{BatchStep, Description, ExecResult, Recoveries, Session, lacks};
+use crate::pool::parking::Parking;
 use crate::receipts::activity::{Activity, Need};
 use crate::receipts::session::state::{Holder, Opening, Parts, Reported};
 use crate::receipts::store::Store;
@@ -372,6 +373,10 @@ impl Session for ReceiptSession {
     /// Only queries are sent that way, which need no receipt.
     fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
         self.inner().ok()?.pipeline()
+    }
+
+    fn parking(&mut self) -> Option<&mut dyn Parking> {
+        (self.dialect == Dialect::Sqlite).then_some(self)
     }
 
     fn typed_params(&mut self) -> Option<&mut dyn TypedParams> {

@@ -1,12 +1,17 @@
 //! The native protocol: a session outlasts its statements, and the node tells what they have left.
 
+use std::net::TcpStream;
+use std::os::fd::OwnedFd;
 use std::thread;
 use std::time::Duration;
 
-use quorate::{Batch, Connection, Error, ErrorKind, Outcome, Pool, TransactionMode, ValueRef};
+use quorate::{
+    Batch, Config, Connection, Error, ErrorKind, Outcome, Pool, TransactionMode, ValueRef,
+};
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
+use crate::common::proxy::Proxy;
 
 const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 
@@ -366,4 +371,32 @@ fn each_value_comes_back_from_each_column_with_the_declared_type() {
             }
         }
     });
+}
+
+#[test]
+fn a_statement_whose_rows_were_closed_early_sends_only_the_first_ones() {
+    let cluster = Cluster::start(1);
+    if !cluster.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    let proxy = Proxy::start(cluster.address(0));
+    let mut config = Config::parse(&format!("dqlite://{}/test", cluster.address(0))).unwrap();
+    let address = proxy.address().to_owned();
+    config.set_dial(move |_: &str, _| TcpStream::connect(&address).map(OwnedFd::from));
+    let pool = Pool::with_config(config).unwrap();
+    let sql = format!("{NUMBERS} SELECT i FROM n LIMIT ?");
+    let first = || assert_eq!(pool.query_row::<(i64,)>(&sql, (-1,)).unwrap(), (1,));
+    first();
+    let before = proxy.stats();
+    (0..20).for_each(|_| first());
+    let after = proxy.stats();
+    assert!(after.bytes_to_client - before.bytes_to_client < 20 * 2 * 4096);
+    assert_eq!(after.connections, before.connections);
+    // SQLite refuses this beside a statement that is still parked.
+    pool.exec("VACUUM", ()).unwrap();
+    for count in [100_000, 3] {
+        first();
+        let numbers = pool.query(&sql, (count,)).unwrap().typed::<(i64,)>();
+        assert!(numbers.map(|row| row.unwrap().0).eq(1..=count));
+    }
 }

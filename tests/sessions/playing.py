@@ -7,7 +7,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from programs import PRAGMAS, SCHEMA, Step
+from programs import ENDLESS_SLOT, PRAGMAS, SCHEMA, Step
 
 # So many instructions of SQLite take a few milliseconds, and the programs' statements that end have fewer.
 HANDLER_INTERVAL = 500_000
@@ -107,8 +107,9 @@ class Player:
         return [self.connection.execute(query).fetchall() for query in queries]
 
 
-def paths(step: Step, seen: Seen, was_in_transaction: bool, open_cursors: int) -> Iterator[str]:
-    """Name what a step has done, by what sqlite3 has answered."""
+def paths(step: Step, seen: Seen, was_in_transaction: bool, slots: set[int]) -> Iterator[str]:
+    """Name what a step has done, by what sqlite3 has answered. `slots` are those of the cursors that were open."""
+    open_cursors = len(slots)
     kind, place = step[0], "in a transaction" if was_in_transaction else "outside of a transaction"
     if kind == "interrupt" and seen.error and seen.error[1] == "interrupted":
         yield f"interrupted {step[1]}, {place}"
@@ -123,6 +124,8 @@ def paths(step: Step, seen: Seen, was_in_transaction: bool, open_cursors: int) -
         yield from _statement_paths(step, seen, place)
         if open_cursors:
             yield "statement beside an open cursor"
+        if ENDLESS_SLOT in slots:
+            yield f"statement beside an endless result, {place}"
     if seen.error and was_in_transaction and not seen.in_transaction:
         yield "error that ends the transaction"
 

@@ -27,6 +27,7 @@ COMMIT;
 # `executemany` takes another path if the schema has this.
 ROLLS_BACK = "CREATE TRIGGER ends BEFORE INSERT ON item WHEN new.n > 21 AND new.n < 24 BEGIN SELECT RAISE(ROLLBACK, 'end'); END"
 ENDLESS = "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)"
+ENDLESS_SLOT = 3
 # By their size: one message, many, and more than the sockets and the driver's buffers hold.
 QUERIES = {
     "small": "SELECT x, flag FROM fixed WHERE x < 6",
@@ -100,10 +101,13 @@ class _Generator:
         self.add(*self.pick(("fetch", slot, 1), ("fetch", slot, 90), ("fetch", slot, None), ("close", slot), ("drop", slot)))
 
     def endless(self) -> None:
-        """A result that cannot be read to its end."""
-        self.add("open", 3, f"{ENDLESS} SELECT x, printf('%.200c', 'e') FROM c", "endless")
-        self.add("fetch", 3, self.pick(1, 100))
-        self.add(self.pick("close", "drop"), 3)
+        """A result that cannot be read to its end, so the node parks it for other statements."""
+        self.add("open", ENDLESS_SLOT, f"{ENDLESS} SELECT x, printf('%.9000c', 'e') FROM c", "endless")
+        self.add("fetch", ENDLESS_SLOT, self.pick(1, 100))
+        for _ in range(0 if self.has_new_schema else self.pick(0, 1, 3)):
+            self.pick(self.write, self.write, self.read, self.cursor, self.use_cursor, self.transaction, self.savepoint)()
+            self.add("fetch", ENDLESS_SLOT, self.pick(1, 100, 400))
+        self.add(self.pick("close", "drop"), ENDLESS_SLOT)
 
     def end_cursors(self) -> None:
         for slot in range(3):
@@ -158,7 +162,7 @@ def generate(seed: int, has_functions: bool, length: int = 40) -> Program:
     one = _Generator(seed, has_functions)
     options = {"isolation_level": one.pick("", "", None, "IMMEDIATE"), "detect_types": one.pick(0, 1)}
     weights = {
-        one.write: 10, one.many: 2, one.read: 3, one.cursor: 4, one.use_cursor: 6, one.endless: 1, one.interrupt: 2,
+        one.write: 10, one.many: 2, one.read: 3, one.cursor: 4, one.use_cursor: 6, one.endless: 2, one.interrupt: 2,
         one.pragma: 2, one.temporary: 3, one.transaction: 5, one.savepoint: 4, one.state: 1,
     }  # fmt: skip
     if one.pick(True, False):

@@ -30,7 +30,7 @@ LONGEST_PROGRAM = 300
 # The programs that share a node, which keeps the database of each in memory.
 PROGRAMS_PER_NODE = 100
 # The number of names that `paths` can give.
-PATHS = 53
+PATHS = 55
 
 
 @contextmanager
@@ -61,7 +61,7 @@ def judge(seed: int, place: str, url: str, reached: Counter[str]) -> bool:
     ours = Player(quorate.sqlite3, url.replace("/test", f"/test{seed}"), program.options, has_functions)
     with closing(theirs.connection), closing(ours.connection):
         for number, step in enumerate(program.steps):
-            before = theirs.connection.in_transaction, len(theirs.cursors)
+            before = theirs.connection.in_transaction, set(theirs.cursors)
             wanted, found = theirs.play(step), ours.play(step)
             # Unlike ==, this tells 1 from 1.0 and from True.
             if repr(wanted) != repr(found):

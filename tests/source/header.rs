@@ -585,6 +585,14 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "the model has no rows in memory: steps.c",
     ),
     (
+        "quorate_rows_needs_connection",
+        "the model has no rows in memory: steps.c",
+    ),
+    (
+        "quorate_rows_set_aside",
+        "the model has no rows in memory: steps.c",
+    ),
+    (
         "quorate_rows_read_ahead",
         "the model has no rows in memory: steps.c",
     ),

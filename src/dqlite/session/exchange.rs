@@ -42,9 +42,13 @@ impl DqliteSession {
     ) -> Result<()> {
         let stake = match (statement, request) {
             (Some(statement), _) => Stake::of(statement.kind),
-            (None, Request::Prepare { .. } | Request::QuerySql { .. } | Request::Leader) => {
-                Stake::Nothing
-            }
+            (
+                None,
+                Request::Prepare { .. }
+                | Request::QuerySql { .. }
+                | Request::Resume { .. }
+                | Request::Leader,
+            ) => Stake::Nothing,
             (None, _) => Stake::Changes,
         };
         let used = match request {
@@ -94,6 +98,7 @@ impl DqliteSession {
                 return Err(error);
             }
         };
+        self.park_if_brief(request);
         self.savepoints.expect(savepoint);
         self.ahead.note_finalizing(dropped.len());
         if self.ahead.is_finalizing() {
@@ -255,6 +260,7 @@ impl DqliteSession {
             }
             let end =
                 self.queue_statement(&statement, &request, savepoint, self.terms_of(kind, call))?;
+            self.park_if_brief(&request);
             self.used = now;
             self.savepoints.expect(savepoint);
             self.ahead.note_submitted(prepared.id, end);

@@ -53,6 +53,8 @@ pub(super) struct Local {
     pub(super) reader: Option<Box<dyn Reader>>,
     /// A connection that makes one query is not worth a reader, which has to read the schema again.
     has_queried: bool,
+    /// Whether that query has gone to the node for this reason alone, until the session has taken note.
+    pub(super) was_spared: bool,
     openings: Attempts,
     pub(super) request: Vec<u8>,
     pub(super) asked: Option<Question>,
@@ -65,6 +67,7 @@ impl Local {
             shared,
             reader: None,
             has_queried: false,
+            was_spared: false,
             openings: Attempts::default(),
             request: Vec::new(),
             asked: None,
@@ -78,7 +81,8 @@ impl Local {
 
     #[cold]
     pub(super) fn open(&mut self, statements: usize, call: &Call<'_>) {
-        if std::mem::replace(&mut self.has_queried, true) && self.openings.take() {
+        self.was_spared = !std::mem::replace(&mut self.has_queried, true);
+        if !self.was_spared && self.openings.take() {
             self.reader = (self.shared.replica).open(&self.shared.database, statements, call);
             self.openings.note(self.reader.is_some());
             // After a restart, the replica may be behind what the pool has read from it.

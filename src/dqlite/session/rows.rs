@@ -133,6 +133,10 @@ impl Reading {
             .is_some_and(|cursor| cursor.row == self.rows_before)
     }
 
+    pub(super) fn is_in_first_part(&self) -> bool {
+        self.rows_before == 0
+    }
+
     /// Reports whether the part has been read to its end and another one follows.
     pub(super) fn is_over(&self) -> bool {
         matches!(self.after_rows, Some(Ok(RowStep::PartEnd))) && !self.rows.has_more()
@@ -269,7 +273,7 @@ impl DqliteSession {
     }
 
     /// Reports whether the rows in progress can be stopped without harm to anything else.
-    fn has_stoppable_rows(&self) -> bool {
+    pub(super) fn has_stoppable_rows(&self) -> bool {
         self.channel.is_native() && !self.reading.are_changed_rows() && self.steps.is_empty()
     }
 
@@ -317,6 +321,7 @@ impl DqliteSession {
 
     pub(super) fn end_rows(&mut self) {
         self.reading.end();
+        self.drop_rest();
         self.expect_steps();
     }
 
@@ -370,6 +375,10 @@ impl DqliteSession {
             Ok(RowStep::PartEnd) => Ok(NextRow::Wait),
             Ok(RowStep::Done) => {
                 if self.reading.is_open() {
+                    if self.has_parked_rest() {
+                        self.reading.after_rows = Some(Ok(RowStep::PartEnd));
+                        return Ok(NextRow::Wait);
+                    }
                     self.end_rows();
                 }
                 Ok(NextRow::End)
@@ -392,13 +401,16 @@ impl DqliteSession {
         if self.steps.is_empty() {
             self.channel.stream.expect(ResponsePattern::Parts);
         }
-        self.receive_next(call).map_err(|error| {
-            let is_late = error.kind() == ErrorKind::Timeout && self.has_stoppable_rows();
-            if error.kind() != ErrorKind::Cancelled && !is_late {
-                self.leave_rows(&error);
-            }
-            error.with_outcome(self.outcome_of_unfinished(Outcome::Unknown))
-        })?;
+        let resumed = self.resume_if_paused(call);
+        resumed
+            .and_then(|()| self.receive_next(call))
+            .map_err(|error| {
+                let is_late = error.kind() == ErrorKind::Timeout && self.has_stoppable_rows();
+                if error.kind() != ErrorKind::Cancelled && !is_late {
+                    self.leave_rows(&error);
+                }
+                error.with_outcome(self.outcome_of_unfinished(Outcome::Unknown))
+            })?;
         if let Some(savepoint) = self.savepoints.current()
             && self.channel.is_answered()
         {
@@ -435,10 +447,17 @@ impl DqliteSession {
     }
 
     pub(super) fn try_end_rows(&mut self) -> bool {
-        if self.reading.is_open() && is_last_part(self.channel.body()) {
+        if !self.reading.is_open() {
+            return true;
+        }
+        let is_answered = is_last_part(self.channel.body());
+        if !is_answered || self.channel.is_paused {
+            self.note_closed_early();
+        }
+        if is_answered {
             self.end_rows();
         }
-        !self.reading.is_open()
+        is_answered
     }
 
     pub(super) fn discard_rows(&mut self, call: &Call<'_>) -> Result<()> {

@@ -1,7 +1,9 @@
 //! Requests, as a client sends them (dqlite, `src/request.h`).
 
 use crate::dqlite::wire::error::{Message, Place, WireError};
-use crate::dqlite::wire::extensions::{COPY_LOAD, REQUEST_COPY};
+use crate::dqlite::wire::extensions::{
+    COPY_LOAD, REQUEST_COPY, REQUEST_DROP_ROWS, REQUEST_PARK, REQUEST_RESUME,
+};
 use crate::dqlite::wire::frame::frame;
 use crate::dqlite::wire::tuple::{Nuls, encode_params, params_schema};
 use crate::dqlite::wire::{
@@ -55,6 +57,12 @@ pub(crate) enum Request<'a> {
     },
     /// Ends the rows that are being sent; returns EMPTY.
     Interrupt { db: u64 },
+    /// Has the engine keep the rest of the rows that are being sent. It has no answer.
+    Park,
+    /// Asks the engine for about so many bytes of such a rest; returns ROWS.
+    Resume { id: u64, bytes: u64 },
+    /// Has the engine drop such a rest. It has no answer.
+    DropRows { id: u64 },
     /// Adds a node; returns EMPTY.
     Add { id: u64, address: &'a str },
     /// Assigns a role to a node; returns EMPTY.
@@ -96,6 +104,9 @@ pub(crate) fn kind_name(kind: u8) -> &'static str {
         REQUEST_EXEC_SQL => "EXEC_SQL",
         REQUEST_QUERY_SQL => "QUERY_SQL",
         REQUEST_INTERRUPT => "INTERRUPT",
+        REQUEST_PARK => "PARK",
+        REQUEST_RESUME => "RESUME",
+        REQUEST_DROP_ROWS => "DROP_ROWS",
         REQUEST_ADD => "ADD",
         REQUEST_ASSIGN => "ASSIGN",
         REQUEST_REMOVE => "REMOVE",
@@ -123,6 +134,9 @@ impl Request<'_> {
             Request::ExecSql { .. } => REQUEST_EXEC_SQL,
             Request::QuerySql { .. } => REQUEST_QUERY_SQL,
             Request::Interrupt { .. } => REQUEST_INTERRUPT,
+            Request::Park => REQUEST_PARK,
+            Request::Resume { .. } => REQUEST_RESUME,
+            Request::DropRows { .. } => REQUEST_DROP_ROWS,
             Request::Add { .. } => REQUEST_ADD,
             Request::Assign { .. } => REQUEST_ASSIGN,
             Request::Remove { .. } => REQUEST_REMOVE,
@@ -168,8 +182,11 @@ impl Request<'_> {
     fn write(&self, schema: u8, nuls: Nuls, out: &mut Vec<u8>) -> Result<(), WireError> {
         frame(Message::Request(self.kind()), schema, out, |writer| {
             match *self {
-                Request::Leader => writer.u64(0),
-                Request::Client { id } | Request::Remove { id } | Request::Transfer { id } => {
+                Request::Leader | Request::Park => writer.u64(0),
+                Request::Client { id }
+                | Request::Remove { id }
+                | Request::Transfer { id }
+                | Request::DropRows { id } => {
                     writer.u64(id);
                 }
                 Request::Open { name, flags, vfs } => {
@@ -196,6 +213,10 @@ impl Request<'_> {
                     encode_params(writer, schema, params, nuls)?;
                 }
                 Request::Interrupt { db } => writer.u64(db),
+                Request::Resume { id, bytes } => {
+                    writer.u64(id);
+                    writer.u64(bytes);
+                }
                 Request::Add { id, address } => {
                     writer.u64(id);
                     writer.text(Place::Field("address"), address)?;

@@ -5,6 +5,7 @@
 use chrono::{DateTime, NaiveDate};
 
 use crate::dqlite::wire::error::{Message, Place, Problem, WireError};
+use crate::dqlite::wire::extensions::{REQUEST_DROP_ROWS, REQUEST_PARK, REQUEST_RESUME};
 use crate::dqlite::wire::frame::{Header, Reader, Writer, frame};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -138,6 +139,17 @@ fn decode_body<'a>(
         },
         REQUEST_INTERRUPT => Request::Interrupt {
             db: reader.u64(db)?,
+        },
+        REQUEST_PARK => {
+            reader.u64(Place::Field("unused word"))?;
+            Request::Park
+        }
+        REQUEST_RESUME => Request::Resume {
+            id: reader.u64(id)?,
+            bytes: reader.u64(Place::Field("bytes"))?,
+        },
+        REQUEST_DROP_ROWS => Request::DropRows {
+            id: reader.u64(id)?,
         },
         REQUEST_ADD => Request::Add {
             id: reader.u64(id)?,

@@ -53,6 +53,15 @@ impl KeptRows {
         }
     }
 
+    /// Removes all rows if none is left to read, and none is the current one.
+    pub(super) fn forget_if_read(&mut self) {
+        if self.is_finished() && !self.is_current {
+            let passed = self.before + self.starts.len() as u64;
+            self.clear();
+            self.before = passed;
+        }
+    }
+
     /// Returns the memory that the rows take, in bytes.
     pub(super) fn size(&self) -> usize {
         self.data.len() + size_of_val(&*self.cells) + size_of_val(&*self.starts)

@@ -6,6 +6,7 @@ use crate::api::pool::Pool;
 use crate::connection::Connection;
 use crate::error::{Error, Outcome, Result};
 use crate::ffi::cancel::Bounds;
+use crate::ffi::shared_connection::aside::Rest;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::{Failure, FfiResult};
 use crate::pool::driver::NextRow;
@@ -81,6 +82,9 @@ impl State {
         max_bytes: usize,
         bounds: &Bounds<'_>,
     ) -> FfiResult<()> {
+        if self.rest.is_some() {
+            return self.receive_rest(max_bytes, bounds);
+        }
         let (cursor, kept) = (&mut self.cursor, &mut self.kept);
         if cursor.place == Place::End {
             return Ok(());
@@ -116,7 +120,7 @@ impl State {
 
     /// Reports whether the server has sent everything.
     pub(in crate::ffi) fn has_received_all(&self) -> bool {
-        self.cursor.place == Place::End
+        self.cursor.place == Place::End && self.rest.is_none()
     }
 
     /// Reports whether rows that were received into memory have yet to be read.
@@ -157,14 +161,17 @@ impl State {
 
     /// Reports whether all rows have been delivered and no error is left to return.
     pub(in crate::ffi) fn is_done(&self) -> bool {
-        let cursor = &self.cursor;
-        cursor.place == Place::End && cursor.failure.is_none() && self.kept.is_finished()
+        self.has_received_all() && self.cursor.failure.is_none() && self.kept.is_finished()
     }
 
     /// Moves to the next row. Returns false if there is none.
     pub(in crate::ffi) fn next_row(&mut self) -> FfiResult<bool> {
         if self.kept.step() {
             return Ok(true);
+        }
+        if self.rest.is_some() {
+            self.receive_next_rows()?;
+            return self.next_row();
         }
         if let Some(failure) = self.cursor.failure.take() {
             return Err(failure.into());
@@ -239,6 +246,9 @@ impl State {
     ///
     /// If the server fails after rows were taken, the error is kept for the next call.
     fn take_rows(&mut self, mut take: impl FnMut(&Row<'_>, u64) -> Taken) -> FfiResult<()> {
+        if self.needs_connection() {
+            self.receive_next_rows()?;
+        }
         let mut taken = 0_u64;
         while let Some((row, number)) = self.kept.peek() {
             let offered = take(&row, number);
@@ -345,6 +355,7 @@ impl State {
 
     /// Ends the rows, and returns the server's error, if any.
     pub(in crate::ffi) fn close_rows(&mut self) -> FfiResult<()> {
+        self.rest = None;
         let failure = self.cursor.failure.take();
         let ended = self.cursor.place == Place::End || failure.is_some();
         self.cursor.place = Place::End;
@@ -370,9 +381,20 @@ impl State {
 }
 
 impl Inside<'_> {
-    /// Takes the rows, which have all been received, away from the connection. They keep the id of their handle.
-    pub(in crate::ffi) fn detach_rows(&mut self) -> Arc<SharedConnection> {
+    /// Receives all remaining rows, and takes them away from the connection.
+    pub(in crate::ffi) fn keep_rows(
+        &mut self,
+        columns: &Columns,
+        bounds: &Bounds<'_>,
+    ) -> FfiResult<Option<Arc<SharedConnection>>> {
+        self.read_ahead(columns, usize::MAX, bounds)?;
+        Ok(self.connection.is_some().then(|| self.detach_rows(None)))
+    }
+
+    /// Takes the rows, whose answer has ended, away from the connection. They keep the id of their handle.
+    pub(super) fn detach_rows(&mut self, rest: Option<Rest>) -> Arc<SharedConnection> {
         let state = State {
+            rest,
             rows: std::mem::take(&mut self.rows),
             cursor: std::mem::take(&mut self.cursor),
             kept: std::mem::take(&mut self.kept),

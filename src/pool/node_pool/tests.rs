@@ -204,7 +204,7 @@ impl Session for Idler {
 
     lacks!(single_writer: SingleWriter, pipeline: Pipeline, copying: Copying);
     lacks!(deferred_begin: DeferredBegin, joined_commit: JoinedCommit, postgres_protocol: PostgresProtocol);
-    lacks!(typed_params: TypedParams, asynchronous: Asynchronous);
+    lacks!(typed_params: TypedParams, asynchronous: Asynchronous, parking: Parking);
     lacks!(gathered_inserts: GatheredInserts, picodata_texts: PicodataTexts);
 
     fn close(self: Box<Self>) {}

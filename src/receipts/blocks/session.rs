@@ -292,7 +292,7 @@ impl Session for BlockSession {
 
     // A write would go past its receipt by the last two.
     lacks!(single_writer: SingleWriter, deferred_begin: DeferredBegin, joined_commit: JoinedCommit);
-    lacks!(gathered_inserts: GatheredInserts, postgres_protocol: PostgresProtocol);
+    lacks!(gathered_inserts: GatheredInserts, postgres_protocol: PostgresProtocol, parking: Parking);
 
     /// Only queries are sent that way, which need no receipt unless they are to be confirmed.
     fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {

@@ -6,11 +6,12 @@
 
 use std::time::Duration;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::answer::Answer;
 use crate::pool::driver::{ExecResult, NextRow, Results};
+use crate::pool::parking::{Parked, Parking};
 use crate::receipts::session::write::{for_undoing, uncommitted};
 use crate::receipts::session::{Own, ReceiptSession};
 use crate::sql::Dialect;
@@ -95,6 +96,41 @@ impl ReceiptSession {
     /// Returns the result if all of it is in memory.
     fn whole(&mut self) -> Option<&mut Answer> {
         self.last.as_deref_mut().filter(|_| self.own == Own::None)
+    }
+}
+
+impl ReceiptSession {
+    fn inner_parking(&mut self) -> Option<&mut dyn Parking> {
+        self.inner().ok()?.parking()
+    }
+}
+
+/// Only a query that writes nothing is parked, and that has no receipt.
+impl Parking for ReceiptSession {
+    fn ask_to_park(&mut self) {
+        if let Some(inner) = self.inner_parking() {
+            inner.ask_to_park();
+        }
+    }
+
+    fn take_parked(&mut self) -> Option<Parked> {
+        self.inner_parking()?.take_parked()
+    }
+
+    fn has_parked(&mut self, parked: &Parked) -> bool {
+        (self.inner_parking()).is_some_and(|inner| inner.has_parked(parked))
+    }
+
+    fn resume(&mut self, parked: &Parked, call: &Call<'_>) -> Result<()> {
+        self.last = None;
+        let lacking = || Error::new(ErrorKind::Internal, "the session has parked no rows");
+        (self.inner_parking().ok_or_else(lacking)?).resume(parked, call)
+    }
+
+    fn drop_parked(&mut self, parked: &Parked) {
+        if let Some(inner) = self.inner_parking() {
+            inner.drop_parked(parked);
+        }
     }
 }
 

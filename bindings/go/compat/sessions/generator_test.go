@@ -44,7 +44,7 @@ func generate(seed int64) []step {
 	g := &generator{Rand: rand.New(rand.NewSource(seed))}
 	for len(g.steps) < stepsOfProgram {
 		pick(g, g.write, g.write, g.write, g.oddValues, g.setting, g.query, g.open, g.open, g.read, g.read, g.close, g.close,
-			g.transaction, g.transaction, g.interrupt, g.state)()
+			g.transaction, g.transaction, g.interrupt, g.state, g.besideEndless)()
 	}
 	if g.inTransaction {
 		g.transaction()
@@ -128,6 +128,24 @@ func (g *generator) open() {
 		return p.open(cursor, "SELECT * FROM large LIMIT ?", limit)
 	})
 	g.cursors = append(g.cursors, cursor)
+}
+
+// besideEndless runs statements beside rows that the node has to park. They are more than the sockets hold after a few turns.
+func (g *generator) besideEndless() {
+	cursor := len(g.steps)
+	query := endless + pick(g, "SELECT n, ? FROM c", "SELECT n, ? FROM c CROSS JOIN large WHERE id = 1")
+	g.add("open endless rows", query, func(p *player) string { return p.open(cursor, query, strings.Repeat("e", 30000)) })
+	g.cursors = append(g.cursors, cursor)
+	for turns := g.Intn(3); turns >= 0; turns-- {
+		pick(g, g.write, g.query, g.oddValues)()
+		if !slices.Contains(g.cursors, cursor) {
+			return
+		}
+		count := pick(g, 1, 200)
+		g.add("read parked rows", fmt.Sprint(count), func(p *player) string { return p.read(cursor, count) })
+	}
+	g.cursors = g.cursors[:len(g.cursors)-1]
+	g.add("close parked rows", fmt.Sprint(cursor), func(p *player) string { return p.closeRows(cursor, false) })
 }
 
 func (g *generator) read() {

@@ -98,6 +98,7 @@ var paths = []string{
 	"close early", "close early in a transaction", "cancel rows", "cancel rows in a transaction", "cancel a query",
 	"cancel a query in a transaction", "time out a query", "time out a query in a transaction", "write beside open rows",
 	"pragma", "temporary table", "commit in a transaction", "rollback in a transaction", "error 1555", "error 787",
+	"read parked rows", "read parked rows in a transaction",
 }
 
 // describe returns the last steps of a program.

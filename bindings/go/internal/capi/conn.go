@@ -57,7 +57,7 @@ func (c *Conn) lock(ctx context.Context) (bounds, error) {
 		err = c.pool.reporting.describe(&b)
 	}
 	if err == nil && c.rows != nil {
-		err = c.keepRows(&b)
+		err = setAside(&c.rows, &b)
 	}
 	if err != nil {
 		b.release()
@@ -66,11 +66,11 @@ func (c *Conn) lock(ctx context.Context) (bounds, error) {
 	return b, err
 }
 
-// keepRows receives the rest of the rows that are being read, which continue from memory. They keep their own error.
-func (c *Conn) keepRows(b *bounds) error {
+// setAside frees a connection of the rows that are being read on it. They can be read on, and keep their own error.
+func setAside(open **C.quorate_rows, b *bounds) error {
 	var native *C.quorate_error
-	status := C.quorate_rows_keep(c.rows, b.timeout, b.handle(), &native)
-	c.rows = nil
+	status := C.quorate_rows_set_aside(*open, b.timeout, b.handle(), &native)
+	*open = nil
 	b.renew()
 	return failed(b.ctx, status, native)
 }
@@ -138,7 +138,7 @@ func (c *Conn) Exec(ctx context.Context, sql string, args []value.Value) (Result
 }
 
 // Query runs one statement and returns its rows. If the connection is used for something else, the
-// remaining ones are first received into memory.
+// engine keeps a large rest of them. Any other rest is first received into memory.
 func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
 	return c.read(ctx, sql, args, false)
 }

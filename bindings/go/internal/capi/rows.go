@@ -276,6 +276,11 @@ func (r *Rows) fetch() bool {
 			fireIfCancelled(r.bounds.handle())
 		} else if err != nil {
 			r.err = endedReading(err)
+		}
+		if r.err == nil {
+			r.err = r.resume()
+		}
+		if r.err != nil {
 			r.closeHandle()
 			r.done, r.reached = true, true
 			r.finish()
@@ -288,6 +293,27 @@ func (r *Rows) fetch() bool {
 	}
 	r.decoded = false
 	return true
+}
+
+// resume receives more of rows that were set aside, if all others were read.
+func (r *Rows) resume() error {
+	if r.open == nil || *r.open == r.started || !C.quorate_rows_needs_connection(r.handle) {
+		return nil
+	}
+	r.bounds.renew()
+	if *r.open != nil {
+		if err := setAside(r.open, &r.bounds); err != nil {
+			return err
+		}
+	}
+	var hasEnded C.bool
+	var native *C.quorate_error
+	status := C.quorate_rows_read_ahead(r.handle, 1, r.bounds.timeout, r.bounds.handle(), &hasEnded, &native)
+	if err := failed(r.bounds.ctx, status, native); bool(C.quorate_rows_needs_connection(r.handle)) {
+		return err
+	}
+	// An error comes again behind the rows that have arrived before it.
+	return nil
 }
 
 // decode reads the current row from the memory that the library has filled.

@@ -584,6 +584,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_rows_outcome": (c_int32, [c_void_p]),
     "quorate_rows_read_ahead": (c_int32, [c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_rows_keep": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_rows_set_aside": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_rows_needs_connection": (c_bool, [c_void_p]),
     "quorate_connection_finish_query": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_pool_query_first": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_columns": (c_int32, [c_void_p, c_size_t, POINTER(Column), c_size_t, POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),

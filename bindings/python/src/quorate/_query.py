@@ -85,6 +85,10 @@ class Query:
         self._values = None
         self._asked.params, self._asked.params_len = None, 0
 
+    def forget_last_rows(self) -> None:
+        """Leave the rows of the last statement to their reader."""
+        self._last_rows = None
+
     def free_last_rows(self) -> None:
         """Free the rows of the last statement, whether a reader has taken them or not."""
         self.free()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import deque
+from contextlib import suppress
 from ctypes import byref, c_bool, c_void_p
 from pickle import loads
 
@@ -12,7 +13,7 @@ from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of,
 from quorate._errors import Error, OperationalError, Outcome, take
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library
-from quorate._owner import ConnectionHandle, RowsHandle
+from quorate._owner import CancelHandle, ConnectionHandle, RowsHandle
 from quorate._statements import read
 
 # The maximum number of rows that one foreign call fetches.
@@ -47,6 +48,8 @@ class Reader:
     """The outcome of an error that arises now that the statement has run."""
     is_exported = False
     """Whether an Arrow stream has taken over the rows."""
+    is_aside = False
+    """Whether the rows have left their connection, which may have to fetch more of them."""
     is_final = False
     """Whether the statement may write outside of a transaction, and had not ended when it returned its first rows."""
 
@@ -158,6 +161,31 @@ class Reader:
                 self._hold(found)
         return None
 
+    @property
+    def can_wait(self) -> bool:
+        """Whether the node can keep the remaining rows while the connection does something else."""
+        return self._handle is not None and self.is_native and self.outcome == Outcome.REJECTED
+
+    def set_aside(self, timeout: int) -> Error | None:
+        """Like `keep`, but leave a large rest to the node."""
+        self._first_count, self.is_aside, self.is_cancelled = -1, True, False
+        invoke_interruptible(library.quorate_rows_set_aside, self._handle, timeout, None)
+        try:
+            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 0, timeout, None, byref(c_bool()))
+        except Error as error:
+            return error.with_traceback(None)
+        return None
+
+    @property
+    def needs_connection(self) -> bool:
+        """Whether the next row is still on the node, after `set_aside`."""
+        return self._held is None and bool(library.quorate_rows_needs_connection(self._handle))
+
+    def resume(self, timeout: int, cancel: CancelHandle | None) -> None:
+        """Receive the next of those rows. An error that ends them is raised by the `fetch` that reaches it."""
+        with suppress(Error):
+            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 1, timeout, cancel, byref(c_bool()))
+
     def drop(self) -> None:
         """Receive and discard all remaining rows."""
         while self._handle is not None:
@@ -267,7 +295,9 @@ class Reader:
     def close(self) -> None:
         """End the reading early, and raise the error that the server reports."""
         self._held, self._first_count, self.done = None, -1, True
-        if self._handle is None:
+        if self._handle is None or self.is_aside:
+            # An error that was met on the way is that of rows which nobody has asked for.
+            self.free()
             return
         error = c_void_p()
         status = library.quorate_rows_close(self._handle, byref(error))

@@ -11,6 +11,7 @@ import quorate._errors as errors
 from quorate._interrupt import ConnectionLock, invoke_interruptible
 from quorate._library import library
 from quorate._owner import ConnectionHandle, TransactionHandle
+from quorate._query import Query
 from quorate._rows import Reader
 from quorate._statements import Statement
 
@@ -33,6 +34,7 @@ class UnreadRows:
     _handle: ConnectionHandle | None = None
     _transaction: TransactionHandle | None
     _turn: ConnectionLock
+    _query: Query
     _rows_error: errors.Error | None
 
     if TYPE_CHECKING:
@@ -40,6 +42,7 @@ class UnreadRows:
         @property
         def inherited(self) -> bool: ...
         def _inside(self) -> ConnectionLock: ...
+        def _timeout(self) -> int: ...
         def _has_transaction(self) -> bool: ...
         def _read(self, operation: str) -> Statement: ...
         def _end_failed_transaction(self, operation: str, error: BaseException) -> bool: ...
@@ -51,9 +54,9 @@ class UnreadRows:
             with self._inside():
                 self._discard_rows(opened.reader)
 
-    def _keep_open_rows(self) -> None:
+    def _keep_open_rows(self, in_memory: bool = False) -> None:
         """Let a cursor keep its unread rows, and their error, before the connection does something else. The rows of a
-        cursor that no longer exists are discarded."""
+        cursor that no longer exists are discarded. With `in_memory`, none are left to the node."""
         opened, self._open = self._open, None
         if opened is None:
             return
@@ -65,12 +68,22 @@ class UnreadRows:
             # With another server, the library may give up a connection with much left to read, and lose the transaction.
             self._discard(opened, reader.close if reader.is_native or not self._has_transaction() else reader.drop)
             return
-        error = reader.keep()
+        if reader.can_wait and not in_memory:
+            self._query.forget_last_rows()
+            error = reader.set_aside(self._timeout())
+        else:
+            error = reader.keep()
         try:
             if error is not None:
                 self._ended_by(error, opened)
         finally:
             del error
+
+    def _resume_rows(self, reader: Reader) -> None:
+        """Receive more of the rows that were set aside, if their cursor has fetched all others."""
+        if reader.needs_connection:
+            self._keep_open_rows()
+            reader.resume(self._timeout(), self._turn.handle)
 
     def _end_cancelled_rows(self) -> None:
         """End rows whose call an exception has cancelled, so that the next statement does not fail for them."""

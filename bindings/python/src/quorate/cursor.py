@@ -53,8 +53,8 @@ class Description(NamedTuple):
 class Cursor(Owner, ArrowRows, Copying, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
-    Rows are fetched when they are requested. If another statement is run on the connection before that, the remaining
-    rows are first read into memory.
+    Rows are fetched when they are requested. If another statement is run on the connection before that, the engine
+    keeps a large rest of a query. Any other rest is first read into memory.
     """
 
     arraysize: int = 1
@@ -330,6 +330,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 if reader.is_cancelled:
                     reader.is_cancelled = False
                     self._session._turn.cancel()
+                if reader.is_aside:
+                    self._session._resume_rows(reader)
                 self._rows = found = reader.fetch(rows)
         except Error as error:
             opened = self._session._open

@@ -110,6 +110,22 @@ pub(in crate::dqlite::wire) fn golden() -> Vec<(Request<'static>, Vec<u8>)> {
             words(&[b"\x01\0\0\0\x0a\0\0\0", b"\0\0\0\0\0\0\0\0"]),
         ),
         (
+            Request::Park,
+            words(&[b"\x01\0\0\0\x65\0\0\0", b"\0\0\0\0\0\0\0\0"]),
+        ),
+        (
+            Request::Resume { id: 2, bytes: 9 },
+            words(&[
+                b"\x02\0\0\0\x66\0\0\0",
+                b"\x02\0\0\0\0\0\0\0",
+                b"\x09\0\0\0\0\0\0\0",
+            ]),
+        ),
+        (
+            Request::DropRows { id: 2 },
+            words(&[b"\x01\0\0\0\x67\0\0\0", b"\x02\0\0\0\0\0\0\0"]),
+        ),
+        (
             Request::Add {
                 id: 3,
                 address: "10.0.0.3",

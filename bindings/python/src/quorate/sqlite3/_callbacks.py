@@ -157,7 +157,7 @@ class Callbacks:
                 result = execute(*arguments)
                 if native._open is not None and (self._was_called or self._is_named_in(sql)):
                     # The node would go on calling while the program does something else.
-                    native._keep_open_rows()
+                    native._keep_open_rows(in_memory=True)
             except BaseException as error:
                 if isinstance(error, Error) and error.code in _UNANSWERED and self.is_cut_off and native._turn.is_cancelled:
                     # `_reply` has hung up, and the node has noticed that before the interrupt.

@@ -1,0 +1,230 @@
+"""Statements beside a result that is open. The engine parks its rest, and neither notices the other."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Any
+
+import pytest
+import quorate
+import sqlalchemy
+from quorate import sqlite3 as ours
+
+pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+
+ENDLESS = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
+ROWS = 300
+# 30 MB, which is more than the sockets hold.
+LARGE = "SELECT n, zeroblob(100000) FROM large"
+# The counter shows whether a row was made before or after a write.
+WITNESS = "SELECT n, total_changes(), zeroblob(100000) FROM large"
+
+
+@pytest.fixture
+def db(dqlite: str) -> Iterator[quorate.Connection]:
+    with quorate.connect(dqlite, autocommit=True) as connection:
+        connection.executescript("CREATE TABLE large (n INTEGER PRIMARY KEY); CREATE TABLE log (n); CREATE TABLE other (n)")
+        connection.execute(f"INSERT INTO large {ENDLESS} SELECT n FROM c LIMIT {ROWS}")
+        yield connection
+
+
+def numbers(rows: Any) -> list[int]:
+    return [row[0] for row in rows]
+
+
+@pytest.mark.parametrize("place", ["embedded", "tcp"])
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_endless_results_take_turns(dqlite: str, place: str, in_transaction: bool) -> None:
+    with closing(ours.connect(":memory:" if place == "embedded" else dqlite, isolation_level=None)) as db:
+        db.execute("CREATE TABLE log (n)")
+        if in_transaction:
+            db.execute("BEGIN")
+        # The parameter has to outlive its request.
+        cursors = {mark: db.execute(f"{ENDLESS} SELECT n, ? || '' FROM c", (mark * 30000,)) for mark in "ab"}
+        for turn in range(4):
+            for mark, cursor in cursors.items():
+                assert cursor.fetchmany(120) == [(turn * 120 + n, mark * 30000) for n in range(1, 121)]
+                db.execute("INSERT INTO log VALUES (?)", ("x" * 40000,))
+        assert (db.execute("SELECT count(*) FROM log").fetchall(), db.in_transaction) == ([(8,)], in_transaction)
+        db.commit()
+        assert cursors["a"].fetchone()[0] == 481
+
+
+@pytest.mark.parametrize("script", ["", "BEGIN IMMEDIATE", "BEGIN IMMEDIATE; INSERT INTO log VALUES (0)"])
+def test_rows_are_made_when_they_are_read(db: quorate.Connection, script: str) -> None:
+    for sql in filter(None, script.split(";")):
+        db.execute(sql)
+    cursor = db.execute(WITNESS)
+    before = cursor.fetchone()[1]
+    db.execute("INSERT INTO log VALUES (1)")
+    db.commit()
+    db.execute("INSERT INTO log VALUES (2)")
+    assert db.execute("SELECT max(n) FROM log").fetchall() == [(2,)]
+    db.execute("INSERT INTO log VALUES (3)")
+    rest = cursor.fetchall()
+    assert (numbers(rest), rest[-1][1]) == (list(range(2, ROWS + 1)), before + 3)
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO large SELECT n + 1000 FROM large",
+        "DELETE FROM LARGE WHERE n > 10",
+        "INSERT INTO other VALUES (1)",
+        "DROP TABLE log",
+        "DROP TABLE large",
+        "VACUUM",
+        "PRAGMA recursive_triggers = 1",
+    ],
+)
+def test_a_result_stays_what_it_was(db: quorate.Connection, sql: str) -> None:
+    db.execute("CREATE TRIGGER empties AFTER INSERT ON other BEGIN DELETE FROM large; END")
+    cursor = db.execute(f"{LARGE} UNION ALL SELECT max(n), 0 FROM large")
+    db.execute(sql)
+    assert numbers(cursor) == [*range(1, ROWS + 1), ROWS]
+
+
+@pytest.mark.parametrize("undo", ["ROLLBACK", "ROLLBACK TO s"])
+def test_a_result_keeps_the_rows_that_are_rolled_back(db: quorate.Connection, undo: str) -> None:
+    for sql in ("BEGIN", "SAVEPOINT s", "INSERT INTO large VALUES (1000)"):
+        db.execute(sql)
+    cursor = db.execute(LARGE)
+    db.execute(undo)
+    db.commit()
+    assert numbers(cursor) == [*range(1, ROWS + 1), 1000]
+
+
+@pytest.mark.parametrize("before", ["SELECT 1", "BEGIN", "SAVEPOINT s"])
+@pytest.mark.parametrize("sql", ["SELECT count(*) FROM log", "INSERT INTO other SELECT count(*) FROM log RETURNING n"])
+def test_a_statement_sees_the_commit_of_another(db: quorate.Connection, dqlite: str, before: str, sql: str) -> None:
+    with quorate.connect(dqlite, autocommit=True) as other:
+        cursor = db.execute(LARGE)
+        db.execute(before)
+        other.executescript("INSERT INTO log VALUES (1); DELETE FROM large")
+        assert db.execute(sql).fetchall() == [(1,)]
+        db.commit()
+        assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
+def test_a_result_keeps_the_rows_that_a_foreign_key_deletes(db: quorate.Connection) -> None:
+    db.executescript("PRAGMA foreign_keys = 1; CREATE TABLE child (n REFERENCES large ON DELETE CASCADE)")
+    db.execute("INSERT INTO child SELECT n FROM large")
+    cursor = db.execute("SELECT n, zeroblob(100000) FROM child")
+    db.execute("DELETE FROM large")
+    assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
+def test_writes_go_on_after_a_checkpoint(db: quorate.Connection) -> None:
+    cursor = db.execute(LARGE)
+    # The node forces one after 2,000 pages.
+    for size in [500_000] * 20 + [2_000_000] * 5:
+        db.execute("INSERT INTO log VALUES (zeroblob(?))", (size,))
+    assert numbers(cursor) == list(range(1, ROWS + 1))
+    assert db.execute("SELECT sum(length(n)) FROM log").fetchall() == [(20_000_000,)]
+
+
+def test_an_endless_result_that_is_in_the_way_is_left_to_sqlite(db: quorate.Connection) -> None:
+    cursor = db.execute(f"{ENDLESS} SELECT c.n, zeroblob(1000000) FROM c CROSS JOIN large ON large.n = 1")
+    db.execute("INSERT INTO large VALUES (1000)")
+    with pytest.raises(quorate.OperationalError, match="locked"):
+        db.execute("DROP TABLE other")
+    assert numbers(islice(cursor, 3)) == [1, 2, 3]
+    cursor.close()
+    db.execute("DROP TABLE other")
+
+
+@pytest.mark.parametrize("sql", ["SELECT 1", "DROP TABLE other"])
+def test_an_error_stays_behind_the_rows(db: quorate.Connection, sql: str) -> None:
+    cursor = db.execute(f"SELECT n, zeroblob(100000), abs(-9223372036854775807 - (n = {ROWS})) FROM large")
+    db.execute(sql)
+    assert numbers(islice(cursor, ROWS - 1)) == list(range(1, ROWS))
+    with pytest.raises(quorate.DatabaseError, match="integer overflow"):
+        cursor.fetchone()
+
+
+def test_a_timeout_ends_only_its_statement(db: quorate.Connection) -> None:
+    cursor = db.execute(LARGE)
+    db.execute("SELECT 1")
+    db.timeout = 0.2
+    with pytest.raises(quorate.OperationalError, match="deadline"):
+        db.execute(f"{ENDLESS} SELECT max(n) FROM c")
+    db.timeout = None
+    assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
+@pytest.mark.parametrize("option", ["exactly_once", "group_commit"])
+def test_the_session_stays_with_its_results(db: quorate.Connection, dqlite: str, option: str) -> None:
+    with quorate.connect(dqlite, autocommit=True, **{option: "on"}) as other:
+        cursor = other.execute(LARGE)
+        for n in range(1, ROWS + 1, 100):
+            assert other.execute("INSERT INTO log VALUES (?) RETURNING n", (n,)).fetchall() == [(n,)]
+            assert numbers(cursor.fetchmany(100)) == list(range(n, n + 100))
+
+
+def test_rows_that_are_lost_with_their_session_end_with_an_error(dqlite: str) -> None:
+    sockets: list[socket.socket] = []
+
+    def dial(address: str, timeout: float | None) -> socket.socket:
+        host, port = address.rsplit(":", 1)
+        sockets.append(socket.create_connection((host, int(port)), timeout))
+        return sockets[-1].dup()
+
+    with quorate.Pool(dqlite, dial=dial) as pool, pool.connection(autocommit=True) as db:
+        cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c")
+        db.execute("SELECT 1")
+        for one in sockets:
+            with suppress(OSError):
+                one.shutdown(socket.SHUT_RDWR)
+        with suppress(quorate.OperationalError):
+            db.execute("SELECT 1")
+        # The node gives the first result of the new session the same id.
+        other = db.execute(f"{ENDLESS} SELECT -n, zeroblob(100000) FROM c")
+        db.execute("SELECT 1")
+        with pytest.raises(quorate.OperationalError, match="lost with the session"):
+            for n, row in enumerate(cursor, 1):
+                assert row[0] == n
+        assert numbers(other.fetchmany(ROWS)) == list(range(-1, -ROWS - 1, -1))
+    for one in sockets:
+        one.close()
+
+
+def test_a_function_is_replaced_beside_a_result() -> None:
+    with closing(ours.connect(":memory:")) as db:
+        db.create_function("one", 0, lambda: 1)
+        cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c LIMIT {ROWS}")
+        db.create_function("one", 0, lambda: 2)
+        assert (db.execute("SELECT one()").fetchall(), numbers(cursor)) == ([(2,)], list(range(1, ROWS + 1)))
+
+
+@pytest.mark.parametrize("end", ["close", "drop", "return"])
+def test_no_rest_is_left_on_the_node(dqlite: str, end: str) -> None:
+    """SQLite refuses VACUUM beside any statement that has not ended."""
+    with quorate.Pool(dqlite) as pool, pool.connection(autocommit=True) as db:
+        cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c")
+        db.execute("SELECT 1")
+        if end == "close":
+            cursor.close()
+        elif end == "drop":
+            del cursor
+        if end != "return":
+            db.execute("VACUUM")
+        db.close()
+        with pool.connection(autocommit=True) as same:
+            same.execute("VACUUM")
+
+
+def test_sqlalchemy_has_savepoints_amid_a_stream(db: quorate.Connection, dqlite: str) -> None:
+    engine = sqlalchemy.create_engine("quorate+dqlite://", creator=lambda: quorate.connect(dqlite))
+    query = sqlalchemy.text(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c")
+    with engine.begin() as connection, connection.execution_options(yield_per=10).execute(query) as rows:
+        for n, _ in islice(rows, 0, 200, 50):
+            with connection.begin_nested() as nested:
+                connection.execute(sqlalchemy.text("INSERT INTO log VALUES (:n)"), {"n": n})
+                if n == 51:
+                    nested.rollback()
+    engine.dispose()
+    assert numbers(db.execute("SELECT n FROM log")) == [1, 101, 151]
