@@ -32,7 +32,10 @@ impl Channel {
     pub(in crate::dqlite) fn unqueue_unsent(&mut self) {
         let sent = self.stream.sent();
         let begun = self.unanswered.iter().find(|end| **end >= sent);
-        self.unqueue(begun.copied().unwrap_or(sent));
+        // Otherwise only requests without an answer are left, of which a part may have been sent.
+        if let Some(end) = begun.copied() {
+            self.unqueue(end);
+        }
     }
 
     /// Takes the channel for another thread. What stays in its place has the outcomes of its requests as they are now, and can

@@ -27,6 +27,8 @@ pub(super) struct ParkingState {
     ended: Option<u64>,
     /// The prepared statements whose last result was closed in its first message.
     brief: Vec<u32>,
+    /// The results that were dropped while the node could not be told.
+    dropped: Vec<u64>,
 }
 
 impl DqliteSession {
@@ -90,8 +92,19 @@ impl DqliteSession {
     #[inline]
     pub(super) fn drop_rest(&mut self) {
         (self.parking.is_asked, self.channel.is_paused) = (false, false);
-        if let Some(id) = self.channel.parked.take() {
-            self.channel.tell(&Request::DropRows { id });
+        self.parking.dropped.extend(self.channel.parked.take());
+        if !self.parking.dropped.is_empty() {
+            self.tell_dropped();
+        }
+    }
+
+    /// A stop may have lent the channel to a thread, or may yet remove what is queued. The next call then tells the node.
+    fn tell_dropped(&mut self) {
+        let stream = &self.channel.stream;
+        if !self.stop.is_asked() && stream.sent() == stream.queued() {
+            for id in self.parking.dropped.drain(..) {
+                self.channel.tell(&Request::DropRows { id });
+            }
         }
     }
 }
@@ -131,7 +144,8 @@ impl Parking for DqliteSession {
 
     fn drop_parked(&mut self, parked: &Parked) {
         if self.has_parked(parked) {
-            self.channel.tell(&Request::DropRows { id: parked.id });
+            self.parking.dropped.push(parked.id);
+            self.tell_dropped();
         }
     }
 }
