@@ -166,7 +166,8 @@ class Generator:
         for damages in [False] * 20 + [True] * 6:
             requests: list[Request] = []
             for _ in range(8):
-                source, number = choice(["t", "f4", "f5", "r", "sqlite_schema", "json_each('[1, 2]')"]), self.random.randrange(4)
+                source = choice(["t", "f4", "f5", "r", "sqlite_schema", "json_each('[1, 2]')"])
+                number = self.random.randrange(4)
                 rows = f"SELECT *, zeroblob(2000) FROM (SELECT i FROM n LIMIT 50), {source}"
                 query = f"{wire.PARKED_QUERY.decode()} {ENDLESS} {rows}"
                 resume = (wire.RESUME, word(number) + word(choice([0, 5000, -1])), 0)

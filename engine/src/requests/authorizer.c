@@ -24,10 +24,10 @@ static const struct rule *const end_of_rules = rules + sizeof rules / sizeof *ru
 #define LONGEST_MESSAGE (1 << 20)
 
 /* The allowed pragmas whose argument changes the result of no later query on the connection. */
-#define WITHOUT_STATE \
-	"analysis_limit application_id auto_vacuum cache_size checkpoint_fullfsync count_changes defer_foreign_keys foreign_key_check " \
-	"foreign_key_list foreign_keys fullfsync ignore_check_constraints incremental_vacuum index_info index_list index_xinfo " \
-	"integrity_check journal_size_limit legacy_alter_table max_page_count mmap_size optimize query_only quick_check " \
+#define WITHOUT_STATE                                                                                                                      \
+	"analysis_limit application_id auto_vacuum cache_size checkpoint_fullfsync count_changes defer_foreign_keys foreign_key_check "    \
+	"foreign_key_list foreign_keys fullfsync ignore_check_constraints incremental_vacuum index_info index_list index_xinfo "           \
+	"integrity_check journal_size_limit legacy_alter_table max_page_count mmap_size optimize query_only quick_check "                  \
 	"recursive_triggers secure_delete table_info table_list table_xinfo user_version"
 
 WRAPPED(sqlite3_errmsg);
@@ -168,7 +168,8 @@ static int authorize(void *client, int action, const char *first, const char *se
 	    (first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:")))) {
 		return SQLITE_OK;
 	}
-	quorate_refuse(client, "not authorized: ATTACH and VACUUM INTO cannot open a file or another database of the node; attach ':memory:'");
+	quorate_refuse(client,
+		       "not authorized: ATTACH and VACUUM INTO cannot open a file or another database of the node; attach ':memory:'");
 	return SQLITE_DENY;
 }
 

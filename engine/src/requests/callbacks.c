@@ -111,7 +111,8 @@ static sqlite3_str *begin_call(enum method method, void *function, uint64_t run)
 static bool ask(sqlite3_str *message, struct datum *answer, char **bytes)
 {
 	struct client *client = quorate_running;
-	bool is_sent = client != NULL && sqlite3_str_errcode(message) == SQLITE_OK && !quorate_must_stop(client) && quorate_await_commits(client);
+	bool is_sent =
+		client != NULL && sqlite3_str_errcode(message) == SQLITE_OK && !quorate_must_stop(client) && quorate_await_commits(client);
 	if (is_sent) {
 		uint64_t size = (uint64_t)sqlite3_str_length(message) - sizeof(struct call);
 		memcpy(sqlite3_str_value(message), &size, sizeof size);

@@ -59,7 +59,8 @@ struct report {
 	/* If the code is not 0, the error with which the request is answered once its changes are committed. */
 	int code;
 	char *message;
-	/* parked.c: the id of the result that it leaves parked, or 0; the one that it resumes, and the bytes that are still wanted of that. */
+	/* parked.c: the id of the result that it leaves parked, or 0; the one that it resumes, and the bytes that are still wanted of that.
+	 */
 	uint64_t parked, window;
 	struct parked *resumed;
 };

@@ -103,8 +103,9 @@ static bool spool_for(struct client *client, const struct survey *survey)
 {
 	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
 		/* VACUUM has no action, and runs beside no other statement. */
-		bool is_disturbed = !survey->has_action || (reads_tables(result) && (survey->is_other || overlap(&survey->writes, &result->reads) ||
-										     (survey->undoes && result->may_see_writes)));
+		bool is_disturbed =
+			!survey->has_action || (reads_tables(result) && (survey->is_other || overlap(&survey->writes, &result->reads) ||
+									 (survey->undoes && result->may_see_writes)));
 		if (is_disturbed && result->statement != NULL && !quorate_spool(client, result)) {
 			return false;
 		}
@@ -124,7 +125,8 @@ bool quorate_spool_all(struct client *client)
 
 bool quorate_has_parked_snapshot(const struct client *client)
 {
-	return client->parking.first != NULL && sqlite3_get_autocommit(client->db) && sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ;
+	return client->parking.first != NULL && sqlite3_get_autocommit(client->db) &&
+	       sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ;
 }
 
 bool quorate_may_have_missed_commit(const struct client *client)

@@ -20,9 +20,12 @@ static void skip(struct transport *transport, int status)
 	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
 	uint32_t words = connection->request.words < SKIPPED_WORDS ? connection->request.words : SKIPPED_WORDS;
 	if (status == 0 && words == 0) {
-		struct request_call call = { .request = &connection->handle, .buffer = &connection->write, .answer = connection->handle.cb };
+		struct request_call call = { .request = &connection->handle,
+					     .buffer = &connection->write,
+					     .answer = connection->handle.cb };
 		connection->write.offset = message__sizeof(&connection->response);
-		return quorate_answer_failure(&call, OVER_LIMIT, "a request may have 1 GiB, with its SQL and its parameters; split this one");
+		return quorate_answer_failure(&call, OVER_LIMIT,
+					      "a request may have 1 GiB, with its SQL and its parameters; split this one");
 	}
 	connection->request.words -= words;
 	buffer__reset(&connection->read);

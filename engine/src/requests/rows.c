@@ -16,7 +16,8 @@ int __wrap_strcasecmp(const char *one, const char *other)
 	return sqlite3_stricmp(one, other);
 }
 
-/* Returns no declared type for a value that does not match it. src/embedded/node/patches/system/columns.rs does the same, and has the reasons. */
+/* Returns no declared type for a value that does not match it. src/embedded/node/patches/system/columns.rs does the same, and has the
+ * reasons. */
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 {
 	const char *declared = __real_sqlite3_column_decltype(statement, column);

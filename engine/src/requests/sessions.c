@@ -146,10 +146,7 @@ static int put_session(struct conn *connection, struct buffer *answer)
 	pthread_mutex_lock(&session->lock);
 	uint64_t now = quorate_now();
 	const uint64_t words[] = {
-		session->id,
-		state,
-		now - session->changed_at,
-		state == SESSION_IDLE ? SESSION_HAS_NONE : now - session->transaction_at,
+		session->id, state, now - session->changed_at, state == SESSION_IDLE ? SESSION_HAS_NONE : now - session->transaction_at,
 		lock_age,
 	};
 	snprintf(text, sizeof text, "%s", leader->pending == 0 || session->has_statement ? session->text : "");

@@ -181,8 +181,7 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 	return gateway__handle(gateway, call->request, passed.type, passed.schema, call->buffer, call->answer);
 }
 
-int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
-			   handle_cb answer)
+int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer, handle_cb answer)
 {
 	struct request_call call = { gateway, request, type, schema, buffer, answer };
 	struct patches *patches = gateway->raft->patches;

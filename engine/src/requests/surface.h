@@ -37,10 +37,8 @@ RULE(FUNCTION, ALLOWED, "django_datetime_extract django_datetime_trunc django_fo
 RULE(FUNCTION, ALLOWED, "django_time_extract django_time_trunc django_timestamp_diff dqlite_version lpad md5", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "quorate_callback quorate_callback_socket rand regexp repeat reverse rpad sha1 sha224 sha256", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sha384 sha512 stddev_pop stddev_samp uuidv4 uuidv7 var_pop var_samp", NULL, NULL)
-RULE(FUNCTION, REFUSED, "fts3_tokenizer", NULL,
-     "would expose memory addresses of the node; use a built-in tokenizer")
-RULE(FUNCTION, REFUSED, "load_extension", NULL,
-     "would run code from a file of the node")
+RULE(FUNCTION, REFUSED, "fts3_tokenizer", NULL, "would expose memory addresses of the node; use a built-in tokenizer")
+RULE(FUNCTION, REFUSED, "load_extension", NULL, "would run code from a file of the node")
 
 /* These read the database or the build, or set something of the own connection. */
 RULE(PRAGMA, ALLOWED, "analysis_limit automatic_index cache_size case_sensitive_like cell_size_check", NULL, NULL)
@@ -61,18 +59,12 @@ RULE(PRAGMA, NO_SETTER, "busy_timeout soft_heap_limit synchronous", NULL, NULL)
 /* They stay OFF and MEMORY. dqlite cannot roll back a part of the pages that were spilled, and temporary files would be outside of the
  * node's directory and of the limits of memory.c. */
 RULE(PRAGMA, NO_SETTER, "cache_spill temp_store", NULL, NULL)
-RULE(PRAGMA, FIXED, "journal_mode", "wal",
-     "is always WAL, whose frames dqlite replicates")
-RULE(PRAGMA, FIXED, "page_size", "4096",
-     "is 4096 on all nodes")
-RULE(PRAGMA, FIXED, "locking_mode", "normal",
-     "is always NORMAL, since the node and its other clients need the database too")
-RULE(PRAGMA, FIXED, "wal_autocheckpoint", NULL,
-     "cannot be set, since the node writes checkpoints by itself")
-RULE(PRAGMA, FIXED, "hard_heap_limit", "0",
-     "would limit the memory of all clients, and of the databases themselves")
-RULE(PRAGMA, FIXED, "temp_store_directory", NULL,
-     "would be set for all clients, whose temporary tables are in memory")
+RULE(PRAGMA, FIXED, "journal_mode", "wal", "is always WAL, whose frames dqlite replicates")
+RULE(PRAGMA, FIXED, "page_size", "4096", "is 4096 on all nodes")
+RULE(PRAGMA, FIXED, "locking_mode", "normal", "is always NORMAL, since the node and its other clients need the database too")
+RULE(PRAGMA, FIXED, "wal_autocheckpoint", NULL, "cannot be set, since the node writes checkpoints by itself")
+RULE(PRAGMA, FIXED, "hard_heap_limit", "0", "would limit the memory of all clients, and of the databases themselves")
+RULE(PRAGMA, FIXED, "temp_store_directory", NULL, "would be set for all clients, whose temporary tables are in memory")
 
 /* These read and write the own database, or read their arguments or the own connection. */
 RULE(MODULE, ALLOWED, "dbstat fts3 fts3tokenize fts4 fts4aux fts5 fts5vocab json_each json_tree jsonb_each", NULL, NULL)

@@ -3,9 +3,9 @@
  * dqlite runs them on libuv's four threads, which also prepare the files of the log and connect to other nodes. Four slow
  * statements would stop replication, and every other client. Here a node has `pool_threads` threads of its own, and one
  * more for each statement that is slow. */
+#include "requests/threads.h"
 #include "node.h"
 #include "requests/requests.h"
-#include "requests/threads.h"
 #include "storage/storage.h"
 
 #include <signal.h>
@@ -256,8 +256,8 @@ bool quorate_is_brief(const struct client *client, const char *text)
 	static const char *const verbs[] = { "BEGIN", "COMMIT", "SAVEPOINT ", "RELEASE " };
 	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
 		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
-			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY && client->parking.first == NULL &&
-			       !quorate_has_written_virtual_table(client->db);
+			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
+			       client->parking.first == NULL && !quorate_has_written_virtual_table(client->db);
 		}
 	}
 	return false;

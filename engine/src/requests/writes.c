@@ -11,7 +11,8 @@ bool quorate_may_write(void)
 		return true;
 	}
 	client->was_refused_lock = true;
-	quorate_refuse(client, "this statement writes, as `optimize` does, although SQLite takes it for a query: run it after BEGIN IMMEDIATE");
+	quorate_refuse(client,
+		       "this statement writes, as `optimize` does, although SQLite takes it for a query: run it after BEGIN IMMEDIATE");
 	return false;
 }
 

@@ -108,7 +108,9 @@ static bool read_ahead(struct vfsDatabase *database, unsigned number, uint8_t *t
 	const struct vfsFrame *frame = NULL;
 	if (number > wal->n_frames) {
 		unsigned index = number - wal->n_frames - 1;
-		frame = index < ahead->count ? ahead->frames[index] : index - ahead->count < wal->n_tx ? wal->tx[index - ahead->count] : NULL;
+		frame = index < ahead->count		   ? ahead->frames[index]
+			: index - ahead->count < wal->n_tx ? wal->tx[index - ahead->count]
+							   : NULL;
 	}
 	if (frame != NULL) {
 		size_t start = (size_t)((offset - VFS__WAL_HEADER_SIZE) % vfsFrameSize(vfsWalGetPageSize(wal)));

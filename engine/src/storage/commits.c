@@ -1,7 +1,7 @@
 /* Keeps the bytes of a commit off the loop. engine/changes/large-commits.change calls this.
  *
- * The thread of the statement makes the entry for a commit that shares none. Before a node applies a large entry, it copies the pages to their places, in
- * slices, and raft asks again until that is done. The WAL then only takes them over. */
+ * The thread of the statement makes the entry for a commit that shares none. Before a node applies a large entry, it copies the pages to
+ * their places, in slices, and raft asks again until that is done. The WAL then only takes them over. */
 #include "chores.h"
 #include "node.h"
 #include "raft/raft.h"
