@@ -41,6 +41,8 @@ class Load(NamedTuple):
     client: str = "quorate"
     # The round trip between two nodes.
     milliseconds: int = 0
+    # Whether a turn begins once all writers are connected. Between two turns, database/sql closes all connections but two.
+    is_steady: bool = False
 
 
 BESIDE_RQLITE = [
@@ -54,7 +56,7 @@ BESIDE_RQLITE = [
     Load("two UPDATEs, 16 writers, sent at once", 16, "at-once"),
     Load("INSERT, 16 writers, 2 ms between nodes", 16, milliseconds=2),
 ]
-CROWDS = [Load(f"crowd of {count}", count) for count in (1, 4, 16, 64, 256, 1000, 2000, 4000)]
+CROWDS = [Load(f"crowd of {count}", count, is_steady=True) for count in (1, 4, 16, 64, 256, 1000, 2000, 4000)]
 
 
 class Side:
@@ -65,28 +67,32 @@ class Side:
         self.rates: list[float] = []
         self.microseconds: list[int] = []
         self.errors, self.first_error = 0, ""
+        # The rate at which each writer connects and makes one call.
+        self.burst = 0.0
         client = load.client if isinstance(cluster, Quorate) else cluster.name
         command = [str(PROGRAM), "--client", client, "--at", str(cluster.entrance()), "--work", load.work]
-        command += ["--writers", str(load.writers), "--pools", str(load.pools)]
+        command += ["--writers", str(load.writers), "--pools", str(load.pools), *["--steady"] * load.is_steady]
         pipe, environment = subprocess.PIPE, {**os.environ, **ENVIRONMENT}
         self.processes = [
             stack.enter_context(subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=environment))
             for _ in range(load.processes)
         ]
 
-    def turn(self, seconds: float, is_timed: bool = True) -> None:
-        """The errors count also in a turn that is not timed."""
+    def turn(self, seconds: float, is_timed: bool = True) -> float:
+        """Return the rate. The errors count also in a turn that is not timed."""
         for process in self.processes:
             print(seconds, file=process.stdin, flush=True)
         turns = [json.loads(process.stdout.readline()) for process in self.processes if process.stdout]
         times, errors = [time for one in turns for time in one["microseconds"]], sum(one["errors"] for one in turns)
         table = "event" if self.load.work == "insert" else "account"
-        self.cluster.calls.update({(table, True): len(times), (table, False): errors})
+        self.cluster.calls.update({(table, True): len(times) + sum(one["untimed"] for one in turns), (table, False): errors})
         self.errors += errors
         self.first_error = self.first_error or max(one["first_error"] for one in turns)
+        rate: float = len(times) * 1e9 / (max(one["end"] for one in turns) - min(one["begin"] for one in turns))
         if is_timed:
-            self.rates.append(len(times) * 1e9 / (max(one["end"] for one in turns) - min(one["begin"] for one in turns)))
+            self.rates.append(rate)
             self.microseconds += times
+        return rate
 
     @property
     def rate(self) -> float:
@@ -107,6 +113,8 @@ def measure_load(load: Load, clusters: Sequence[Cluster], rounds: int, seconds: 
         for number in range(rounds):
             for side in sides[:: -1 if number % 2 else 1]:
                 side.turn(seconds)
+        for side in sides if load.is_steady else ():
+            side.burst = side.turn(0, is_timed=False)
     print(f"{load.name}:", ", ".join(f"{side.cluster.name} {side.rate:,.0f}" for side in sides), file=sys.stderr)
     return sides
 
@@ -143,11 +151,11 @@ class Figures(NamedTuple):
             yield [ours.load.name, f"{ours.rate:,.0f}", f"{theirs.rate:,.0f}", f"{ratio:.2f}", ours.p99, theirs.p99]
 
     def crowd_rows(self) -> Iterator[list[str]]:
-        yield ["writers", "INSERTs a second", "ratio to the best with fewer", "p99", "errors"]
+        yield ["writers", "INSERTs a second", "ratio to the best with fewer", "p99", "errors", "in a burst"]
         for index, side in enumerate(self.crowds):
             best = max((fewer.rate for fewer in self.crowds[:index]), default=0)
             ratio = f"{side.rate / best:.2f}" if best else ""
-            yield [f"{side.load.writers:,}", f"{side.rate:,.0f}", ratio, side.p99, str(side.errors)]
+            yield [f"{side.load.writers:,}", f"{side.rate:,.0f}", ratio, side.p99, str(side.errors), f"{side.burst:,.0f}"]
 
     def tables(self) -> str:
         tables = [[head, ["---"] * len(head), *rows] for head, *rows in (self.pair_rows(), self.crowd_rows()) if rows]
