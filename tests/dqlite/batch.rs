@@ -519,8 +519,10 @@ fn cancel_during_rows(work: u32) -> CancelTiming {
     };
     assert_eq!(error.kind(), ErrorKind::Cancelled, "{error}");
     match results.exec() {
-        // The rows did not end in time, and the driver closed the connection.
-        Err(error) if error.kind() == ErrorKind::Disconnected => return CancelTiming::TooLate,
+        // The rows did not end in time, and the driver has stopped the batch, or closed the connection.
+        Err(error) if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Disconnected) => {
+            return CancelTiming::TooLate;
+        }
         result => {
             let result = result.unwrap();
             assert_eq!((result.last_insert_id, result.rows_affected), (1, 1));

@@ -189,7 +189,7 @@ fn rows_that_nobody_reads_keep_no_lock_after_the_deadline() {
         for in_batch in [false, true] {
             connection.exec("BEGIN IMMEDIATE", ()).unwrap();
             let brief = Duration::from_millis(200);
-            connection.set_timeout(Some(brief));
+            connection.set_deadline(Some(quorate::Deadline::after(brief)));
             let mut read_late = || {
                 if in_batch {
                     let results = connection.send_batch(&batch)?;
@@ -202,7 +202,7 @@ fn rows_that_nobody_reads_keep_no_lock_after_the_deadline() {
             };
             let error = read_late().unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
-            connection.set_timeout(None);
+            connection.set_deadline(None);
             if error.outcome() != Outcome::NotSent {
                 assert_unlocked(pool);
             }

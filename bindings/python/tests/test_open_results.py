@@ -118,6 +118,42 @@ def test_a_result_keeps_the_rows_that_a_foreign_key_deletes(db: quorate.Connecti
     assert numbers(cursor) == list(range(1, ROWS + 1))
 
 
+@pytest.mark.parametrize(
+    "source",
+    ["(SELECT n, 'k' || n AS code FROM large) JOIN codes USING (code)", "(SELECT rowid AS n FROM search WHERE code <> '')"],
+    ids=["using", "virtual"],
+)
+def test_a_result_keeps_the_rows_of_a_table_that_it_hides(db: quorate.Connection, source: str) -> None:
+    db.execute("CREATE TABLE codes (code TEXT UNIQUE)")
+    db.execute("CREATE VIRTUAL TABLE search USING fts5 (code, content = codes)")
+    db.execute("INSERT INTO codes SELECT 'k' || n FROM large")
+    cursor = db.execute(f"SELECT n, zeroblob(100000) FROM {source}")
+    db.execute("DELETE FROM codes")
+    assert sorted(numbers(cursor)) == list(range(1, ROWS + 1))
+
+
+def test_a_result_keeps_the_rows_that_a_conflict_rolls_back(db: quorate.Connection) -> None:
+    db.executescript("CREATE TABLE one (n UNIQUE); INSERT INTO one VALUES (1)")
+    db.execute("BEGIN")
+    db.execute("INSERT INTO large VALUES (1000)")
+    cursor = db.execute(LARGE)
+    with pytest.raises(quorate.IntegrityError):
+        db.execute("INSERT OR ROLLBACK INTO one VALUES (1)")
+    db.rollback()
+    assert numbers(cursor) == [*range(1, ROWS + 1), 1000]
+
+
+def test_no_statement_is_stale_beside_an_endless_result(db: quorate.Connection, dqlite: str) -> None:
+    cursor = db.execute(f"{ENDLESS} SELECT c.n, zeroblob(1000000) FROM c CROSS JOIN large ON large.n = 1")
+    db.execute("SELECT 1")
+    with quorate.connect(dqlite, autocommit=True) as other:
+        other.execute("INSERT INTO log VALUES (1)")
+    assert db.execute("SELECT n FROM log").fetchall() == [(1,)]
+    with pytest.raises(quorate.OperationalError, match="too large to keep"):
+        for n, row in enumerate(cursor, 1):
+            assert row[0] == n
+
+
 def test_writes_go_on_after_a_checkpoint(db: quorate.Connection) -> None:
     cursor = db.execute(LARGE)
     # The node forces one after 2,000 pages.

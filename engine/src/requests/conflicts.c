@@ -71,6 +71,16 @@ int quorate_survey(struct survey *survey, int action, const char *first)
 	return action == SQLITE_PRAGMA ? SQLITE_DENY : SQLITE_OK;
 }
 
+void quorate_note_table(const char *name, bool may_read_others)
+{
+	struct survey *survey = quorate_running == NULL ? NULL : quorate_running->parking.survey;
+	if (survey != NULL && may_read_others) {
+		survey->reads.count = MOST_TABLES + 1;
+	} else if (survey != NULL) {
+		add(&survey->reads, name);
+	}
+}
+
 /* Returns NULL if that fails. */
 static sqlite3_stmt *prepare_again(struct client *client, sqlite3_stmt *statement, struct survey *survey)
 {
@@ -115,7 +125,16 @@ static bool spool_for(struct client *client, const struct survey *survey)
 
 bool quorate_give_up_snapshot(struct client *client)
 {
-	return spool_for(client, &(struct survey){ .has_action = true, .is_other = true });
+	if (!spool_for(client, &(struct survey){ .has_action = true, .is_other = true })) {
+		return false;
+	}
+	/* No later statement may be stale for the sake of one that has too many rows. */
+	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
+		if (reads_tables(result)) {
+			quorate_cut_short(client, result);
+		}
+	}
+	return true;
 }
 
 bool quorate_spool_all(struct client *client)
@@ -154,6 +173,8 @@ static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
 	}
 	struct survey survey;
 	sqlite3_finalize(prepare_again(client, statement, &survey));
+	/* INSERT OR ROLLBACK. */
+	survey.undoes |= sqlite3_strlike("%rollback%", sqlite3_sql(statement), 0) == 0;
 	/* A deferred transaction would keep the snapshot to its end, and could not write after the commit of another. */
 	survey.is_other |= survey.begins && only_reads && quorate_has_parked_snapshot(client);
 	if (!spool_for(client, &survey)) {

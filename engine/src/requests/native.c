@@ -118,6 +118,14 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 	return code;
 }
 
+int quorate_run_before_lock(struct raft_io_async_work *work)
+{
+	struct client *client = quorate_running;
+	struct exec *exec = work->data;
+	client->parking.restarts = quorate_make_way(client, exec->stmt);
+	return fail(exec, IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL));
+}
+
 int quorate_run_step(struct raft_io_async_work *work)
 {
 	struct client *client = quorate_running;

@@ -38,6 +38,13 @@ static void end_statement(struct client *client, struct parked *result, int code
 	}
 }
 
+void quorate_cut_short(struct client *client, struct parked *result)
+{
+	end_statement(client, result, OVER_LIMIT,
+		      "the rest of this result was too large to keep while its connection ran other statements; read it on a connection "
+		      "of its own, or in a transaction");
+}
+
 static void free_first_part(struct client *client, struct parked *result)
 {
 	struct part *part = result->first;
@@ -117,6 +124,9 @@ static bool step(struct client *client, struct parked *result, struct buffer *bu
 	client->statement = current;
 	if (code == SQLITE_DONE) {
 		end_statement(client, result, code, "");
+	} else if (code != SQLITE_ROW && client->stop.has_struck && result != client->report.resumed) {
+		end_statement(client, result, SQLITE_ABORT,
+			      "the rows have ended with another statement of their connection, which was stopped");
 	} else if (code != SQLITE_ROW) {
 		end_statement(client, result, sqlite3_extended_errcode(client->db), sqlite3_errmsg(client->db));
 		quorate_forget_refusal(client);
@@ -243,6 +253,19 @@ static void end_doomed_statements(struct client *client)
 		}
 	}
 	parking->is_spoiled = false;
+}
+
+bool quorate_parked_handle_closed(const struct request_call *call)
+{
+	if (!call->gateway->is_native || !IN(call->type, REQUEST_PARK, REQUEST_DROP_ROWS, REQUEST_RESUME)) {
+		return false;
+	}
+	if (call->type == REQUEST_RESUME) {
+		quorate_answer_failure(call, SQLITE_IOERR_NOT_LEADER, "not leader");
+	} else {
+		quorate_read_next(CONTAINER_OF(call->gateway, struct conn, gateway));
+	}
+	return true;
 }
 
 bool quorate_parked_handle(struct client *client, struct request_call *call)

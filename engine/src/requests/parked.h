@@ -48,6 +48,8 @@ struct parking {
 	raft_index latest, seen;
 	/* The last entry of any database at that look of the loop. */
 	raft_index visible;
+	/* Whether the statement has made way before it asks for the write lock, and whether it is to begin again for that. */
+	bool has_made_way, restarts;
 	/* Whether a commit has failed whose pages the snapshot has. */
 	bool is_spoiled;
 	/* Hashes of writes for which all that they disturb is spooled. */
@@ -60,18 +62,24 @@ struct parking {
  * one. The second does that on the thread of a pipeline, for a request that has no answer. */
 bool quorate_parked_handle(struct client *client, struct request_call *call);
 bool quorate_parked_take(struct client *client, struct handle *request);
+/* Like the first, for a connection whose database has been closed. */
+bool quorate_parked_handle_closed(const struct request_call *call);
 /* For a query that has made a message of rows, and has more. Returns SQLITE_DONE if it has parked the rest, or else SQLITE_ROW. */
 int quorate_park(struct client *client, struct exec *exec);
 /* Makes the next message for a RESUME. Returns SQLITE_ROW, SQLITE_DONE or an error. */
 int quorate_resume_rows(struct client *client, struct exec *exec);
 /* Reads the rest of a statement into parts, as far as these may grow. Returns false if the current request has to stop. */
 bool quorate_spool(struct client *client, struct parked *result);
+/* Has a result whose parts may not grow fail after these. */
+void quorate_cut_short(struct client *client, struct parked *result);
 void quorate_free_dropped(struct client *client);
 void quorate_parking_end(struct client *client);
 
 /* conflicts.c. The first prepares a query again, and notes the tables that it reads. The second is the authorizer meanwhile. */
 sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, struct tables *reads);
 int quorate_survey(struct survey *survey, int action, const char *first);
+/* engine/changes/parked-results.change. SQLite calls this for each table of a query that it prepares. */
+void quorate_note_table(const char *name, bool may_read_others);
 /* These spool the results that a statement would disturb or that would disturb it, those that have a snapshot, and all. They return
  * false if the current request has to stop. */
 bool quorate_make_way(struct client *client, sqlite3_stmt *statement);

@@ -19,7 +19,7 @@ void quorate_begin_session(struct gateway *gateway)
 {
 	struct client *client = quorate_client_of(gateway);
 	if (client != NULL) {
-		client->is_native = CONTAINER_OF(gateway, struct conn, gateway)->request.extra == OPENS_NATIVE;
+		client->is_native = gateway->is_native = CONTAINER_OF(gateway, struct conn, gateway)->request.extra == OPENS_NATIVE;
 		pthread_mutex_init(&client->session.lock, NULL);
 		client->session.changed_at = quorate_now();
 		gateway->leader->session = &client->session;

@@ -137,7 +137,7 @@ void quorate_answer_failure(const struct request_call *call, int code, const cha
 
 void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited)
 {
-	client->stop.has_struck = false;
+	client->stop.has_struck = client->parking.has_made_way = client->parking.restarts = false;
 	client->stop.ticks = 0;
 	free(client->report.message);
 	bool needs_transaction = (extra & LIMITS_WAIT) != 0 ? (extra & WAIT_NEEDS_TRANSACTION) != 0 : extra == NEEDS_TRANSACTION;
@@ -160,6 +160,9 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 	bool is_new = gateway->req == NULL && gateway->close_cb == NULL && gateway->raft->patches != NULL;
 	if (is_new && (quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call) ||
 		       quorate_dumps_handle(call))) {
+		return 0;
+	}
+	if (is_new && client == NULL && quorate_parked_handle_closed(call)) {
 		return 0;
 	}
 	struct request_call passed = *call;

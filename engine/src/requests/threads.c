@@ -345,7 +345,12 @@ static void plan(struct client *client, struct exec *exec, struct raft_io_async_
 		client->memory.before_statement = quorate_memory_held(client);
 		client->memory.database_size = (int64_t)VfsDatabaseSize(exec->leader->conn, 0);
 	}
-	if (statement != NULL) {
+	/* Spooling may take long, and nobody should wait for that. */
+	client->parking.has_made_way = client->needs_lock && client->parking.first != NULL && !client->parking.has_made_way;
+	if (client->parking.has_made_way) {
+		client->needs_lock = client->runs_on_loop = false;
+		work->work = quorate_run_before_lock;
+	} else if (statement != NULL) {
 		work->work = quorate_run_step;
 		if (!client->runs_on_loop) {
 			quorate_pipeline_begin(client, work);

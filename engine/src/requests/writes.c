@@ -22,6 +22,11 @@ bool quorate_restart_as_write(struct exec *request)
 {
 	struct gateway *gateway = request->data;
 	struct client *client = sqlite3_get_clientdata(request->leader->conn, CLIENT_DATA);
+	if (client != NULL && client->parking.restarts) {
+		client->parking.restarts = false;
+		request->status = request->leader->close_cb == NULL ? RAFT_OK : RAFT_LEADERSHIPLOST;
+		return request->status == RAFT_OK;
+	}
 	if (client == NULL || !client->was_refused_lock || client->has_lock || sqlite3_stmt_readonly(request->stmt) ||
 	    sqlite3_bind_parameter_count(request->stmt) > 0 || gateway->req->cancellation_requested) {
 		return false;

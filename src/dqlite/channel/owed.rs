@@ -28,6 +28,11 @@ impl Channel {
         Ok(())
     }
 
+    /// Notes that the last response, after which its rows were parked, no longer ends them.
+    pub(in crate::dqlite) fn go_on_after_pause(&mut self) {
+        (self.is_paused, self.body_len) = (false, 0);
+    }
+
     /// Removes the requests that follow the one which is being sent.
     pub(in crate::dqlite) fn unqueue_unsent(&mut self) {
         let sent = self.stream.sent();

@@ -82,7 +82,7 @@ impl DqliteSession {
             return Ok(());
         };
         call.check()?;
-        self.channel.is_paused = false;
+        self.channel.go_on_after_pause();
         let bytes = u64::MAX;
         self.channel.queue(&Request::Resume { id, bytes })?;
         self.channel.flush(call)

@@ -235,6 +235,7 @@ impl DqliteSession {
         self.statements.requeue_dropped(unwanted.collect());
         received.map_err(|error| self.still_owed(error, call))?;
         self.stop.clear();
+        self.drop_rest();
         self.ahead.clear();
         self.schema.note_answered();
         if self.channel.in_transaction() == Some(true)

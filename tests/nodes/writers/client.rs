@@ -13,6 +13,9 @@ const LONG_WAIT: u16 = LIMITS_WAIT | 0x2000 | 500;
 const HAS_ROW_ID: u16 = 32;
 const HAS_SHARED_COMMIT: u16 = 64;
 
+const PARK: u8 = 101;
+const DROP_ROWS: u8 = 103;
+
 pub(super) const BUSY: u64 = 5;
 pub(super) const NOT_LEADER: u64 = 10 | 40 << 8;
 pub(super) const LEADERSHIP_LOST: u64 = 10 | 41 << 8;
@@ -92,6 +95,11 @@ impl Client {
 
     pub(super) fn interrupt(&mut self) {
         self.write(&request(10, 0, &[0; 8]));
+    }
+
+    /// Sends a PARK and a DROP_ROWS, which have no answer.
+    pub(super) fn close_result(&mut self) {
+        self.write(&[request(PARK, 0, &[0; 8]), request(DROP_ROWS, 0, &[0; 8])].concat());
     }
 
     /// Reports whether any byte has arrived, or the end.

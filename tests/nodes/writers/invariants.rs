@@ -155,6 +155,8 @@ fn a_lost_entry_takes_all_along_that_was_built_on_it() {
             }
         }
         println!("{first:?}, {unknown} more unknown, all have run: {is_reached}");
+        stall.reader.close_result();
+        assert_eq!(stall.reader.run(COUNT), Answer::Failure(NOT_LEADER));
         cluster.cont(stall.follower);
         let rows = wait_for("a leader writes", DEADLINE, || {
             let mut client = connect(&cluster);
