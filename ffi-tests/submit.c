@@ -130,12 +130,12 @@ int main(void)
     CHECK(send_ahead(INSERT, &id, &descriptor));
     OK(quorate_cancel_fire(cancel, &error));
     quorate_status status = insert_until(&id, cancel, &found);
-    /* The reply may have arrived before. */
-    CHECK(status == QUORATE_STATUS_CANCELLED || (status == QUORATE_STATUS_OK && descriptor == -1));
-    CHECK(status == QUORATE_STATUS_OK || quorate_error_outcome(found) == QUORATE_OUTCOME_UNKNOWN);
+    /* The engine's reply is awaited for a moment, and any other may have arrived before. */
+    CHECK(status == QUORATE_STATUS_CANCELLED || status == QUORATE_STATUS_OK);
+    bool is_unknown = status != QUORATE_STATUS_OK && quorate_error_outcome(found) == QUORATE_OUTCOME_UNKNOWN;
     quorate_error_free(found);
     int64_t written = query("SELECT count(*) FROM c_submit WHERE id = 50", NULL);
-    CHECK(written == 1 || (written == 0 && status != QUORATE_STATUS_OK));
+    CHECK(is_unknown ? written <= 1 : written == (status == QUORATE_STATUS_OK));
 
     /* If a connection is returned with a response outstanding, no later call gets that response. */
     id = quorate_make_int64(3);

@@ -5,12 +5,14 @@ use crate::dqlite::outcome::{Doubt, SQLITE_ERROR};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::stop_state::Stake;
+use crate::dqlite::session::stopping::GRACE;
 use crate::dqlite::session::waiting::Terms;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::net::stream::ResponsePattern;
 use crate::pool::capabilities::{Recorded, Recording};
 use crate::pool::driver::{ExecResult, NextRow, Session};
@@ -131,7 +133,10 @@ impl DqliteSession {
         let answer = self.receive_write(sends_begin, end, call);
         let has_kept = self.has_kept_changes();
         self.count_shared_commit();
-        let answers = answer.map(|answer| (answer, self.receive_own_text(call)));
+        let answers = answer.map(|answer| match answer.is_ok() && self.stop.is_asked() {
+            true => (answer, self.query_after_cancel(&recording.query, call)),
+            false => (answer, self.receive_own_text(call)),
+        });
         self.channel.stream.expect(ResponsePattern::One);
         let error = match answers {
             Ok((Ok(_), Ok(results))) => {
@@ -163,6 +168,16 @@ impl DqliteSession {
             }
             _ => Err(error),
         }
+    }
+
+    /// Repeats the query behind a write that was committed in spite of a cancel, which may have stopped that query.
+    fn query_after_cancel(&mut self, sql: &str, call: &Call<'_>) -> Result<String> {
+        let grace = Call::until(call.deadline.min(Deadline::after(GRACE)));
+        (self.await_stopped(&grace))
+            .and_then(|()| self.queue_own_query(sql))
+            .and_then(|()| self.channel.flush(&grace))
+            .map_err(|error| error.with_outcome(Outcome::Unknown))?;
+        self.receive_own_text(&grace)
     }
 
     /// Like [`receive_answer`](Self::receive_answer), for the write that ends at `end`, and for a BEGIN before it.

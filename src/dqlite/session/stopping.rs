@@ -23,7 +23,7 @@ use crate::net::stream::ResponsePattern;
 use crate::sql::Writes;
 
 /// How long a cancelled call waits for its answer. A node stops within about 20 ms.
-const GRACE: Duration = Duration::from_millis(250);
+pub(super) const GRACE: Duration = Duration::from_millis(250);
 /// After this long without an answer, a connection may be dead although its node is not. It is replaced if that loses nothing,
 /// or once a call has run out of time on it.
 const PATIENCE: Duration = Duration::from_secs(1);
