@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::dqlite::channel::Channel;
-use crate::dqlite::session::{DB, own};
 use crate::dqlite::wire::VERSION;
 use crate::dqlite::wire::extensions::{COPY_STOP_SESSION, REQUEST_COPY};
 use crate::dqlite::wire::request::Request;
@@ -28,7 +27,8 @@ pub(super) struct Overtaking {
     pub(super) dialer: Dialer,
     pub(super) address: String,
     pub(super) session: u64,
-    pub(super) rolls_back: bool,
+    /// The INTERRUPT, and the ROLLBACK if one is needed.
+    pub(super) requests: Vec<Request<'static>>,
 }
 
 /// A channel that owes no answer.
@@ -126,9 +126,8 @@ fn drain_channel(channel: &mut Channel, overtaking: Option<Overtaking>) -> Resul
         stop_session(&mut second, stop.session, &call)?;
         // Only now may the rest follow of a request whose caller was told that it was not sent: the node will not run it.
         channel.unqueue_unsent();
-        channel.queue(&Request::Interrupt { db: u64::from(DB) })?;
-        if stop.rolls_back {
-            channel.queue(&own::request(own::ROLLBACK, &[]))?;
+        for request in &stop.requests {
+            channel.queue(request)?;
         }
     }
     let mut prepared = Vec::new();

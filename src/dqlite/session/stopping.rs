@@ -186,11 +186,13 @@ impl DqliteSession {
     }
 
     fn overtaking(&self, rolls_back: bool) -> Option<Overtaking> {
+        let mut requests = vec![Request::Interrupt { db: u64::from(DB) }];
+        requests.extend(rolls_back.then(|| own::request(own::ROLLBACK, &[])));
         Some(Overtaking {
             dialer: self.stop.dialer()?.clone(),
             address: self.address.clone(),
             session: self.channel.session_id()?,
-            rolls_back,
+            requests,
         })
     }
 
