@@ -3776,6 +3776,7 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows,
  *
  * The call that reads past the buffered rows then uses the connection, within the default timeout, and invalidates other
  * rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
+ * `cancel` may be NULL, as for `quorate_rows_keep`.
  *
  * Since 0.4.0.
  */

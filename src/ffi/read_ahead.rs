@@ -89,6 +89,7 @@ pub unsafe extern "C" fn quorate_rows_keep(
 ///
 /// The call that reads past the buffered rows then uses the connection, within the default timeout, and invalidates other
 /// rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
+/// `cancel` may be NULL, as for `quorate_rows_keep`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_set_aside(
     rows: *const quorate_rows,
