@@ -77,6 +77,22 @@ static void daemonizes(void)
     OK(quorate_pool_reset(pool, &error));
 }
 
+/* The parent ends while a connection of the child waits to be accepted. */
+static void outlives_parent(void)
+{
+    pid_t parent = getpid();
+    if (fork() != 0) {
+        raise(SIGSTOP);
+        _exit(1);
+    }
+    go_on_in(0);
+    if (fork() == 0) {
+        usleep(400000);
+        _exit(kill(parent, SIGKILL) != 0);
+    }
+    usleep(100000);
+}
+
 static void executes(void)
 {
     execl("/proc/self/exe", "life", "--write", place, (char *)NULL);
@@ -200,6 +216,7 @@ static const struct event {
     {"child", keeps_a_child, NULL, false},
     {"stdio", closes_standard_descriptors, NULL, false},
     {"daemon", daemonizes, NULL, false},
+    {"parent-killed", outlives_parent, NULL, false},
     {"daemon-with-port", daemonizes, NULL, true},
     {"exec", executes, NULL, false},
     {"exec-with-port", executes, NULL, true},

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::io;
 use std::net::TcpListener;
-use std::os::fd::{IntoRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd};
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 
@@ -30,6 +30,7 @@ use crate::net::deadline::Deadline;
 use crate::net::dial::{DialFn, Dialer};
 use crate::net::resolve::Resolver;
 use crate::net::tls::{TlsAcceptor, TlsConfig, TlsMode};
+use crate::process::{self, Listener};
 
 /// The sockets and functions that are prepared before the node exists.
 pub(super) struct Transport {
@@ -109,6 +110,10 @@ impl Transport {
         let listening = listen(directory.path()).and_then(|listener| {
             if self.relay.is_none() {
                 self.relay = Some(Shared::new().map_err(io::Error::other)?);
+            }
+            // A child that kept it would let clients connect after the end of this process, and wait for ever.
+            if let Some(socket) = Listener::at(listener.as_raw_fd()) {
+                process::close_in_children(&socket);
             }
             Ok(listener)
         });
