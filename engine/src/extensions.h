@@ -59,6 +59,19 @@
 /* Stops the requests of the native session whose id is the first number, up to its next INTERRUPT, also those that have not arrived. It
  * answers with a zero, or with SQLITE_MISUSE if there is no such session. */
 #define COPY_STOP_SESSION 8
+/* Only a leader that a majority has confirmed answers this (feed.c). The two numbers are the last entry that the client has, or 0 for the
+ * last that is applied, and how many bytes it has of the next. Times are microseconds since 1970. The answer has:
+ * - the leader's term, the last entry that is applied, the leader's clock, and the time up to which all commits are applied;
+ * - the term of the client's entry, and the time of the last commit up to it, each 0 if the log lacks it;
+ * - for about 1 MiB of the following entries: the term, the size, which is 0 unless it is a commit, the size of a part, and that part;
+ * - the number of databases that are pinned. */
+#define COPY_LOG 9
+/* If its answer reaches the last entry that is applied, this also pins all databases. */
+#define COPY_LOG_AND_PIN 10
+/* Answers as COPY_PIN for the first of them, followed by its name. */
+#define COPY_FIRST_PIN 11
+/* Drops that pin, so that the next is the first, and answers with a zero. */
+#define COPY_UNPIN 12
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
 

@@ -270,6 +270,10 @@ int quorate_append(struct raft_io *io, struct raft_io_append *request, const str
 /* Has a leader write a snapshot in place of one that it cannot read. */
 void quorate_replace_snapshot(struct raft_io *io);
 
+/* feed.c. The first writes the time into a commit that is proposed. The second returns how many entries stay in memory. */
+void quorate_stamp(struct raft *raft, const struct raft_buffer *entry);
+unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing);
+
 /* snapshot_file.c. Gives `found` the path of a snapshot and the size of its content. Returns a code of raft. */
 int quorate_snapshot_find(const char *directory, const char *name, struct raft_buffer *found, bool *is_compressed);
 struct snapshot_file *quorate_snapshot_open(const char *path);

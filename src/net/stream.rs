@@ -1,7 +1,7 @@
 //! A socket with two buffers: requests are sent whole, and responses are read in place.
 //!
-//! This module controls the acknowledgements of TCP. A dqlite server writes each response to pipelined requests
-//! separately and leaves Nagle's algorithm on, so its second packet waits for the acknowledgement of the first, which
+//! This module controls the acknowledgements of TCP. A dqlite server other than the engine writes each response to
+//! pipelined requests separately and leaves Nagle's algorithm on, so its second packet waits for the acknowledgement of the first, which
 //! the kernel delays by 40 ms by default. [`ResponsePattern`] describes what is done in each case.
 //!
 //! Responses are read while a batch is being sent. Otherwise two full socket buffers would wait for each other.

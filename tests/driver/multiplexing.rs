@@ -10,7 +10,7 @@ use quorate::{CancelHandle, Config, ErrorKind, Outcome, Pool, Report, Result};
 use crate::common::database::TestDatabase;
 use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
 use crate::common::proxy::{Direction, Proxy};
-use crate::common::wait_for;
+use crate::common::{not_run, wait_for};
 
 const LONG: Duration = Duration::from_secs(60);
 /// With this round trip, a statement is slow after 220 ms. A busy machine does not matter then.
@@ -378,9 +378,27 @@ fn calls_that_time_out_do_not_keep_others_from_sharing() {
     });
 }
 
+/// After its first packets, a proxy delays its acknowledgements by 40 ms. A node that waited for them would seem slow for ever.
+#[test]
+fn sharing_goes_on_behind_a_proxy() {
+    let database = TestDatabase::new("");
+    if !database.has_own_engine() {
+        return not_run("only the engine sends each answer at once");
+    }
+    let (pool, proxy) = on_dqlite(&database, "1");
+    proxy.delay(Direction::ToClient, Duration::ZERO);
+    // It takes a millisecond or two, so the node does not send all answers together.
+    let count =
+        "WITH n (n) AS (SELECT ? UNION ALL SELECT n + 1 FROM n LIMIT 8000) SELECT count(*) FROM n";
+    (0..10).for_each(|_| teach(&pool, count));
+}
+
 #[test]
 fn sharing_goes_on_after_the_round_trip_has_grown() {
     let database = TestDatabase::new("");
+    if !database.has_own_engine() {
+        return not_run("only the engine sends each answer at once");
+    }
     let (pool, proxy) = on_dqlite(&database, "1");
     proxy.delay(Direction::ToClient, Duration::ZERO);
     teach(&pool, NUMBER);

@@ -148,6 +148,12 @@ class Generator:
             # What follows CONNECT is raft's protocol, which trusts its peers.
             own = [self.message(kind) for _ in range(1 if kind == wire.CONNECT else 4)]
             yield Case(f"message {kind}", before + own, opens=choice([True, True, False]))
+        for _ in range(12):
+            requests = []
+            for action in self.random.choices([wire.LOG, wire.LOG_AND_PIN, wire.FIRST_PIN, wire.PAGES, wire.UNPIN], k=12):
+                first, count = (word(choice([0, 0, 1, 3, choice(NUMBERS)])) for _ in range(2))
+                requests += [(wire.COPY, word(action) + first + count + word(0), 0), *queries(choice(STEPS))]
+            yield Case("log and pins", requests, opens=choice([True, True, False]))
         for size in [*NUMBERS, 3, 8]:
             value = bytes([1, wire.SIZED_TEXT, 0, 0, 0, 0, 0, 0]) + word(size) + b"a\0b\xff\0\0\0c"
             yield Case("sized text", [(wire.QUERY_SQL, word(0) + text("SELECT ?1, upper(?1)") + value, 0)])

@@ -11,7 +11,7 @@ INTERRUPT, CONNECT, ADD, ASSIGN, REMOVE, TRANSFER, COPY = 10, 11, 12, 13, 14, 17
 # Of these, a native connection gets an answer only to the second.
 PARK, RESUME, DROP_ROWS = 101, 102, 103
 # Actions of COPY.
-SESSIONS, END_SESSION, STOP_SESSION = 6, 7, 8
+PAGES, SESSIONS, END_SESSION, STOP_SESSION, LOG, LOG_AND_PIN, FIRST_PIN, UNPIN = 2, 6, 7, 8, 9, 10, 11, 12
 FAILURE, ROWS = 0, 7
 # Of the native protocol: two values of `extra` in a request, a bit of it in an answer, and a type of value.
 OPENS_NATIVE, NEEDS_TRANSACTION, IS_NATIVE, SIZED_TEXT = 0x4E31, 0x4E32, 4, 12

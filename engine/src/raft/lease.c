@@ -12,6 +12,7 @@
 #include "raft/raft.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -271,6 +272,8 @@ static bool may_begin_reading(const struct request_call *call)
 	case DQLITE_REQUEST_EXEC_SQL:
 	case DQLITE_REQUEST_QUERY_SQL:
 		return connection != NULL && quorate_may_begin_reading(connection->conn);
+	case REQUEST_COPY:
+		return quorate_is_feed_request(call);
 	default:
 		return false;
 	}

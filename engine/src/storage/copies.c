@@ -44,20 +44,45 @@ int quorate_hold(struct moment *moment, struct db *db)
 	return quorate_hold_pages(db, &moment->file, &moment->snapshot);
 }
 
-/* Drops the pin of `gateway`, and those whose last use was before `time`. */
+static void drop_pin(struct pin **place)
+{
+	struct pin *pin = *place;
+	*place = pin->next;
+	quorate_release(&pin->later);
+	quorate_release(&pin->pinned);
+	free(pin);
+}
+
+/* Drops the pins of `gateway`, and those whose last use was before `time`. */
 static void drop_pins(struct patches *patches, const struct gateway *gateway, uint64_t time)
 {
 	for (struct pin **place = &patches->pins; *place != NULL;) {
 		struct pin *pin = *place;
 		if (pin->gateway != gateway && pin->last_use >= time) {
 			place = &pin->next;
-			continue;
+		} else {
+			drop_pin(place);
 		}
-		*place = pin->next;
-		quorate_release(&pin->later);
-		quorate_release(&pin->pinned);
-		free(pin);
 	}
+}
+
+/* Keeps the pins of `gateway` from their timeout, and returns the place of the first, or NULL. */
+static struct pin **use_pins(struct patches *patches, const struct gateway *gateway)
+{
+	struct pin **first = NULL;
+	for (struct pin **place = &patches->pins; *place != NULL; place = &(*place)->next) {
+		if ((*place)->gateway == gateway) {
+			(*place)->last_use = uv_now(&patches->node->loop);
+			first = first == NULL ? place : first;
+		}
+	}
+	return first;
+}
+
+/* dqlite takes a name with one of these endings for a file of another database. */
+static bool is_listed(struct db *db)
+{
+	return !quorate_is_absent(db) && sqlite3_strglob("*-wal", db->filename) != 0 && sqlite3_strglob("*-journal", db->filename) != 0;
 }
 
 /* This and the following functions return a code of SQLite. */
@@ -95,24 +120,15 @@ static int put_state(struct gateway *gateway, struct buffer *answer)
 	QUEUE_FOREACH(item, &gateway->registry->dbs)
 	{
 		struct db *db = QUEUE_DATA(item, struct db, queue);
-		const char *name = db->filename;
-		/* dqlite takes such a name for a file of another database. */
-		if (code == SQLITE_OK && !quorate_is_absent(db) &&
-		    sqlite3_strglob("*-wal", name) != 0 && sqlite3_strglob("*-journal", name) != 0) {
-			code = quorate_put(answer, name, strlen(name) + 1);
+		if (code == SQLITE_OK && is_listed(db)) {
+			code = quorate_put(answer, db->filename, strlen(db->filename) + 1);
 		}
 	}
 	return code;
 }
 
-/* The number of pages, and their size. A database that the node does not have has none. */
-static int pin_database(struct patches *patches, struct gateway *gateway, const char *name, struct buffer *answer)
+static int add_pin(struct patches *patches, struct gateway *gateway, struct db *db)
 {
-	drop_pins(patches, gateway, 0);
-	struct db *db = registry__get(gateway->registry, name);
-	if (db == NULL || quorate_is_absent(db)) {
-		return put_words(answer, 0, 0);
-	}
 	struct pin *pin = calloc(1, sizeof *pin);
 	int code = pin == NULL ? SQLITE_NOMEM : quorate_hold(&pin->pinned, db);
 	if (code != SQLITE_OK) {
@@ -124,7 +140,59 @@ static int pin_database(struct patches *patches, struct gateway *gateway, const 
 	pin->last_use = uv_now(&patches->node->loop);
 	pin->next = patches->pins;
 	patches->pins = pin;
+	return SQLITE_OK;
+}
+
+static int put_size(struct buffer *answer, const struct pin *pin)
+{
 	return put_words(answer, pin->pinned.snapshot.page_count, pin->pinned.snapshot.page_size);
+}
+
+/* The number of pages, and their size. A database that the node does not have has none. */
+static int pin_database(struct patches *patches, struct gateway *gateway, const char *name, struct buffer *answer)
+{
+	drop_pins(patches, gateway, 0);
+	struct db *db = registry__get(gateway->registry, name);
+	if (db == NULL || quorate_is_absent(db)) {
+		return put_words(answer, 0, 0);
+	}
+	int code = add_pin(patches, gateway, db);
+	return code != SQLITE_OK ? code : put_size(answer, patches->pins);
+}
+
+static int pin_all(struct patches *patches, struct gateway *gateway, struct buffer *answer)
+{
+	drop_pins(patches, gateway, 0);
+	uint64_t count = 0;
+	queue *item;
+	QUEUE_FOREACH(item, &gateway->registry->dbs)
+	{
+		struct db *db = QUEUE_DATA(item, struct db, queue);
+		if (is_listed(db)) {
+			int code = add_pin(patches, gateway, db);
+			if (code != SQLITE_OK) {
+				drop_pins(patches, gateway, 0);
+				return code;
+			}
+			count++;
+		}
+	}
+	return quorate_put_word(answer, count);
+}
+
+static int visit_first_pin(struct patches *patches, struct gateway *gateway, uint64_t action, struct buffer *answer)
+{
+	struct pin **first = use_pins(patches, gateway);
+	if (first == NULL) {
+		return SQLITE_ABORT;
+	}
+	if (action == COPY_UNPIN) {
+		drop_pin(first);
+		return quorate_put_word(answer, 0);
+	}
+	const char *name = (*first)->db->filename;
+	int code = put_size(answer, *first);
+	return code != SQLITE_OK ? code : quorate_put(answer, name, strlen(name) + 1);
 }
 
 const void *quorate_page_of(const struct moment *moment, uint64_t index)
@@ -147,14 +215,11 @@ static uint64_t digest_of(const struct pin *pin, uint64_t index)
 static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t action, uint64_t first, uint64_t count,
 		     struct buffer *answer)
 {
-	struct pin *pin = patches->pins;
-	while (pin != NULL && pin->gateway != gateway) {
-		pin = pin->next;
-	}
-	if (pin == NULL) {
+	struct pin **place = use_pins(patches, gateway);
+	if (place == NULL) {
 		return SQLITE_ABORT;
 	}
-	pin->last_use = uv_now(&patches->node->loop);
+	struct pin *pin = *place;
 	const struct vfsSnapshot *snapshot = &pin->pinned.snapshot;
 	if (count == 0 || count > MOST_PAGES || first > snapshot->page_count || count > snapshot->page_count - first) {
 		return SQLITE_RANGE;
@@ -195,6 +260,18 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	case COPY_PAGES:
 	case COPY_DIGESTS:
 		return put_pages(patches, gateway, action, first, count, answer);
+	case COPY_LOG:
+	case COPY_LOG_AND_PIN: {
+		bool is_complete = false;
+		int code = quorate_put_log(patches, first, count, answer, &is_complete);
+		if (code != SQLITE_OK) {
+			return code;
+		}
+		return is_complete && action == COPY_LOG_AND_PIN ? pin_all(patches, gateway, answer) : quorate_put_word(answer, 0);
+	}
+	case COPY_FIRST_PIN:
+	case COPY_UNPIN:
+		return visit_first_pin(patches, gateway, action, answer);
 	case COPY_LOAD: {
 		int code = count == 0 ? SQLITE_OK : load_pages(gateway, count, request);
 		return code != SQLITE_OK ? code : quorate_put_word(answer, count);

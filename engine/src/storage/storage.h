@@ -28,6 +28,10 @@ int quorate_hold(struct moment *moment, struct db *db);
 const void *quorate_page_of(const struct moment *moment, uint64_t index);
 void quorate_release(struct moment *moment);
 
+/* feed.c. The first is for a request COPY. The second appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
+bool quorate_is_feed_request(const struct request_call *call);
+int quorate_put_log(struct patches *patches, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete);
+
 /* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
  * NULL makes all fail. */
 bool quorate_dumps_handle(const struct request_call *call);

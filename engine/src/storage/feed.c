@@ -1,0 +1,142 @@
+/* COPY_LOG: the committed entries of the log, each with its time, for `quorate backup --follow`. src/dqlite/copies/feed.rs is the client.
+ *
+ * The client polls, and gets what raft has in memory anyway, so no write ever waits for it. All of this runs on the node's loop. */
+#include "node.h"
+#include "storage/storage.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "src/command.h"
+#include "src/raft/log.h"
+
+/* The bytes of entries in one answer. */
+#define ANSWER_SIZE (1 << 20)
+/* The milliseconds after its last request for which a snapshot spares the entries that a client has yet to read. */
+#define READER_TIMEOUT 5000
+/* The bytes that are spared beside the largest entry. A log of small entries keeps as much (consensus/log_size.rs). */
+#define SPARED_SIZE (16 << 20)
+/* The microseconds by which the clock may go back unnoticed. */
+#define LARGEST_SLEW 1000
+
+/* Microseconds since 1970. No two calls in a row return the same. */
+static uint64_t tick(struct feed *feed)
+{
+	struct timespec time;
+	clock_gettime(CLOCK_REALTIME, &time);
+	uint64_t now = (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000;
+	return feed->time = now <= feed->time && feed->time - now < LARGEST_SLEW ? feed->time + 1 : now;
+}
+
+/* Returns the `tx_id` of a commit, which dqlite sets to 0 and never reads, or NULL for another command. */
+static char *place_of_time(const struct raft_buffer *entry)
+{
+	char *bytes = entry->base;
+	if (entry->len < 24 || bytes[0] != 1 || bytes[1] != COMMAND_FRAMES) {
+		return NULL;
+	}
+	size_t offset = 8 + (strnlen(bytes + 8, entry->len - 8) / 8 + 1) * 8;
+	return offset + 8 <= entry->len ? bytes + offset : NULL;
+}
+
+void quorate_stamp(struct raft *raft, const struct raft_buffer *entry)
+{
+	char *place = raft->patches == NULL ? NULL : place_of_time(entry);
+	if (place != NULL) {
+		uint64_t time = ByteFlipLe64(tick(&raft->patches->feed));
+		memcpy(place, &time, sizeof time);
+	}
+}
+
+static bool is_commit(const struct raft_entry *entry)
+{
+	return entry->type == RAFT_COMMAND && place_of_time(&entry->buf) != NULL;
+}
+
+/* Returns the time of the first commit that the log has from `index` on, in the direction of `step`. */
+static uint64_t time_from(const struct raft *raft, raft_index index, int step, uint64_t otherwise)
+{
+	for (const struct raft_entry *entry; index > 0 && (entry = logGet(raft->log, index)) != NULL; index += (raft_index)step) {
+		if (is_commit(entry)) {
+			uint64_t time;
+			memcpy(&time, place_of_time(&entry->buf), sizeof time);
+			return ByteFlipLe64(time);
+		}
+	}
+	return otherwise;
+}
+
+static int put_all(struct buffer *answer, const uint64_t *words, size_t count)
+{
+	int code = SQLITE_OK;
+	for (size_t i = 0; i < count && code == SQLITE_OK; i++) {
+		code = quorate_put_word(answer, words[i]);
+	}
+	return code;
+}
+
+bool quorate_is_feed_request(const struct request_call *call)
+{
+	struct cursor cursor = call->request->cursor;
+	uint64_t action;
+	return uint64__decode(&cursor, &action) == 0 && IN(action, COPY_LOG, COPY_LOG_AND_PIN);
+}
+
+int quorate_put_log(struct patches *patches, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete)
+{
+	const struct raft *raft = &patches->node->raft;
+	/* lease.c has held the request until a majority has confirmed the leader. */
+	if (raft->state != RAFT_LEADER || raft->last_applied == 0 || raft->last_applied < patches->lease.inherited) {
+		return SQLITE_IOERR_NOT_LEADER;
+	}
+	after = after == 0 ? raft->last_applied : after;
+	patches->feed.asked = after;
+	bool is_applied = after <= raft->last_applied;
+	uint64_t now = tick(&patches->feed);
+	uint64_t head[] = {
+		raft->current_term,
+		raft->last_applied,
+		now,
+		time_from(raft, raft->last_applied + 1, 1, now + 1) - 1,
+		is_applied ? logTermOf(raft->log, after) : 0,
+		is_applied ? time_from(raft, after, -1, 0) : 0,
+	};
+	int code = put_all(answer, head, sizeof head / sizeof *head);
+	size_t end = answer->offset + ANSWER_SIZE;
+	for (const struct raft_entry *entry;
+	     code == SQLITE_OK && after < raft->last_applied && answer->offset < end && (entry = logGet(raft->log, after + 1)) != NULL;) {
+		uint64_t size = is_commit(entry) ? entry->buf.len : 0;
+		if (offset > size) {
+			return SQLITE_RANGE;
+		}
+		uint64_t part = size - offset < ANSWER_SIZE ? size - offset : ANSWER_SIZE;
+		code = put_all(answer, (uint64_t[]){ entry->term, size, part }, 3);
+		code = code != SQLITE_OK || part == 0 ? code : quorate_put(answer, (char *)entry->buf.base + offset, part);
+		after += offset + part == size;
+		offset = 0;
+	}
+	*is_complete = after == raft->last_applied;
+	patches->feed.read = after;
+	patches->feed.spared_until = uv_now(&patches->node->loop) + READER_TIMEOUT;
+	return code;
+}
+
+/* After a large commit the log keeps only two entries, and the next small ones would push it out while the client reads it. */
+unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing)
+{
+	struct patches *patches = raft->patches;
+	if (patches == NULL || uv_now(&patches->node->loop) >= patches->feed.spared_until) {
+		return trailing;
+	}
+	uint64_t size = 0, largest = 0;
+	const struct raft_entry *entry;
+	/* With the entry that it has asked after, the client can also go on over a new connection. */
+	for (raft_index index = snapshot; index >= patches->feed.asked && (entry = logGet(raft->log, index)) != NULL; index--) {
+		size += entry->buf.len;
+		largest = entry->buf.len > largest ? entry->buf.len : largest;
+		if (index <= patches->feed.read + 1 && snapshot - index >= trailing && size - largest <= SPARED_SIZE + largest / 3) {
+			trailing = (unsigned)(snapshot - index + 1);
+		}
+	}
+	return trailing;
+}
