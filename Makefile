@@ -13,7 +13,7 @@ DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate 
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-backup bench-proofs fuzz install-deps nightly-rust
+.PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-archive bench-backup bench-proofs fuzz install-deps nightly-rust
 
 help:
 	@echo "make               the libraries, the CLI and the engine; with ENGINE=system, no engine"
@@ -69,6 +69,10 @@ bench: engine
 	cargo bench --bench dqlite $(if $(QUICK),-- --quick)
 	cargo bench --bench postgres $(if $(QUICK),-- --quick)
 	cargo bench --bench topology
+
+bench-archive: build
+	@scripts/install-deps.sh backup
+	QUORATE_PROGRAM='$(CURDIR)/target/release/quorate' PYTHONPATH=tests/archive python3 benches/archive.py $(ARGUMENTS)
 
 bench-backup: build
 	@scripts/install-deps.sh backup

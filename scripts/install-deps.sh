@@ -453,6 +453,11 @@ faults)
     need_test_servers
     need_networks
     ;;
+archive)
+    need_networks
+    need_disks
+    has lz4 || need lz4 lz4
+    ;;
 power | power-all)
     need_compiler
     need_networks
@@ -476,6 +481,7 @@ test)
     ;;
 all)
     has patch || need patch patch
+    has lz4 || need lz4 lz4
     need_engine
     need_linters
     need_shells
@@ -492,7 +498,7 @@ all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
     exit 2
     ;;
 esac

@@ -226,6 +226,11 @@ pub fn host_message(data: &[u8]) {
     crate::embedded::host::read_and_write(data);
 }
 
+/// Reads bytes as a file of an archive, and as the log that a leader sends to an archiver.
+pub fn archive(data: &[u8]) {
+    crate::dqlite::copies::archive::read_as_any_part(data);
+}
+
 /// Reads bytes as a segment, a snapshot and the metadata of a node.
 pub fn node_log(data: &[u8]) {
     crate::embedded::node::read_as_any_file(data);

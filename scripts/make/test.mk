@@ -27,7 +27,7 @@ test-online:
 
 # The long runs. Each is a target of its own, and a failure does not stop the others.
 NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
-	equivalence test-old-engine test-portable test-damage test-power \
+	equivalence test-old-engine test-portable test-damage test-power test-archive \
 	test-logins libraries suites suite-xorm matrix-go sessions-go check-released test-released test-upgrades \
 	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders sessions
 test-nightly:
@@ -102,6 +102,17 @@ test-power-quick: faults-judge
 	@scripts/install-deps.sh power
 	$(DEBUG_BUILD)
 	printf '%s\n' cluster alone 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
+
+# Continuous backup and point-in-time recovery: tests/archive/README.md.
+.PHONY: test-archive test-archive-quick
+test-archive: engine
+test-archive-quick: CAMPAIGN = --rounds 1 --restores 10
+test-archive test-archive-quick:
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh archive
+	$(DEBUG_BUILD)
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive
+	python3 tests/archive/campaign.py $(CAMPAIGN)
 
 # Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader

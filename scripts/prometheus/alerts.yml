@@ -71,3 +71,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within 30 days."
+      - alert: QuorateArchiveLags
+        expr: quorate_archive_lag_seconds > 60 or up{job="quorate-archive"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archiver {{ $labels.instance }} is down, or more than a minute behind."
+      - alert: QuorateArchiveHasGap
+        expr: increase(quorate_archive_gaps_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} has a new gap. quorate restore --list shows it."

@@ -430,6 +430,11 @@ impl ClusterClient {
         })
     }
 
+    /// Learns the members of the cluster, as the worker of a pool does, so that the next leader is found without this one.
+    pub(super) fn learn_members(&self) -> Result<()> {
+        self.retry(|backend, call| backend.refresh(NO_POOL, call))
+    }
+
     /// Opens a new connection to the node at `address`.
     pub(super) fn dial(&self, address: &str) -> Result<Channel> {
         let dialled = self.backend()?.prober().dial(address, &self.call());

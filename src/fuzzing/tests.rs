@@ -69,6 +69,7 @@ macro_rules! targets {
 }
 
 targets!(
+    archive,
     connection_string,
     dqlite_session,
     host_message,

@@ -8,6 +8,11 @@ tests:
       - {series: 'up{job="quorate", instance="lost"}', values: 1 0x40}
       - {series: 'up{job="quorate", instance="restarts"}', values: 1x38 0 1 0}
       - {series: 'up{job="other", instance="other"}', values: 0x41}
+      - {series: 'up{job="quorate-archive", instance="dead"}', values: 0x41}
+      - {series: 'quorate_archive_lag_seconds{instance="behind"}', values: 0+30x41}
+      - {series: 'quorate_archive_lag_seconds{instance="well"}', values: 1x41}
+      - {series: 'quorate_archive_gaps_total{instance="missed"}', values: 0x30 1x10}
+      - {series: 'quorate_archive_gaps_total{instance="long-ago"}', values: 1x41}
       - {series: 'quorate_live{instance="stalled"}', values: 0x41}
       - {series: 'quorate_live{instance="well"}', values: 1x41}
       - {series: 'quorate_raft_has_leader{instance="alone"}', values: 0x41}
@@ -58,6 +63,9 @@ tests:
           - {labels: '{alertname="QuorateDiskNearlyFull", instance="full"}', value: 1}
           - {labels: '{alertname="QuorateDatabasesAreLarge", instance="large"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpires", instance="expires"}', value: 1}
+          - {labels: '{alertname="QuorateArchiveLags", instance="dead"}', value: 1}
+          - {labels: '{alertname="QuorateArchiveLags", instance="behind"}', value: 1}
+          - {labels: '{alertname="QuorateArchiveHasGap", instance="missed"}', value: 1}
   - name: a job without targets is noticed
     interval: 30s
     input_series:

@@ -94,6 +94,9 @@ fn the_metrics_are_those_of_the_manual_and_follow_the_node() {
     // These nodes have no TLS; tests/program/monitor.rs has one with it.
     served.insert("quorate_tls_expiry_timestamp_seconds");
     assert_eq!(served, words(&read("docs/monitoring.md"), &prefixes));
+    // tests/archive compares these with what an archiver serves.
+    let archiver = read("docs/disaster-recovery.md");
+    served.extend(words(&archiver, &["quorate_archive_"]));
     assert!(words(&read(RULES), &prefixes).is_subset(&served));
 }
 

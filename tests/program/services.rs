@@ -3,15 +3,18 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use crate::backup::sql;
 use crate::common::cluster::spawn;
 use crate::common::shell::end;
-use crate::common::{TempDir, loopback, program_path};
+use crate::common::{TempDir, loopback, program_path, wait_for};
+use crate::monitor::has_engine;
 
-const UNITS: [&str; 3] = [
+const UNITS: [&str; 4] = [
     "quorate-node.service",
     "quorate-backup.service",
+    "quorate-archive.service",
     "quorate-backup.timer",
 ];
 
@@ -52,7 +55,7 @@ fn systemd_accepts_the_units_and_finds_them_hardened() {
         );
     };
     analyze(&["verify", "--man=no"], &units);
-    for service in units[..2].chunks(1) {
+    for service in units[..3].chunks(1) {
         analyze(&["security", "--offline=true", "--threshold=20"], service);
     }
 }
@@ -81,6 +84,21 @@ fn the_commands_of_the_units_run_a_node_and_back_it_up() {
     let mut node = spawn(command(UNITS[0], "--die-with-parent 2>/dev/null"));
     sql(&format!("dqlite://{address}/app"), &["CREATE TABLE t (a)"]);
     let ended = end(&mut command(UNITS[1], ""));
+    if has_engine() {
+        let mut archiver = spawn(command(UNITS[2], "2>/dev/null"));
+        let mut list = Command::new(program_path());
+        list.args(["restore", "--list"])
+            .arg(directory.path().join("quorate-archive"));
+        let is_archived = || {
+            end(&mut list)
+                .out
+                .contains("timeline 1 covers")
+                .then_some(())
+        };
+        wait_for("a base backup", Duration::from_secs(60), is_archived);
+        archiver.kill().unwrap();
+        archiver.wait().unwrap();
+    }
     node.kill().unwrap();
     node.wait().unwrap();
     assert!(

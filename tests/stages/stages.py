@@ -106,6 +106,7 @@ REST = [
     test("python", f"{MAKE} python-own PYTEST=\"-k 'not ({selection.python_alone()})'\""),
     test("faults", f"{MAKE} faults-quick"),
     test("power", f"{MAKE} test-power-quick"),
+    test("archive", f"{MAKE} test-archive-quick"),
     test("go", f"{MAKE} --assume-old=go-compile go-own GO_SKIP='{selection.go_alone()}'", "go-compile"),
     test("c", f"{RELEASE} {MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
     test("python-suites", f"{MAKE} python-suite libraries-quick-python django-quick"),

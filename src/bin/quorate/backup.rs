@@ -18,6 +18,7 @@ use quorate::dqlite::copies::{self, Copies};
 use quorate::dqlite::node::copy::{self, Activity};
 use quorate::{Config, ErrorKind};
 
+use crate::archive;
 use crate::common::{Stop, say, tell};
 use folder::Folder;
 use manifest::{Entry, Manifest, file_name};
@@ -32,6 +33,10 @@ in the connection string is ignored; use --database to select databases.
 Each file is a consistent snapshot of its database, and has passed SQLite's
 integrity check. The folder gets its final name only when the whole backup is on
 disk. Only its owner can read it.
+
+With --follow, takes a base backup and then archives each commit to DIR, until
+it is stopped. It goes on through failovers and restarts. Such an archive can be
+restored to any point in time.
 
 To restore a backup, use quorate restore.";
 
@@ -52,6 +57,15 @@ pub(crate) struct Options {
     /// Copy only this database; may be repeated. Required if the nodes are not run by quorate
     #[arg(long = "database", value_name = "NAME")]
     databases: Vec<String>,
+    /// Keep running, and archive each commit for point-in-time recovery
+    #[arg(long)]
+    follow: bool,
+    /// With --follow, delete the files that no moment of this age needs, such as 7d; without it, all are kept
+    #[arg(long, value_name = "AGE", value_parser = archive::time::period, requires = "follow")]
+    retention: Option<Duration>,
+    /// With --follow, serve Prometheus's /metrics over HTTP at this address, without TLS
+    #[arg(long, value_name = "HOST:PORT", requires = "follow")]
+    monitor: Option<String>,
 }
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
@@ -63,6 +77,25 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     chosen.dedup();
     if let Some(data) = source.config.directory() {
         check_apart(data, directory)?;
+    }
+    if options.follow {
+        let refusal = match (options.keep, chosen.is_empty()) {
+            (Some(_), _) => {
+                "--keep counts full backups: with --follow, give an age, such as --retention 7d"
+            }
+            (_, false) => {
+                "--follow archives all databases: leave out --database, and choose one when you restore"
+            }
+            _ => {
+                return archive::follow::run(
+                    source,
+                    directory,
+                    options.retention,
+                    options.monitor.as_deref(),
+                );
+            }
+        };
+        return Err(Stop::Usage(refusal.into()));
     }
     let folder = Folder::lock(directory)?;
     let mut attempts = 1;

@@ -1,5 +1,6 @@
 //! The program `quorate`: one subcommand per module.
 
+mod archive;
 mod arguments;
 mod backup;
 mod certificates;

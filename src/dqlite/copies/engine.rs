@@ -4,17 +4,17 @@
 use std::io;
 use std::ops::Range;
 
-use crate::dqlite::copies::link::{Link, text};
+use crate::dqlite::copies::link::{Link, receive_patiently, text};
 use crate::dqlite::copies::pages::{self, Sink, invalid, read_text, read_word, unwrapped};
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{
     COPY_DIGESTS, COPY_PAGES, COPY_PIN, COPY_STATE, REQUEST_COPY,
 };
 use crate::dqlite::wire::request::Request;
-use crate::error::{ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result};
 
 /// The number of pages of one request.
-const STEP: u32 = 512;
+pub(super) const STEP: u32 = 512;
 
 pub(crate) struct State {
     pub(crate) applied: u64,
@@ -26,10 +26,24 @@ pub(crate) struct State {
 /// A database that a connection has pinned.
 pub(super) struct Pin {
     pub(super) pages: u32,
-    page_size: usize,
+    pub(super) page_size: usize,
 }
 
 impl Pin {
+    /// A database that the node does not have has no pages.
+    pub(super) fn read(body: &mut &[u8]) -> io::Result<Pin> {
+        Ok(match (read_word(body)?, read_word(body)?) {
+            (0, _) => Pin {
+                pages: 0,
+                page_size: 0,
+            },
+            (pages, size) => Pin {
+                pages: pages::page_number(pages)?,
+                page_size: pages::page_size(size)?,
+            },
+        })
+    }
+
     /// Returns the indexes of the pages, as many at a time as one request is for.
     pub(super) fn steps(&self) -> impl Iterator<Item = Range<u32>> + use<> {
         let pages = self.pages;
@@ -38,35 +52,46 @@ impl Pin {
     }
 }
 
-fn ask<R>(
+/// Leaves the answer in the channel.
+pub(super) fn request(
     link: &mut Link,
     (action, name): (u64, &str),
+    first: u64,
+    count: u64,
+) -> Result<()> {
+    let patience = link.patience;
+    link.run(|channel, call| {
+        channel.queue(&Request::Copy {
+            action,
+            first,
+            count,
+            name,
+        })?;
+        channel.flush(call)?;
+        receive_patiently(channel, patience)?;
+        match channel.kind() {
+            REQUEST_COPY => Ok(()),
+            _ => Err(channel.unexpected("COPY")),
+        }
+    })
+}
+
+pub(super) fn unreadable(error: io::Error) -> Error {
+    unwrapped(
+        error,
+        ErrorKind::Protocol,
+        "the response to COPY cannot be read",
+    )
+}
+
+pub(super) fn ask<R>(
+    link: &mut Link,
+    what: (u64, &str),
     pages: Range<u32>,
     read: impl FnOnce(&mut &[u8]) -> io::Result<R>,
 ) -> Result<R> {
-    let (first, count) = (pages.start.into(), pages.len() as u64);
-    link.run(|channel, call| {
-        channel.request(
-            &Request::Copy {
-                action,
-                first,
-                count,
-                name,
-            },
-            call,
-        )?;
-        if channel.kind() != REQUEST_COPY {
-            return Err(channel.unexpected("COPY"));
-        }
-        let read = read(&mut channel.body());
-        read.map_err(|error| {
-            unwrapped(
-                error,
-                ErrorKind::Protocol,
-                "the response to COPY cannot be read",
-            )
-        })
-    })
+    request(link, what, pages.start.into(), pages.len() as u64)?;
+    link.run(|channel, _| read(&mut channel.body()).map_err(unreadable))
 }
 
 /// Returns `None` if the node runs another libdqlite.
@@ -89,20 +114,15 @@ pub(super) fn state(link: &mut Link) -> Result<Option<State>> {
     })
 }
 
-/// A database that the node does not have has no pages.
 pub(super) fn pin(link: &mut Link, name: &str) -> Result<Pin> {
-    ask(link, (COPY_PIN, name), 0..0, |body| {
-        Ok(match read_word(body)? {
-            0 => Pin {
-                pages: 0,
-                page_size: 0,
-            },
-            pages => Pin {
-                pages: pages::page_number(pages)?,
-                page_size: pages::page_size(read_word(body)?)?,
-            },
-        })
-    })
+    ask(link, (COPY_PIN, name), 0..0, Pin::read)
+}
+
+/// Returns pinned pages, side by side.
+pub(super) fn pages<'a>(link: &'a mut Link, pin: &Pin, pages: Range<u32>) -> Result<&'a [u8]> {
+    let size = pages.len() * pin.page_size;
+    ask(link, (COPY_PAGES, ""), pages, |body| check_size(body, size))?;
+    Ok(link.channel.body())
 }
 
 fn check_size(body: &[u8], size: usize) -> io::Result<()> {
@@ -130,12 +150,8 @@ pub(super) fn read_any(link: &mut Link, name: &str, size: u64, sink: Sink<'_>) -
     }
     let pin = pin(link, name)?;
     for step in pin.steps() {
-        ask(link, (COPY_PAGES, ""), step.clone(), |body| {
-            check_size(body, step.len() * pin.page_size)?;
-            let mut pages = step.zip(body.chunks(pin.page_size));
-            let taken = pages.try_for_each(|(index, page)| sink(index + 1, page));
-            taken.map_err(io::Error::other)
-        })?;
+        let pages = pages(link, &pin, step.clone())?.chunks(pin.page_size);
+        (step.zip(pages)).try_for_each(|(index, page)| sink(index + 1, page))?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! An SQLite file that is written page by page, in any order.
+//! SQLite files that are written page by page, in any order.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -20,11 +21,6 @@ impl Image {
     /// Creates a file that only its owner can read. Fails if it exists.
     pub(crate) fn create(path: &Path) -> Result<Image> {
         Image::open_file(path, true)
-    }
-
-    /// Opens the file of an image that was dropped before it was finished.
-    pub(crate) fn reopen(path: &Path) -> Result<Image> {
-        Image::open_file(path, false)
     }
 
     fn open_file(path: &Path, is_new: bool) -> Result<Image> {
@@ -74,6 +70,60 @@ impl Image {
 
     pub(crate) fn remove(self) -> Result<()> {
         fs::remove_file(&self.path).map_err(|error| failed(&self.path, error))
+    }
+}
+
+/// The files of several databases. Only one is open at a time, however many there are.
+pub struct Images<'a> {
+    path_of: &'a dyn Fn(&str) -> Option<PathBuf>,
+    paths: BTreeMap<String, PathBuf>,
+    current: Option<(Vec<u8>, Option<Image>)>,
+}
+
+impl<'a> Images<'a> {
+    /// `path_of` returns the new file for a database, or `None` to leave it out.
+    pub fn new(path_of: &'a dyn Fn(&str) -> Option<PathBuf>) -> Self {
+        Images {
+            path_of,
+            paths: BTreeMap::new(),
+            current: None,
+        }
+    }
+
+    /// Writes a page of the database `name`. Returns false if that is left out.
+    pub(crate) fn put(&mut self, name: &[u8], number: u32, page: &[u8]) -> Result<bool> {
+        if self.current.as_ref().is_none_or(|(open, _)| open != name) {
+            self.current = Some((name.to_vec(), self.open(name)?));
+        }
+        match &self.current {
+            Some((_, Some(image))) => image.put(number, page).map(|()| true),
+            _ => Ok(false),
+        }
+    }
+
+    fn open(&mut self, name: &[u8]) -> Result<Option<Image>> {
+        let text = String::from_utf8_lossy(name).into_owned();
+        let Some(path) = (self.path_of)(&text) else {
+            return Ok(None);
+        };
+        if text.as_bytes() != name {
+            let message = format!(
+                "the name of the database {text} is not UTF-8: name the others with --database"
+            );
+            return Err(Error::new(ErrorKind::Unsupported, message));
+        }
+        Image::open_file(&path, self.paths.insert(text, path.clone()).is_none()).map(Some)
+    }
+
+    /// Completes the files, and returns the names of the databases that are not deleted, in order.
+    pub fn finish(self) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        for (name, path) in self.paths {
+            if Image::open_file(&path, false)?.finish()? {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 }
 

@@ -32,7 +32,7 @@ const SIZE: &str = "SELECT '' || (page_count * page_size * (schema_version OR us
 pub(super) struct Link {
     pub(super) address: String,
     pub(super) channel: Channel,
-    patience: Duration,
+    pub(super) patience: Duration,
 }
 
 impl Link {
@@ -136,6 +136,19 @@ impl Link {
                 _ => Err(Error::new(ErrorKind::Protocol, "the dump is longer than its files")),
             }
         })
+    }
+}
+
+/// Receives an answer, for as long as some of it arrives in each period of `patience`.
+pub(super) fn receive_patiently(channel: &mut Channel, patience: Duration) -> Result<()> {
+    loop {
+        let arrived = channel.stream.unread().len();
+        match channel.receive(&Call::until(Deadline::after(patience))) {
+            Err(error)
+                if error.kind() == ErrorKind::Timeout
+                    && channel.stream.unread().len() > arrived => {}
+            received => return received,
+        }
     }
 }
 

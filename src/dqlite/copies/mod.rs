@@ -9,9 +9,15 @@
 //! | `engine` | what only this project's libdqlite answers |
 //! | `load` | the pages of a file as those of a database |
 //! | `compare` | whether two nodes have the same copy |
+//! | `commit` | the layout of a commit in the log |
+//! | `feed` | the commits of a cluster, as they are made |
+//! | `archive` | a file of such commits |
 
+pub mod archive;
+pub(crate) mod commit;
 mod compare;
 mod engine;
+pub mod feed;
 pub(crate) mod image;
 #[cfg(feature = "sqlite-store")]
 pub(crate) mod integrity;
@@ -23,7 +29,9 @@ pub(crate) mod pages;
 use std::path::Path;
 use std::time::Duration;
 
+pub use crate::dqlite::copies::commit::Commit;
 pub use crate::dqlite::copies::compare::{Comparison, Lag};
+pub use crate::dqlite::copies::image::Images;
 #[cfg(feature = "sqlite-store")]
 pub use crate::dqlite::copies::integrity::{Verified, verify};
 
@@ -61,6 +69,14 @@ impl Copies {
         };
         names.iter_mut().for_each(|names| names.sort_unstable());
         Ok(names)
+    }
+
+    /// Connects to the leader, to read its log.
+    pub fn feed(&self) -> Result<feed::Feed> {
+        feed::Feed::new(
+            self.client.clone(),
+            self.open(self.client.own_database())?.0,
+        )
     }
 
     /// Returns the size of a database in bytes, or `None` if nothing was ever written to it.

@@ -91,6 +91,8 @@ pub use crate::embedded::node::directory::recovery::{last_entry, reconfigure, re
 pub use crate::embedded::node::directory::salvage::{Inspection, LastEntry, inspect, salvage};
 #[doc(hidden)]
 pub use crate::embedded::node::engine::crash::report_crashes;
+#[doc(hidden)]
+pub use crate::embedded::node::monitor::serve_metrics;
 pub use crate::embedded::node::storage::survey::Damage;
 pub use crate::embedded::node::storage::terms::History;
 

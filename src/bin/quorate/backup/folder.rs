@@ -73,25 +73,29 @@ fn names(folder: &Path) -> Result<BTreeSet<OsString>, Stop> {
     names.map_err(cannot("read", folder))
 }
 
+/// Creates a folder if it is missing, and locks the file `name` in it.
+pub(crate) fn lock(path: &Path, name: &str) -> Result<File, Stop> {
+    create_durably(path)?;
+    let file = path.join(name);
+    let mut options = File::options();
+    options.write(true).create(true).truncate(false).mode(0o600);
+    let lock = options.open(&file).map_err(cannot("write", &file))?;
+    match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(lock),
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(refused(format!(
+            "another backup into {} is running: wait for it to finish, or use another folder",
+            path.display()
+        ))),
+        Err(error) => Err(cannot("lock", &file)(error.into())),
+    }
+}
+
 impl Folder {
-    /// Creates the folder if it is missing, and locks it.
     pub(crate) fn lock(path: &Path) -> Result<Folder, Stop> {
-        create_durably(path)?;
-        let file = path.join(LOCK);
-        let mut options = File::options();
-        options.write(true).create(true).truncate(false).mode(0o600);
-        let lock = options.open(&file).map_err(cannot("write", &file))?;
-        match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Folder {
-                path: path.to_owned(),
-                _lock: lock,
-            }),
-            Err(rustix::io::Errno::WOULDBLOCK) => Err(refused(format!(
-                "another backup into {} is running: wait for it to finish, or use another folder",
-                path.display()
-            ))),
-            Err(error) => Err(cannot("lock", &file)(error.into())),
-        }
+        Ok(Folder {
+            _lock: lock(path, LOCK)?,
+            path: path.to_owned(),
+        })
     }
 
     /// Begins a backup, in place of what a process that was killed has left.

@@ -12,7 +12,7 @@ use quorate::{Config, Database, Error, ErrorKind};
 use crate::common::{Stop, tell};
 
 /// The database of a connection string that names none. A client opens one to find the leader, and writes nothing to it.
-const UNNAMED: &str = "~backup";
+pub(crate) const UNNAMED: &str = "~backup";
 /// What is encoded of a path in a connection string.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 

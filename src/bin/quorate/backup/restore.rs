@@ -1,7 +1,8 @@
-//! `quorate restore`: writes the databases of a backup, or one SQLite file, to a dqlite cluster or directory.
+//! `quorate restore`: writes the databases of a backup or an archive, or one SQLite file, to a dqlite cluster or directory.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
@@ -10,6 +11,11 @@ use quorate::{Config, Deadline};
 use super::manifest::{self, Entry, Manifest, file_name};
 use super::place::{Place, dqlite_config, refused, two_arguments};
 use super::{folder, progress};
+use crate::archive::layout::Timeline;
+use crate::archive::listing;
+use crate::archive::plan::{CommitId, Moment};
+use crate::archive::rebuild::rebuild;
+use crate::archive::time::{self, Time};
 use crate::common::{CHECK_DATABASE, Stop, Warnings, say, tell};
 
 const DESCRIPTION: &str = "\
@@ -24,30 +30,92 @@ is restored. FROM can then also be any SQLite file, or a folder in which quorate
 dump has written the file main. Other programs may write to the file during the
 restore: the copy is a consistent snapshot.
 
+FROM can also be an archive of quorate backup --follow. Its last commit is
+restored, unless --at or --before chooses another moment; --list helps to find
+one. The databases are rebuilt in TMPDIR first.
+
 Each database is restored completely or not at all.";
 
 const ONLY_DQLITE: &str = "restore writes only to dqlite databases; use quorate sql URL -f FILE for a file of statements, and \
      quorate sql URL '.import FILE TABLE' for a CSV file";
 
+/// The commits that `--list` shows before and after its time.
+const WINDOW: Duration = Duration::from_secs(60);
+
 /// Load a backup or an SQLite file into new dqlite databases
 #[derive(Args)]
-#[command(override_usage = "quorate restore FROM TARGET [OPTIONS]", before_help = DESCRIPTION)]
+#[command(override_usage = "quorate restore FROM TARGET [OPTIONS]\n       quorate restore FROM --list [--at TIME]", before_help = DESCRIPTION)]
 pub(crate) struct Options {
     #[arg(hide = true, value_hint = ValueHint::AnyPath)]
     places: Vec<OsString>,
     /// Skip databases that are not empty in TARGET and restore the others; use this to resume an interrupted restore
     #[arg(long)]
     skip_existing: bool,
+    /// Restore only this database; under another name if TARGET has one
+    #[arg(long = "database", value_name = "NAME")]
+    databases: Vec<String>,
+    /// Restore an archive as it was at this time, such as "2026-03-01 14:30" (local), 2026-03-01T13:30:00Z or "10m ago"
+    #[arg(long, value_name = "TIME", value_parser = Time::parse)]
+    at: Option<Time>,
+    /// Restore an archive as it was just before this commit of --list
+    #[arg(long, value_name = "COMMIT", value_parser = CommitId::parse)]
+    before: Option<CommitId>,
+    /// Restore nothing; show the periods that an archive covers, and its commits around --at or around the last one
+    #[arg(long)]
+    list: bool,
+    /// With --list, show the commits of this long before and after; 1m unless given
+    #[arg(long, value_name = "DURATION", value_parser = time::period, requires = "list")]
+    window: Option<Duration>,
 }
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
+    let usage = |text: &str| Err(Stop::Usage(text.into()));
+    let database = match &options.databases[..] {
+        [_, _, ..] => return usage("--database takes one name: run the command once for each"),
+        names => names.first().map(String::as_str),
+    };
+    let moment = match (options.at, options.before) {
+        (None, None) => None,
+        (Some(time), None) => Some(Moment::At(time)),
+        (None, Some(commit)) if !options.list => Some(Moment::Before(commit)),
+        _ => return usage("--before goes neither with --at nor with --list"),
+    };
+    if options.list {
+        let [from] = &options.places[..] else {
+            return usage("--list takes one argument, the folder of the archive");
+        };
+        let window = options.window.unwrap_or(WINDOW);
+        return listing::run(
+            &archive_in(Path::new(from), true)?,
+            options.at,
+            window,
+            database,
+        );
+    }
     let [from, url] = two_arguments(options.places)?;
     let from = Path::new(&from);
     let target = Place::parse(&url, ONLY_DQLITE)?;
+    let timelines = archive_in(from, moment.is_some())?;
+    if !timelines.is_empty() {
+        let moment = moment.unwrap_or(Moment::Last);
+        return restore_archive(&timelines, moment, database, target, options.skip_existing);
+    }
+    if let Some(database) = database {
+        if !from.is_dir() {
+            return usage("--database chooses from a backup or an archive, and FROM is no folder");
+        }
+        let name = if target.has_name {
+            target.config.name()
+        } else {
+            database
+        };
+        let files = vec![(name.to_owned(), file_of(from, database)?)];
+        return load_all(files, &target.config, options.skip_existing, "");
+    }
     if !target.has_name
         && let Some(backup) = Backup::find(from)?
     {
-        return restore_all(&backup, target.config, options.skip_existing);
+        return restore_all(&backup, &target.config, options.skip_existing);
     }
     let config = dqlite_config(&url, ONLY_DQLITE).map_err(|stop| match target.has_name {
         true => stop,
@@ -63,6 +131,57 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         true => say(&format!("{name}: skipped")),
         false => target.load(&path, &name),
     }
+}
+
+/// Returns the timelines in `from`. `is_meant` says that an option has asked for an archive.
+fn archive_in(from: &Path, is_meant: bool) -> Result<Vec<Timeline>, Stop> {
+    let timelines = Timeline::all(from)?;
+    match (timelines.last(), is_meant) {
+        (None, true) => Err(refused(format!(
+            "there is no archive in {}: only quorate backup --follow records each point in time",
+            from.display()
+        ))),
+        (Some(last), false) => {
+            let end = last.files.last().map(|name| name.to);
+            let time_of = |path: &Path| Time::of_compact(path.to_str()?.rsplit('-').next()?);
+            match folder::backups(from)?
+                .first()
+                .filter(|(_, path)| time_of(path) > end)
+            {
+                Some((_, backup)) => Err(refused(format!(
+                    "the full backup {} is newer than the archive {}: give one of these folders",
+                    backup.display(),
+                    last.path.display()
+                ))),
+                None => Ok(timelines),
+            }
+        }
+        _ => Ok(timelines),
+    }
+}
+
+fn restore_archive(
+    timelines: &[Timeline],
+    moment: Moment,
+    database: Option<&str>,
+    target: Place,
+    skips_existing: bool,
+) -> Result<(), Stop> {
+    let new_name = target.has_name.then(|| target.config.name());
+    let rebuilt = rebuild(timelines, moment, database.or(new_name))?;
+    let renamed =
+        |(name, path): &(String, PathBuf)| (new_name.unwrap_or(name).to_owned(), path.clone());
+    let (files, time) = (rebuilt.files.iter().map(renamed).collect(), rebuilt.time);
+    // The last commit, or "10m ago", would be another moment in a second run.
+    let same_moment = match moment {
+        Moment::Before(_) => String::new(),
+        _ => format!(" --at {time}"),
+    };
+    load_all(files, &target.config, skips_existing, &same_moment)?;
+    say(&match rebuilt.last_commit {
+        Some(last) => format!("restored to {time}; the last commit until then was at {last}"),
+        None => format!("restored to {time}"),
+    })
 }
 
 /// Returns the file for the database `name`.
@@ -84,7 +203,7 @@ fn file_of(from: &Path, name: &str) -> Result<PathBuf, Stop> {
     let Some(entry) = entries.iter().find(|entry| entry.name == name) else {
         let names: Vec<_> = entries.iter().map(|entry| &*entry.name).collect();
         return Err(refused(format!(
-            "the backup has no database {name}, only {}; {ALL}; to load one under another name, give its file",
+            "the backup has no database {name}, only {}; {ALL}; to load one under another name, give its file or --database",
             names.join(", ")
         )));
     };
@@ -97,7 +216,7 @@ fn file_of(from: &Path, name: &str) -> Result<PathBuf, Stop> {
     backup.checked(entry)
 }
 
-fn restore_all(backup: &Backup, config: Config, skips_existing: bool) -> Result<(), Stop> {
+fn restore_all(backup: &Backup, config: &Config, skips_existing: bool) -> Result<(), Stop> {
     let mut files = Vec::new();
     // The database of `quorate check` has nothing to keep, and may be in the target already.
     for entry in backup
@@ -106,8 +225,18 @@ fn restore_all(backup: &Backup, config: Config, skips_existing: bool) -> Result<
         .iter()
         .filter(|entry| entry.name != CHECK_DATABASE)
     {
-        files.push((&*entry.name, backup.checked(entry)?));
+        files.push((entry.name.clone(), backup.checked(entry)?));
     }
+    load_all(files, config, skips_existing, "")
+}
+
+/// Loads each file as the database of its name. `resume` has the further options with which a second run goes on.
+fn load_all(
+    mut files: Vec<(String, PathBuf)>,
+    config: &Config,
+    skips_existing: bool,
+    resume: &str,
+) -> Result<(), Stop> {
     // dqlite 1.11 takes a name for an earlier one that begins with it, so the shorter is opened first.
     files.sort_unstable();
     let Some((first, _)) = files.first() else {
@@ -120,7 +249,7 @@ fn restore_all(backup: &Backup, config: Config, skips_existing: bool) -> Result<
     for (name, _) in &files {
         let is_fit = target.client.can_restore(name);
         if !is_fit.map_err(|error| error.context(format_args!("the database {name}")))? {
-            existing.push(*name);
+            existing.push(name.clone());
         }
     }
     if !existing.is_empty() && !skips_existing {
@@ -135,7 +264,7 @@ fn restore_all(backup: &Backup, config: Config, skips_existing: bool) -> Result<
             true => say(&format!("{name}: skipped"))?,
             false => target.load(path, name).inspect_err(|_| {
                 tell(&format!(
-                    "quorate: the restore stopped at {name}; run it again with --skip-existing to resume"
+                    "quorate: the restore stopped at {name}; run it again with --skip-existing{resume} to resume"
                 ));
             })?,
         }

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::dqlite::copies::image::Image;
+use crate::dqlite::copies::image::Images;
 use crate::embedded::node::directory::files::{is_written_by_node, names, unreadable};
 use crate::embedded::node::directory::holder;
 use crate::embedded::node::directory::marks::{Mark, Marks};
@@ -40,11 +40,14 @@ pub fn activity(directory: &Path) -> Result<Activity> {
     if holder(directory).is_none() {
         return Ok(Activity::Closed);
     }
-    Ok(match identity::recorded(directory)? {
-        Some(node) if !node.address.starts_with('@') => Activity::At(node.address),
-        // It is starting.
-        _ => Activity::Shared,
-    })
+    // Without an address, it is starting.
+    Ok(network_address(directory)?.map_or(Activity::Shared, Activity::At))
+}
+
+/// Returns the address of the node of a directory, unless that is an embedded database without one.
+pub fn network_address(directory: &Path) -> Result<Option<String>> {
+    let address = identity::recorded(directory)?.map(|node| node.address);
+    Ok(address.filter(|address| !address.starts_with('@')))
 }
 
 /// Reports whether two nodes with these terms belong to different [histories](crate::embedded::node::History).
@@ -114,40 +117,15 @@ fn copy(
     if !survey.damage.is_empty() {
         return Err(salvage::refusal(directory, &survey.damage));
     }
-    // Only one file is open at a time, however many databases there are.
-    let (mut paths, mut done) = (BTreeMap::new(), 0);
-    let mut current: Option<(Vec<u8>, Option<Image>)> = None;
+    let (mut images, mut done) = (Images::new(&path_of), 0);
     replay(directory, &survey, &mut |name, number, page| {
-        if current.as_ref().is_none_or(|(open, _)| open != name) {
-            let text = String::from_utf8_lossy(name).into_owned();
-            let image = match path_of(&text) {
-                None => None,
-                Some(_) if text.as_bytes() != name => {
-                    let message = format!(
-                        "the name of the database {text} is not UTF-8: name the others with --database"
-                    );
-                    return Err(Error::new(ErrorKind::Unsupported, message));
-                }
-                Some(path) if paths.insert(text.clone(), path.clone()).is_some() => {
-                    Some(Image::reopen(&path)?)
-                }
-                Some(path) => Some(Image::create(&path)?),
-            };
-            current = Some((name.to_vec(), image));
+        if images.put(name, number, page)? {
+            done += page.len() as u64;
+            progress(done);
         }
-        let Some((_, Some(image))) = &current else {
-            return Ok(());
-        };
-        done += page.len() as u64;
-        progress(done);
-        image.put(number, page)
+        Ok(())
     })?;
-    let mut names = Vec::new();
-    for (name, path) in paths {
-        if Image::reopen(&path)?.finish()? {
-            names.push(name);
-        }
-    }
+    let names = images.finish()?;
     let members = survey.members.len();
     Ok(Copied { names, members })
 }

@@ -53,18 +53,35 @@ pub(crate) fn parse_address(text: &str) -> Result<Address> {
     }
 }
 
+fn serve(
+    address: &str,
+    answer: impl Fn(&str) -> Answer + Send + 'static,
+) -> Result<Option<Server>> {
+    match parse_address(address)?.resolve()? {
+        Bindable::Tcp(address) => Server::start(address, answer).map(Some),
+        _ => Ok(None),
+    }
+}
+
+/// Serves the result of `text` as /metrics, until the returned value is dropped. For the program `quorate` alone.
+pub fn serve_metrics<F>(address: &str, text: F) -> Result<impl Sized + use<F>>
+where
+    F: Fn() -> String + Send + 'static,
+{
+    serve(address, move |path| match path {
+        "/metrics" => Answer::metrics(text()),
+        _ => Answer::new(http::NOT_FOUND, "the only path is /metrics"),
+    })
+}
+
 impl Starting {
     /// Serves HTTP at `address`, if there is one.
     pub(crate) fn new(subject: Subject, address: Option<&str>) -> Result<Starting> {
         let (board, news) = Board::new(subject);
         let board = Arc::new(board);
-        let mut server = None;
-        if let Some(address) = address
-            && let Bindable::Tcp(address) = parse_address(address)?.resolve()?
-        {
-            let board = Arc::clone(&board);
-            server = Some(Server::start(address, move |path| answer(&board, path))?);
-        }
+        let shown = Arc::clone(&board);
+        let server = address.map(|address| serve(address, move |path| answer(&shown, path)));
+        let server = server.transpose()?.flatten();
         Ok(Starting {
             board,
             news,

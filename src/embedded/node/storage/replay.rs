@@ -1,13 +1,14 @@
 //! The pages of the databases in a log, in the order in which a node would apply them. One segment is in memory at a time.
 //!
-//! Sources: `command.h`, `command.c` and `fsm.c` of dqlite 1.11.1 and 1.18.7.
+//! Source: `fsm.c` of dqlite 1.11.1 and 1.18.7.
 
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 use lz4_flex::frame::FrameDecoder;
 
-use crate::dqlite::copies::pages::{self, invalid, read_text, read_word, unwrapped};
+use crate::dqlite::copies::commit::Commit;
+use crate::dqlite::copies::pages::{self, invalid, read_word, unwrapped};
 use crate::embedded::node::storage::format::{self, HEAD, LZ4};
 use crate::embedded::node::storage::listing;
 use crate::embedded::node::storage::survey::{Piece, Survey};
@@ -15,8 +16,6 @@ use crate::error::{ErrorKind, Result};
 
 /// The type of an entry that has a command.
 const COMMAND: u8 = 1;
-/// The first two bytes of the only command that changes a database: its format and its type. The types are 1 to 4.
-const FRAMES: [u8; 2] = [1, 2];
 
 /// Takes the name of a database, the number of a page, and the page.
 pub(crate) type Sink<'a> = &'a mut dyn FnMut(&[u8], u32, &[u8]) -> Result<()>;
@@ -89,26 +88,11 @@ fn read_batches(mut rest: &[u8], mut skipped: u64, sink: Sink<'_>) -> io::Result
 }
 
 fn read_command(mut rest: &[u8], sink: Sink<'_>) -> io::Result<()> {
-    match read_word(&mut rest)?.to_le_bytes() {
-        [format, kind, ..] if [format, kind] == FRAMES => {}
-        [1, 1..=4, ..] => return Ok(()),
-        _ => return Err(invalid("it has a command of an unknown version of dqlite")),
-    }
-    let name = read_text(&mut rest)?;
-    let _transaction = read_word(&mut rest)?;
-    if let [_, _, _, _, 0, ..] = read_word(&mut rest)?.to_le_bytes() {
-        return Err(invalid(
-            "it has a part of a transaction, as only early versions of dqlite wrote them",
-        ));
-    }
-    let [a, b, c, d, low, high, ..] = read_word(&mut rest)?.to_le_bytes();
-    let size = pages::page_size(u16::from_le_bytes([low, high]).into())?;
-    let mut numbers = take(&mut rest, u64::from(u32::from_le_bytes([a, b, c, d])) * 8)?;
-    while !numbers.is_empty() {
-        let number = pages::page_number(read_word(&mut numbers)?)?;
-        sink(&name, number, take(&mut rest, size as u64)?).map_err(io::Error::other)?;
-    }
-    Ok(())
+    Commit::read(&mut rest)?.map_or(Ok(()), |commit| {
+        commit.read_pages(&mut rest, &mut |number, page| {
+            sink(&commit.name, number, page)
+        })
+    })
 }
 
 fn take<'a>(rest: &mut &'a [u8], count: u64) -> io::Result<&'a [u8]> {

@@ -1,0 +1,344 @@
+//! `quorate backup --follow`: archives each commit, until a signal.
+//!
+//! A timeline goes on only if the leader has the very entry that was archived last. A base backup is read in steps between two
+//! reads of the log, so the archive does not fall behind meanwhile.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use quorate::ErrorKind;
+use quorate::dqlite::copies::feed::{Batch, Feed};
+use quorate::dqlite::node::copy::are_of_two_histories;
+use quorate::dqlite::node::serve_metrics;
+use signal_hook::consts::{SIGINT, SIGTERM};
+
+use super::layout::Timeline;
+use super::metrics::Metrics;
+use super::recorder::{Base, Recorder};
+use super::retention;
+use super::source::Source;
+use super::time::Time;
+use crate::backup::folder;
+use crate::backup::place::Place;
+use crate::common::{Stop, tell};
+
+const LOCK: &str = ".quorate-archive.lock";
+/// The pause after the end of the log, and after an error. After one of the disk it is longer.
+const PAUSE: Duration = Duration::from_millis(50);
+const DISK_PAUSE: Duration = Duration::from_secs(1);
+/// How often an error that lasts is reported.
+const REMINDER: Duration = Duration::from_secs(60);
+/// How long the rest of the log is read after a signal.
+const LAST_READS: Duration = Duration::from_secs(5);
+/// A base backup is due at this age, or after so many bytes of commits and four times its own size. These limit what a restore reads.
+const BASE_AGE: Duration = Duration::from_secs(24 * 60 * 60);
+const BASE_DISTANCE: u64 = 256 << 20;
+
+const MISSED: &str = "commits were missed, since the leader had dropped them from its log";
+const OTHER_HISTORY: &str =
+    "the source has another history: it is a new cluster, or was recovered or replaced by a copy";
+const NO_TIME: &str = "a leader of an earlier version has made commits, which have no time";
+
+struct Archiver {
+    archive: PathBuf,
+    retention: Option<Duration>,
+    /// The number of the last timeline.
+    number: u64,
+    metrics: Arc<Mutex<Metrics>>,
+    is_signalled: Arc<AtomicBool>,
+    started: (Time, Instant),
+    pruning: Option<JoinHandle<()>>,
+    /// When an error was last reported, unless a file has been written since.
+    failing: Option<Instant>,
+    has_begun: bool,
+}
+
+/// The timeline that is written, or why the next one begins.
+type State = Result<Recorder, String>;
+
+pub(crate) fn run(
+    place: Place,
+    archive: &Path,
+    retention: Option<Duration>,
+    monitor: Option<&str>,
+) -> Result<(), Stop> {
+    let _lock = folder::lock(archive, LOCK)?;
+    let last = Timeline::all(archive)?.pop();
+    if last.as_ref().is_some_and(|last| last.path == archive) {
+        return Err(Stop::Usage(format!(
+            "{} is a timeline: give the folder around it",
+            archive.display()
+        )));
+    }
+    let number = last.as_ref().map_or(0, |last| last.number);
+    let mut state = last.map_or(Err(String::new()), |last| Recorder::resume(&last));
+    let recorder = state.as_ref().ok();
+    let metrics = Arc::new(Mutex::new(Metrics {
+        complete_at: recorder.map_or(Time::now(), |recorder| {
+            recorder.sealed_until().min(Time::now())
+        }),
+        base: recorder.and_then(|recorder| Some(recorder.base?.0.to)),
+        gaps: number.saturating_sub(1),
+    }));
+    let shown = Arc::clone(&metrics);
+    let _server = monitor
+        .map(|address| serve_metrics(address, move || shown.lock().text()))
+        .transpose()?;
+    let is_signalled = Arc::default();
+    for signal in [SIGTERM, SIGINT] {
+        signal_hook::flag::register(signal, Arc::clone(&is_signalled))
+            .map_err(Stop::cannot(ErrorKind::Node, "wait for signals"))?;
+    }
+    let mut archiver = Archiver {
+        archive: archive.to_owned(),
+        retention,
+        number,
+        metrics,
+        is_signalled,
+        started: (Time::now(), Instant::now()),
+        pruning: None,
+        failing: None,
+        has_begun: false,
+    };
+    let mut source = Source::new(place);
+    loop {
+        let followed = source
+            .connect()
+            .and_then(|mut feed| archiver.follow(&mut feed, &mut state));
+        let paused = state.as_mut().map_or(Ok(()), Recorder::pause);
+        match paused.and(followed) {
+            Ok(()) => break,
+            Err(stop) if archiver.must_stop() => {
+                archiver.failing = None;
+                archiver.bear(stop)?;
+                break;
+            }
+            Err(stop) => archiver.bear(stop)?,
+        }
+    }
+    match state.ok().filter(|recorder| recorder.base.is_some()) {
+        Some(recorder) => tell(&format!(
+            "stopped; the archive ends at {}",
+            recorder.sealed_until()
+        )),
+        None => tell("stopped before a base backup was complete"),
+    }
+    Ok(())
+}
+
+impl Archiver {
+    fn must_stop(&self) -> bool {
+        self.is_signalled.load(Ordering::Relaxed)
+    }
+
+    /// Reports an error, and waits. Returns one that the arguments have caused.
+    fn bear(&mut self, stop: Stop) -> Result<(), Stop> {
+        let Stop::Failure(error) = &stop else {
+            return Err(stop);
+        };
+        if !self.has_begun
+            && matches!(
+                error.kind(),
+                ErrorKind::Config | ErrorKind::Tls | ErrorKind::Unsupported
+            )
+        {
+            return Err(stop);
+        }
+        let is_of_disk = error.kind() == ErrorKind::Store;
+        if self.failing.is_none_or(|since| since.elapsed() >= REMINDER) {
+            let text = if is_of_disk {
+                error.message().to_owned()
+            } else {
+                error.to_string()
+            };
+            tell(&format!(
+                "quorate: warning: archiving is interrupted: {text}"
+            ));
+            self.failing = Some(Instant::now());
+        }
+        thread::sleep(if is_of_disk { DISK_PAUSE } else { PAUSE });
+        Ok(())
+    }
+
+    /// Returns after a signal, or with the error that ends the connection.
+    fn follow(&mut self, feed: &mut Feed, state: &mut State) -> Result<(), Stop> {
+        if let Ok(recorder) = state
+            && let Some(cause) =
+                break_before(&feed.read(recorder.position().0.index, 0, false)?, recorder)
+        {
+            *state = Err(self.end_timeline(recorder, cause)?);
+        }
+        let mut base = None;
+        loop {
+            match state {
+                Ok(recorder) => match self.record(feed, recorder, base.take())? {
+                    Some(cause) => *state = Err(self.end_timeline(recorder, cause)?),
+                    None => return Ok(()),
+                },
+                Err(_) if self.must_stop() => return Ok(()),
+                Err(cause) => {
+                    let mut recorder = Recorder::begin(
+                        &self.archive,
+                        self.number + 1,
+                        &feed.read(0, 0, true)?,
+                        cause.clone(),
+                    );
+                    base = Some(recorder.begin_base()?);
+                    if self.number > 0 {
+                        let (number, time) = (self.number + 1, recorder.sealed_until());
+                        tell(&format!(
+                            "quorate: warning: timeline {number} begins at {time}, after a gap: {cause}"
+                        ));
+                    }
+                    self.metrics.lock().gaps = self.number;
+                    self.number += 1;
+                    *state = Ok(recorder);
+                }
+            }
+        }
+    }
+
+    fn end_timeline(&self, recorder: &mut Recorder, cause: &str) -> Result<String, Stop> {
+        recorder.pause()?;
+        tell(&format!(
+            "timeline {} ends at {}",
+            self.number,
+            recorder.sealed_until()
+        ));
+        Ok(cause.into())
+    }
+
+    /// Returns why the timeline ends, or `None` after a signal.
+    fn record(
+        &mut self,
+        feed: &mut Feed,
+        recorder: &mut Recorder,
+        mut base: Option<Base>,
+    ) -> Result<Option<&'static str>, Stop> {
+        let (mut signalled, resumed) = (None, recorder.sealed_until());
+        loop {
+            let (asked, now, (last, offset)) = (Instant::now(), Time::now(), recorder.position());
+            signalled = signalled.or(self.must_stop().then_some(asked));
+            let pins = base.is_none() && signalled.is_none() && self.is_base_due(recorder);
+            let batch = feed.read(last.index, offset, pins)?;
+            if let Some(cause) = break_in(&batch) {
+                // Else an archiver that cannot keep up would never have anything to restore.
+                while base.is_some() && !self.must_stop() {
+                    self.continue_base(feed, recorder, &mut base)?;
+                }
+                return Ok(Some(cause));
+            }
+            let is_complete = recorder.add(&batch, asked)?;
+            let has_recovered = self
+                .failing
+                .take_if(|_| recorder.base.is_some() && recorder.sealed_until() != resumed);
+            if !std::mem::replace(&mut self.has_begun, true) || has_recovered.is_some() {
+                tell(&format!(
+                    "archiving from {} to {}",
+                    feed.address(),
+                    recorder.timeline.display()
+                ));
+            }
+            if is_complete && pins {
+                recorder.seal()?;
+                base = Some(recorder.begin_base()?);
+            }
+            if is_complete && recorder.base.is_some() && !recorder.has_unsealed_commits() {
+                self.metrics.lock().complete_at = now;
+            }
+            let is_done = is_complete && (recorder.base.is_some() || base.is_none());
+            if signalled.is_some_and(|since| is_done || since.elapsed() >= LAST_READS) {
+                return Ok(None);
+            }
+            match (is_complete, &base) {
+                (true, Some(_)) => self.continue_base(feed, recorder, &mut base)?,
+                (true, None) => thread::sleep(PAUSE),
+                (false, _) => {}
+            }
+        }
+    }
+
+    fn is_base_due(&self, recorder: &Recorder) -> bool {
+        let age = self
+            .retention
+            .map_or(BASE_AGE, |retention| BASE_AGE.min(retention / 2));
+        recorder.base.is_none_or(|(base, size)| {
+            let end = recorder.sealed_until();
+            end.since(base.to).max(base.to.since(end)) >= age
+                || recorder.size_since_base >= BASE_DISTANCE.max(4 * size)
+        })
+    }
+
+    fn continue_base(
+        &mut self,
+        feed: &mut Feed,
+        recorder: &mut Recorder,
+        base: &mut Option<Base>,
+    ) -> Result<(), Stop> {
+        let Some(mut begun) = base.take() else {
+            return Ok(());
+        };
+        if let Some(pages) = feed.pages()? {
+            begun.add(&pages)?;
+            *base = Some(begun);
+            return Ok(());
+        }
+        let name = recorder.complete_base(begun)?;
+        self.metrics.lock().base = Some(name.to);
+        tell(&format!("base backup of {} is complete", name.to));
+        self.prune(name.to)
+    }
+
+    /// Deletes on another thread, since a day has many files.
+    fn prune(&mut self, leader_time: Time) -> Result<(), Stop> {
+        let Some(retention) = self
+            .retention
+            .filter(|_| self.pruning.as_ref().is_none_or(JoinHandle::is_finished))
+        else {
+            return Ok(());
+        };
+        // No clock that jumps ahead makes files expire.
+        let start = leader_time
+            .min(self.started.0.plus(self.started.1.elapsed()))
+            .minus(retention);
+        let (archive, number) = (self.archive.clone(), self.number);
+        let work = move || {
+            if let Err(Stop::Failure(error)) = retention::prune(&archive, number, start) {
+                tell(&format!(
+                    "quorate: warning: expired files are kept: {}",
+                    error.message()
+                ));
+            }
+        };
+        let thread = thread::Builder::new().spawn(work);
+        self.pruning = Some(thread.map_err(Stop::cannot(ErrorKind::Store, "start a thread"))?);
+        Ok(())
+    }
+}
+
+/// Returns why the log of a new connection is not known to continue the timeline.
+fn break_before(batch: &Batch<'_>, recorder: &Recorder) -> Option<&'static str> {
+    let (ours, theirs) = (recorder.position().0, batch.after);
+    let differ = |one: u64, other: u64| one != 0 && other != 0 && one != other;
+    let is_foreign =
+        are_of_two_histories((batch.term, recorder.leader_term())) || batch.applied < ours.index;
+    match is_foreign || differ(ours.term, theirs.term) || differ(ours.time, theirs.time) {
+        true => Some(OTHER_HISTORY),
+        false => (ours != theirs).then_some(MISSED),
+    }
+}
+
+fn break_in(batch: &Batch<'_>) -> Option<&'static str> {
+    match batch.parts.is_empty() && batch.after.index != batch.applied {
+        true => Some(MISSED),
+        false => batch
+            .parts
+            .iter()
+            .any(|part| part.time == Some(0))
+            .then_some(NO_TIME),
+    }
+}

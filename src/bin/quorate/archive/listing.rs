@@ -1,0 +1,147 @@
+//! `quorate restore --list`: the periods that an archive covers, and its commits around a time.
+
+use std::io::{self, BufWriter, Write};
+use std::time::Duration;
+
+use quorate::ErrorKind;
+
+use super::layout::{Kind, Name, Timeline};
+use super::plan::CommitId;
+use super::time::Time;
+use crate::common::{Stop, tell};
+use crate::sql::output::text::escape;
+
+/// Lists the commits within `window` of `time`, or else of the last one. Those of the database `only`, if there is one.
+pub(crate) fn run(
+    timelines: &[Timeline],
+    time: Option<Time>,
+    window: Duration,
+    only: Option<&str>,
+) -> Result<(), Stop> {
+    let mut output = BufWriter::new(io::stdout().lock());
+    let mut list = || {
+        for (place, timeline) in timelines.iter().enumerate() {
+            if place > 0 {
+                writeln!(output, "gap: {}", escape(&timeline.cause()))?;
+            }
+            periods(&mut output, timeline)?;
+        }
+        let time = time
+            .or_else(|| last_commit(timelines))
+            .unwrap_or_else(Time::now);
+        let is_whole = commits(
+            &mut output,
+            timelines,
+            (time.minus(window), time.plus(window)),
+            only,
+        )?;
+        output.flush().map(|()| is_whole)
+    };
+    match list() {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(Stop::Reported),
+        // The reader has seen enough.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        Err(error) => Err(Stop::cannot(ErrorKind::Store, "write to standard output")(
+            error,
+        )),
+    }
+}
+
+fn periods(output: &mut impl Write, timeline: &Timeline) -> io::Result<()> {
+    let mut previous: Option<&Name> = None;
+    for files in timeline.files.chunk_by(|one, next| next.follows(one)) {
+        if let Some(previous) = std::mem::replace(&mut previous, files.last()) {
+            writeln!(
+                output,
+                "gap: {}",
+                escape(&timeline.hole(previous, &files[0]))
+            )?;
+        }
+        let (early, files) = files.split_at(
+            files
+                .iter()
+                .take_while(|name| name.kind != Kind::Base)
+                .count(),
+        );
+        if let Some((first, last)) = early.first().zip(early.last()) {
+            writeln!(
+                output,
+                "gap: no base backup leads to the files from {} to {}",
+                first.from, last.to
+            )?;
+        }
+        for (place, period) in files.chunk_by(|one, next| one.to == next.from).enumerate() {
+            let (from, to) = (period[0].from, period[period.len() - 1].to);
+            let note = if place > 0 {
+                ", after a jump of the clock"
+            } else {
+                ""
+            };
+            writeln!(
+                output,
+                "timeline {} covers {from} to {to}{note}",
+                timeline.number
+            )?;
+        }
+    }
+    Ok(())
+}
+
+fn last_commit(timelines: &[Timeline]) -> Option<Time> {
+    timelines.iter().rev().find_map(|timeline| {
+        let file = timeline
+            .files
+            .iter()
+            .rev()
+            .find_map(|name| timeline.open(name).ok())?;
+        Some(Time(file.trailer.last.time)).filter(|time| time.0 > 0)
+    })
+}
+
+/// Reports whether each file of the period could be read.
+fn commits(
+    output: &mut impl Write,
+    timelines: &[Timeline],
+    (from, to): (Time, Time),
+    only: Option<&str>,
+) -> io::Result<bool> {
+    writeln!(
+        output,
+        "\ncommits from {from} to {to}:\n{:<14} {:<27} {:>12}  database",
+        "commit", "time", "bytes"
+    )?;
+    let mut is_whole = true;
+    for timeline in timelines {
+        for name in timeline
+            .files
+            .iter()
+            .filter(|name| name.kind == Kind::Commits && name.from <= to && from <= name.to)
+        {
+            let mut written = Ok(());
+            let read = timeline.open(name).and_then(|file| {
+                let read = file.replay(None, &mut |index, commit| {
+                    let (time, database) =
+                        (Time(commit.time), String::from_utf8_lossy(&commit.name));
+                    if (from..=to).contains(&time) && only.is_none_or(|only| only == database) {
+                        let id = CommitId(timeline.number, index);
+                        written = writeln!(
+                            output,
+                            "{id:<14} {time} {:>12}  {}",
+                            commit.size(),
+                            escape(&database)
+                        );
+                    }
+                    written.is_ok()
+                });
+                read.map_err(|error| timeline.fault(name, &error))
+            });
+            written?;
+            if let Err(fault) = read {
+                tell(&format!("quorate: {fault}"));
+                is_whole = false;
+            }
+        }
+    }
+    Ok(is_whole)
+}

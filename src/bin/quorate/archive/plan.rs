@@ -1,0 +1,339 @@
+//! Finds a moment in an archive, and proves that the files which lead to it are whole.
+
+use std::fmt;
+use std::io;
+
+use quorate::dqlite::copies::Commit;
+
+use super::layout::{Kind, Name, Timeline};
+use super::recorder::IDLE_INTERVAL;
+use super::time::Time;
+use crate::backup::place::refused;
+use crate::backup::progress;
+use crate::common::{Stop, tell};
+
+const SEE_LIST: &str = "--list shows the periods and the commits of the archive";
+
+/// A commit, by its timeline and its entry of the log.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CommitId(pub(super) u64, pub(super) u64);
+
+impl CommitId {
+    pub(crate) fn parse(text: &str) -> Result<CommitId, &'static str> {
+        let id = |(timeline, index): (&str, &str)| {
+            Some(CommitId(timeline.parse().ok()?, index.parse().ok()?))
+        };
+        text.trim()
+            .split_once('/')
+            .and_then(id)
+            .ok_or("expected a commit as --list shows it, such as 1/4711")
+    }
+}
+
+impl fmt::Display for CommitId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{}/{}", self.0, self.1))
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Moment {
+    Last,
+    At(Time),
+    Before(CommitId),
+}
+
+/// What a restore reads.
+pub(super) struct Plan<'a> {
+    pub(super) timeline: &'a Timeline,
+    /// A base backup, and the files of commits after it.
+    pub(super) files: Vec<Name>,
+    /// The last entry to apply.
+    pub(super) index: u64,
+    pub(super) time: Time,
+}
+
+/// A file, by the place of its timeline in the archive and its own in the timeline.
+type Place = (usize, usize);
+
+/// A moment within a file.
+struct Point {
+    place: Place,
+    index: u64,
+    time: Time,
+}
+
+pub(super) struct Archive<'a>(pub(super) &'a [Timeline]);
+
+impl<'a> Archive<'a> {
+    pub(super) fn plan(&self, moment: Moment) -> Result<Plan<'a>, Stop> {
+        let Point { place, index, time } = match moment {
+            Moment::Last => self.last()?,
+            Moment::At(time) => self.at(time)?,
+            Moment::Before(commit) => self.before(commit)?,
+        };
+        let timeline = &self.0[place.0];
+        let route = Route::to(timeline, place.1 + 1);
+        if let Some(fault) = route.fault {
+            return Err(self.unreachable(&fault, (place.0, place.1 + 1)));
+        }
+        for fault in route.bypassed {
+            tell(&format!(
+                "quorate: warning: {fault}; an earlier base backup is used"
+            ));
+        }
+        Ok(Plan {
+            timeline,
+            files: route.files,
+            index,
+            time,
+        })
+    }
+
+    fn last(&self) -> Result<Point, Stop> {
+        let (timeline, earlier) = self
+            .0
+            .split_last()
+            .ok_or_else(|| refused("the archive is empty"))?;
+        let Some(name) = timeline.files.last() else {
+            let fault = format!("the files of {} are missing", timeline.path.display());
+            return Err(self.unreachable(&fault, (earlier.len(), 0)));
+        };
+        if let Some(other) = earlier
+            .iter()
+            .rfind(|one| one.files.last().is_some_and(|end| end.to > name.to))
+        {
+            let (last, other) = (timeline.path.display(), other.path.display());
+            return Err(refused(format!(
+                "the last timeline, {last}, ends before {other}: give one of these folders"
+            )));
+        }
+        if let Some(end) = earlier.iter().rev().find_map(|one| one.files.last()) {
+            let (number, cause) = (timeline.number, timeline.cause());
+            tell(&format!(
+                "timeline {number} follows a gap after {}: {cause}",
+                end.to
+            ));
+        }
+        Ok(Point {
+            place: (earlier.len(), timeline.files.len() - 1),
+            index: name.index,
+            time: name.to,
+        })
+    }
+
+    fn at(&self, time: Time) -> Result<Point, Stop> {
+        let mut found: Option<Point> = None;
+        for (line, timeline) in self.0.iter().enumerate() {
+            for (file, name) in timeline.files.iter().enumerate() {
+                let (place, previous) = ((line, file), timeline.files[..file].last());
+                if let Some(previous) = previous.filter(|one| !name.follows(one) && one.to < time)
+                    && (time < name.from || time == name.from && name.kind == Kind::Commits)
+                {
+                    return Err(self.unreachable(&timeline.hole(previous, name), place));
+                }
+                let is_earlier_end = name.kind == Kind::Commits
+                    && time == name.from
+                    && previous.is_some_and(|one| one.to == time);
+                if time < name.from || time > name.to || is_earlier_end {
+                    continue;
+                }
+                let later = match time == name.to {
+                    true => None,
+                    false => self.find(place, |_, commit| Time(commit.time) > time)?,
+                };
+                let index = later.map_or(name.index, |(index, _)| index.saturating_sub(1));
+                if found.is_some_and(|other| other.place.0 != line || other.index != index) {
+                    return Err(refused(format!(
+                        "{time} is ambiguous, since the leader's clock has shown it twice: find the commit with --list, and \
+                         give it with --before"
+                    )));
+                }
+                found = Some(Point { place, index, time });
+            }
+        }
+        found.ok_or_else(|| self.not_covered(time))
+    }
+
+    fn before(&self, commit: CommitId) -> Result<Point, Stop> {
+        let unknown = || refused(format!("the archive has no commit {commit}; {SEE_LIST}"));
+        let mut timelines = self
+            .0
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| one.number == commit.0);
+        let (line, timeline) = timelines.next().ok_or_else(unknown)?;
+        if timelines.next().is_some() {
+            return Err(refused(format!(
+                "several timelines have the number {}: give the folder of one",
+                commit.0
+            )));
+        }
+        let file = timeline
+            .files
+            .iter()
+            .position(|name| name.index >= commit.1)
+            .ok_or_else(unknown)?;
+        let (place, name) = ((line, file), &timeline.files[file]);
+        if let Some(previous) = timeline.files[..file]
+            .last()
+            .filter(|one| !name.follows(one))
+        {
+            return Err(self.unreachable(&timeline.hole(previous, name), place));
+        }
+        if name.kind == Kind::Base {
+            return Err(unknown());
+        }
+        let (index, time) = self
+            .find(place, |index, _| index == commit.1)?
+            .ok_or_else(unknown)?;
+        Ok(Point {
+            place,
+            index: index.saturating_sub(1),
+            time: Time(time.saturating_sub(1)),
+        })
+    }
+
+    /// Returns the index and the time of the first commit of a file that is wanted.
+    fn find(
+        &self,
+        place: Place,
+        is_wanted: impl Fn(u64, &Commit) -> bool,
+    ) -> Result<Option<(u64, u64)>, Stop> {
+        let (timeline, mut found) = (&self.0[place.0], None);
+        let name = &timeline.files[place.1];
+        let mut visit = |index, commit: &Commit| {
+            found = is_wanted(index, commit).then_some((index, commit.time));
+            found.is_none()
+        };
+        let file = timeline.open(name);
+        let read = file.and_then(|file| {
+            file.replay(None, &mut visit)
+                .map_err(|error| timeline.fault(name, &error))
+        });
+        read.map(|()| found)
+            .map_err(|fault| self.unreachable(&fault, place))
+    }
+
+    /// Returns the error for a fault, with the last moment that the files before `end` restore.
+    fn unreachable(&self, fault: &str, end: Place) -> Stop {
+        let earlier = self.0[..end.0]
+            .iter()
+            .rev()
+            .map(|timeline| (timeline, timeline.files.len()));
+        let mut parts = [(&self.0[end.0], end.1)].into_iter().chain(earlier);
+        refused(
+            match parts.find_map(|(timeline, count)| Route::to(timeline, count).files.pop()) {
+                Some(Name { to, .. }) => format!(
+                    "nothing is restored: {fault}; the last moment that can be reached before it is --at {to}"
+                ),
+                None => format!(
+                    "nothing is restored: {fault}; no moment before it can be reached; {SEE_LIST}"
+                ),
+            },
+        )
+    }
+
+    fn not_covered(&self, time: Time) -> Stop {
+        let files = || self.0.iter().flat_map(|timeline| &timeline.files);
+        let before = files().map(|name| name.to).filter(|end| *end < time).max();
+        let after = files()
+            .map(|name| name.from)
+            .filter(|start| *start > time)
+            .min();
+        let reason = match (before, after) {
+            (Some(before), Some(after)) => {
+                format!("it has a gap from {before} to {after}; {SEE_LIST}")
+            }
+            (Some(end), None) => format!(
+                "it ends at {end}, and a running archiver extends it every {} s; to restore its last commit, leave out --at",
+                IDLE_INTERVAL.as_secs()
+            ),
+            (None, Some(start)) => format!("it begins at {start}"),
+            (None, None) => "it has no files".into(),
+        };
+        refused(format!("the archive does not cover {time}: {reason}"))
+    }
+}
+
+/// The way from a base backup towards a file.
+#[derive(Default)]
+struct Route {
+    /// These are whole, and each continues the one before.
+    files: Vec<Name>,
+    /// Why it ends early.
+    fault: Option<String>,
+    /// The faults of later base backups.
+    bypassed: Vec<String>,
+}
+
+impl Route {
+    /// Returns the way to the end of the first `count` files.
+    fn to(timeline: &Timeline, count: usize) -> Route {
+        let bar = progress("checking the archive", "{msg} {wide_bar} {pos}/{len} files");
+        let (files, mut route) = (&timeline.files[..count], Route::default());
+        let mut bases = files
+            .iter()
+            .enumerate()
+            .rev()
+            .filter(|(_, name)| name.kind == Kind::Base);
+        let base = bases.find_map(|(place, name)| {
+            let file = timeline
+                .open(name)
+                .map_err(|fault| route.bypassed.push(fault));
+            Some((place, file.ok()?.trailer.timeline))
+        });
+        let Some((start, id)) = base else {
+            route.fault = Some(
+                route
+                    .bypassed
+                    .pop()
+                    .unwrap_or_else(|| missing_base(timeline, files)),
+            );
+            return route;
+        };
+        route.files.push(files[start]);
+        bar.set_length((count - start) as u64);
+        let step = |pair: &[Name]| {
+            let (previous, name) = (&pair[0], &pair[1]);
+            if !name.follows(previous) {
+                return Err(timeline.hole(previous, name));
+            }
+            if name.kind == Kind::Commits {
+                let trailer = timeline.open(name)?.trailer;
+                if (trailer.timeline, trailer.after) != (id, previous.index) {
+                    return Err(format!(
+                        "{} does not continue the file before it",
+                        name.path(&timeline.path).display()
+                    ));
+                }
+                route.files.push(*name);
+            }
+            Ok(())
+        };
+        route.fault = bar
+            .wrap_iter(files[start..].windows(2))
+            .try_for_each(step)
+            .err();
+        route
+    }
+}
+
+fn missing_base(timeline: &Timeline, files: &[Name]) -> String {
+    let base_of = |name: &Name| Name::parse(&timeline.open(name).ok()?.trailer.base);
+    // The first may have expired, and either would do.
+    let mut bases: Vec<_> = files
+        .first()
+        .into_iter()
+        .chain(files.last())
+        .filter_map(base_of)
+        .collect();
+    bases.dedup();
+    let faults = bases
+        .iter()
+        .map(|base| timeline.fault(base, &io::ErrorKind::NotFound.into()));
+    match faults.reduce(|one, other| format!("{one}, and {other}")) {
+        Some(faults) => format!("there is no base backup: {faults}, or was not completed"),
+        None => format!("{} has no base backup", timeline.path.display()),
+    }
+}

@@ -1,0 +1,345 @@
+//! Writes the files of one timeline. Each gets its name when all of it is on disk.
+
+use std::fs::{self, File};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use quorate::dqlite::copies::archive::{Trailer, Writer};
+use quorate::dqlite::copies::feed::{Batch, Part, Position};
+
+use super::layout::{Kind, Name, Timeline};
+use super::time::Time;
+use crate::backup::folder::{create_durably, sync};
+use crate::backup::place::cannot;
+use crate::common::{Stop, tell};
+
+/// The time between two files with commits, and between two that only prove that there were none.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// By how much the leader's clock may run ahead of ours before that counts as a jump.
+const JUMP: Duration = Duration::from_secs(5);
+
+/// A file that has no name yet.
+struct Draft {
+    writer: Writer,
+    path: Temporary,
+}
+
+struct Temporary(PathBuf);
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        // It is gone if it has got its name. What an error leaves, the next draft replaces.
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+impl Draft {
+    fn new(timeline: &Path, kind: &str) -> Result<Draft, Stop> {
+        let path = timeline.with_file_name(format!(".quorate-archive.{kind}.partial"));
+        // After a power cut, this may be a second name of a file of the archive.
+        drop(Temporary(path.clone()));
+        let file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path);
+        let writer = Writer::new(file.map_err(cannot("create", &path))?);
+        Ok(Draft {
+            writer,
+            path: Temporary(path),
+        })
+    }
+
+    /// `start` is the index and the size of a commit that begins with these bytes.
+    fn add(&mut self, start: Option<(u64, u64)>, bytes: &[u8]) -> Result<(), Stop> {
+        let begun = start.map_or(Ok(()), |(index, size)| self.writer.begin(index, size));
+        begun
+            .and_then(|()| self.writer.add(bytes))
+            .map_err(|error| cannot("write", &self.path.0)(error))
+    }
+
+    /// Returns the size of the file.
+    fn complete(self, timeline: &Path, end: &End) -> Result<u64, Stop> {
+        let (folder, path) = (end.name.folder(timeline), end.name.path(timeline));
+        let trailer = Trailer {
+            name: end.name.to_string(),
+            ..end.trailer.clone()
+        };
+        let size = self
+            .writer
+            .finish(&trailer)
+            .map_err(cannot("write", &self.path.0))?;
+        create_durably(&folder)?;
+        let named = fs::rename(&self.path.0, &path).and_then(|()| sync(&folder));
+        named.map(|()| size).map_err(cannot("write", &path))
+    }
+}
+
+/// The end of a file.
+#[derive(Clone)]
+struct End {
+    name: Name,
+    trailer: Trailer,
+}
+
+impl End {
+    /// Returns that of the next file, while it is empty.
+    fn next(&self) -> End {
+        let name = Name {
+            number: self.name.number + 1,
+            kind: Kind::Commits,
+            from: self.name.to,
+            ..self.name
+        };
+        let (previous, after) = (self.name.to_string(), self.name.index);
+        End {
+            name,
+            trailer: Trailer {
+                previous,
+                after,
+                ..self.trailer.clone()
+            },
+        }
+    }
+}
+
+/// A base backup in the making.
+pub(super) struct Base {
+    draft: Draft,
+    end: End,
+}
+
+impl Base {
+    pub(super) fn add(&mut self, commit: &[u8]) -> Result<(), Stop> {
+        self.draft
+            .add(Some((self.end.name.index, commit.len() as u64)), commit)
+    }
+}
+
+pub(super) struct Recorder {
+    pub(super) timeline: PathBuf,
+    /// The last file that is on disk, and since when.
+    sealed: End,
+    sealed_at: Instant,
+    /// The next one. It has a draft if it has commits.
+    open: End,
+    draft: Option<Draft>,
+    /// The bytes that the draft has of an entry which is not whole.
+    offset: u64,
+    /// The last base backup, with its size, and the bytes of files since.
+    pub(super) base: Option<(Name, u64)>,
+    pub(super) size_since_base: u64,
+    /// The leader's clock in its last answer, and when that was asked for.
+    clock: Option<(Time, Instant)>,
+    /// A later time than this is from after a jump.
+    jump: Option<Time>,
+}
+
+impl Recorder {
+    fn after(timeline: PathBuf, sealed: End) -> Recorder {
+        Recorder {
+            timeline,
+            open: sealed.next(),
+            sealed,
+            sealed_at: Instant::now(),
+            draft: None,
+            offset: 0,
+            base: None,
+            size_since_base: 0,
+            clock: None,
+            jump: None,
+        }
+    }
+
+    /// Begins a timeline at the last entry of the leader. Its first file must be a base backup.
+    pub(super) fn begin(archive: &Path, number: u64, batch: &Batch<'_>, cause: String) -> Recorder {
+        let time = Time(batch.horizon);
+        let name = Name {
+            number: 0,
+            kind: Kind::Base,
+            from: time,
+            to: time,
+            index: batch.applied,
+        };
+        let trailer = Trailer {
+            // Every reader of JSON keeps 53 bits.
+            timeline: fastrand::u64(..1 << 53),
+            cause,
+            base: name.to_string(),
+            last: batch.after,
+            leader_term: batch.term,
+            ..Trailer::default()
+        };
+        Recorder::after(
+            archive.join(Timeline::name(number, time)),
+            End { name, trailer },
+        )
+    }
+
+    /// Continues a timeline, or says why that cannot be done.
+    pub(super) fn resume(timeline: &Timeline) -> Result<Recorder, String> {
+        let name = *timeline
+            .files
+            .last()
+            .ok_or("the timeline before has no files")?;
+        let trailer = timeline.open(&name)?.trailer;
+        let mut recorder = Recorder::after(timeline.path.clone(), End { name, trailer });
+        let unbroken = timeline
+            .files
+            .chunk_by(|one, next| next.follows(one))
+            .next_back();
+        let base = unbroken.and_then(|files| files.iter().rfind(|name| name.kind == Kind::Base));
+        recorder.base =
+            base.and_then(|name| Some((*name, name.path(&timeline.path).metadata().ok()?.len())));
+        Ok(recorder)
+    }
+
+    /// Returns the last whole entry, and the bytes of the next.
+    pub(super) fn position(&self) -> (Position, u64) {
+        (self.open.trailer.last, self.offset)
+    }
+
+    pub(super) fn leader_term(&self) -> u64 {
+        self.open.trailer.leader_term
+    }
+
+    /// Returns the end of what is on disk.
+    pub(super) fn sealed_until(&self) -> Time {
+        self.sealed.name.to
+    }
+
+    pub(super) fn has_unsealed_commits(&self) -> bool {
+        self.draft.is_some()
+    }
+
+    /// Adds the answer to a request that was sent at `asked`. Reports whether it reaches the leader's last entry.
+    pub(super) fn add(&mut self, batch: &Batch<'_>, asked: Instant) -> Result<bool, Stop> {
+        let expected = self.clock.replace((Time(batch.now), asked));
+        let latest = expected.map(|(time, since)| time.plus(since.elapsed() + JUMP));
+        self.jump = self
+            .jump
+            .or(latest.filter(|latest| Time(batch.now) > *latest));
+        self.open.trailer.leader_term = batch.term;
+        for part in &batch.parts {
+            self.add_part(part).inspect_err(|_| self.discard())?;
+        }
+        let is_complete = self.open.name.index == batch.applied;
+        if is_complete {
+            self.advance(Time(batch.horizon))?;
+        }
+        let interval = if self.draft.is_some() {
+            BUSY_INTERVAL
+        } else {
+            IDLE_INTERVAL
+        };
+        if self.offset == 0 && self.sealed_at.elapsed() >= interval {
+            self.seal()?;
+        }
+        Ok(is_complete)
+    }
+
+    fn add_part(&mut self, part: &Part<'_>) -> Result<(), Stop> {
+        let index = self.open.name.index + 1;
+        if let Some(time) = part.time {
+            // A large commit may be the accident, and may never arrive. The moment before it is kept anyway.
+            if (part.bytes.len() as u64) < part.size {
+                self.advance(Time(time - 1))?;
+                self.seal()?;
+            }
+            self.advance(Time(time))?;
+            self.open.trailer.last.time = time;
+        }
+        if part.size > 0 {
+            let draft = match &mut self.draft {
+                Some(draft) => draft,
+                none => none.insert(Draft::new(&self.timeline, "commits")?),
+            };
+            draft.add(part.time.map(|_| (index, part.size)), part.bytes)?;
+        }
+        self.offset += part.bytes.len() as u64;
+        if self.offset == part.size {
+            self.offset = 0;
+            self.open.name.index = index;
+            self.open.trailer.last = Position {
+                index,
+                term: part.term,
+                ..self.open.trailer.last
+            };
+        }
+        Ok(())
+    }
+
+    /// Extends the open file to `time`. After a jump of the clock, begins another.
+    fn advance(&mut self, time: Time) -> Result<(), Stop> {
+        let last = self.open.name.to;
+        if self.jump.take_if(|latest| time > *latest).is_some() || time < last {
+            tell(&format!(
+                "quorate: warning: the leader's clock has jumped from {last} to {time}"
+            ));
+            self.seal()?;
+            self.open.name.from = time;
+        }
+        self.open.name.to = time;
+        Ok(())
+    }
+
+    /// Puts the open file on disk. No entry may be half in it.
+    pub(super) fn seal(&mut self) -> Result<(), Stop> {
+        if let Some((base, _)) = self.base {
+            self.open.trailer.base = base.to_string();
+        }
+        self.sealed_at = Instant::now();
+        let draft = self
+            .draft
+            .take()
+            .map_or_else(|| Draft::new(&self.timeline, "commits"), Ok);
+        let size = draft.and_then(|draft| draft.complete(&self.timeline, &self.open));
+        self.size_since_base += size.inspect_err(|_| self.discard())?;
+        let next = self.open.next();
+        self.sealed = std::mem::replace(&mut self.open, next);
+        Ok(())
+    }
+
+    fn discard(&mut self) {
+        (self.open, self.draft, self.offset) = (self.sealed.next(), None, 0);
+    }
+
+    /// Puts all whole entries on disk, at the end of a connection. A file without commits then shows that none is missing before it.
+    pub(super) fn pause(&mut self) -> Result<(), Stop> {
+        if self.offset > 0 {
+            self.discard();
+        }
+        if self.open.name == self.sealed.next().name {
+            return Ok(());
+        }
+        if self.draft.is_some() {
+            self.seal()?;
+        }
+        self.seal()
+    }
+
+    /// Begins the base backup of the databases as they are after the last file.
+    pub(super) fn begin_base(&mut self) -> Result<Base, Stop> {
+        let mut end = self.sealed.next();
+        end.name = Name {
+            number: self.sealed.name.number,
+            kind: Kind::Base,
+            ..end.name
+        };
+        self.size_since_base = 0;
+        Ok(Base {
+            draft: Draft::new(&self.timeline, "base")?,
+            end,
+        })
+    }
+
+    pub(super) fn complete_base(&mut self, base: Base) -> Result<Name, Stop> {
+        self.base = Some((
+            base.end.name,
+            base.draft.complete(&self.timeline, &base.end)?,
+        ));
+        Ok(base.end.name)
+    }
+}

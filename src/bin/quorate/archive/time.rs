@@ -1,0 +1,230 @@
+//! The times of an archive: as people type them, as they are shown, and in the names of files.
+
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use jiff::civil::{self, DateTime};
+use jiff::tz::TimeZone;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
+const EXAMPLES: &str = "write it like \"2026-03-01 14:30:05\", 2026-03-01T13:30:05Z, \"yesterday 14:30\" or \"10m ago\"";
+
+/// Microseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Time(pub(crate) u64);
+
+impl Time {
+    pub(crate) fn now() -> Time {
+        Time(0).plus(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
+    }
+
+    pub(crate) fn plus(self, time: Duration) -> Time {
+        Time(self.0.saturating_add(micros(time)))
+    }
+
+    pub(crate) fn minus(self, time: Duration) -> Time {
+        Time(self.0.saturating_sub(micros(time)))
+    }
+
+    /// Returns zero if `other` is later.
+    pub(crate) fn since(self, other: Time) -> Duration {
+        Duration::from_micros(self.0.saturating_sub(other.0))
+    }
+
+    /// Returns the form for a name, which has no colon.
+    pub(crate) fn compact(self) -> String {
+        self.to_string().replace(['-', ':'], "")
+    }
+
+    pub(crate) fn of_compact(text: &str) -> Option<Time> {
+        text.parse().ok().map(Time::of)
+    }
+
+    fn of(time: Timestamp) -> Time {
+        Time(time.as_microsecond().try_into().unwrap_or(0))
+    }
+
+    /// Reads the value of `--at`. A time without an offset is local.
+    pub(crate) fn parse(text: &str) -> Result<Time, String> {
+        parse(text, Timestamp::now(), TimeZone::try_system().ok()).map(Time::of)
+    }
+}
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = Timestamp::from_microsecond(self.0.try_into().unwrap_or(i64::MAX));
+        write!(f, "{:.6}", time.unwrap_or(Timestamp::MAX))
+    }
+}
+
+fn micros(time: Duration) -> u64 {
+    time.as_micros().try_into().unwrap_or(u64::MAX)
+}
+
+/// Reads a length of time, such as `7d` or `1 hour 30 min`. A day has 24 hours.
+pub(crate) fn period(text: &str) -> Result<Duration, String> {
+    // Some tools take M for months.
+    let is_plain = !text.trim().ends_with('M');
+    let span = text
+        .trim()
+        .to_lowercase()
+        .parse::<Span>()
+        .ok()
+        .filter(|_| is_plain);
+    let length = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
+    let length = length.filter(|length| length.is_positive());
+    length
+        .map(|length| length.unsigned_abs())
+        .ok_or_else(|| "expected a length of time such as 30s, 10m, 12h, 7d or 2w".into())
+}
+
+fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp, String> {
+    let text = text
+        .trim_start_matches('\u{feff}')
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    let lower = text.to_ascii_lowercase();
+    let unknown = || format!("it is no time with a date and a time of day: {EXAMPLES}");
+    let before = lower.strip_suffix("ago").map(|rest| &text[..rest.len()]);
+    if let Some(length) = before.or_else(|| text.strip_prefix('-')) {
+        return now.checked_sub(period(length)?).map_err(|_| unknown());
+    }
+    if matches!(&*lower, "now" | "latest") {
+        return Err("to restore the last commit, leave out --at".into());
+    }
+    if let Some(seconds) = text.strip_prefix('@') {
+        return Timestamp::strptime("%s%.f", seconds).map_err(|_| unknown());
+    }
+    // As `date` prints it in UTC.
+    if let Ok(time) = DateTime::strptime("%a %b %e %H:%M:%S UTC %Y", &text) {
+        return TimeZone::UTC.to_timestamp(time).map_err(|_| unknown());
+    }
+    // RFC 2822 has a meaning for CST too, which is not everybody's.
+    if (lower.ends_with(|c: char| c.is_ascii_digit()) || lower.ends_with("gmt"))
+        && let Ok(time) = jiff::fmt::rfc2822::parse(&text)
+    {
+        return Ok(time.timestamp());
+    }
+    let (lower, zone) = match lower.rsplit_once(' ') {
+        Some((rest, "utc" | "gmt" | "z")) => (rest, Some(TimeZone::UTC)),
+        Some((rest, name)) if name.contains('/') => {
+            (rest, Some(TimeZone::get(name).map_err(|_| unknown())?))
+        }
+        Some((_, name)) if name.chars().all(char::is_alphabetic) && lower.contains(':') => {
+            return Err(format!(
+                "its last word is ambiguous: use the 24-hour clock and an offset such as +01:00; {EXAMPLES}"
+            ));
+        }
+        _ => (&*lower, zone),
+    };
+    let no_zone = "the time zone of this machine is unknown: add UTC, or an offset such as +01:00";
+    let today = zone.as_ref().map(|zone| zone.to_datetime(now).date());
+    let standard = match lower.split_once(' ') {
+        Some((day, time)) => {
+            let day = match day {
+                "today" => Some(today.ok_or(no_zone)?),
+                "yesterday" => today.ok_or(no_zone)?.yesterday().ok(),
+                _ => date(day),
+            };
+            let zero = if time.find(':') == Some(1) { "0" } else { "" };
+            day.map(|day| format!("{day}T{zero}{time}"))
+        }
+        None => None,
+    };
+    let standard = standard
+        .as_deref()
+        .unwrap_or(lower)
+        .to_ascii_uppercase()
+        .replace(" +", "+")
+        .replace(" -", "-");
+    // Without this, a date alone would be its midnight.
+    if !standard
+        .split('[')
+        .next()
+        .is_some_and(|time| time.contains('T'))
+    {
+        return Err(unknown());
+    }
+    if let Ok(time) = standard.parse() {
+        return Ok(time);
+    }
+    // A zone in brackets would be ignored.
+    if standard.contains('[') {
+        return Err(unknown());
+    }
+    let local: DateTime = standard.parse().map_err(|_| unknown())?;
+    let time = zone
+        .ok_or(no_zone)?
+        .to_ambiguous_timestamp(local)
+        .unambiguous();
+    time.map_err(|_| "it is ambiguous, since the clocks of this time zone were changed then: add an offset such as +01:00".into())
+}
+
+/// Reads the forms in which the day cannot be taken for the month.
+fn date(text: &str) -> Option<civil::Date> {
+    let mut dates = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y"]
+        .into_iter()
+        .filter_map(|form| civil::Date::strptime(form, text).ok());
+    dates.find(|date| date.year() >= 1000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn in_berlin(text: &str) -> Result<Timestamp, String> {
+        parse(
+            text,
+            "2026-03-02T08:40:00Z".parse().unwrap(),
+            TimeZone::get("Europe/Berlin").ok(),
+        )
+    }
+
+    const SPELLINGS: &str = "2026-03-01T08:30:00Z|2026-03-01t08:30:00.000z|2026-03-01 09:30| 2026-03-01  9:30:00\r\n|\
+        2026-03-01T09:30|2026-03-01 08:30 UTC|2026-03-01 10:30:00 +0200|2026-03-01 03:30:00-05|20260301T083000Z|2026/3/1 09:30|\
+        1.3.2026 09:30|Yesterday 9:30|1d 10m ago|24 Hours 10 minutes AGO|-1450m|@1772353800|Sun Mar  1 08:30:00 UTC 2026|\
+        Sun, 1 Mar 2026 09:30:00 +0100|2026-03-01 17:30 Asia/Tokyo|2026-03-01T17:30+09:00[Asia/Tokyo]|2026-03-01 09:30:00,0|\
+        \u{feff}2026-03-01T08:30:00 UTC|2026-03-01 08:30:00 +0000 UTC";
+
+    #[test]
+    fn each_spelling_is_the_same_moment() {
+        for text in SPELLINGS.split('|') {
+            assert_eq!(
+                in_berlin(text),
+                Ok("2026-03-01T08:30:00Z".parse().unwrap()),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_has_several_meanings_or_none_is_refused() {
+        let texts = "|2026-03-01|20260301|09:30|yesterday|01/03/2026 09:30|01/03/26 09:30|2026-10-25 02:30|2026-03-29 02:30|\
+            2026-03-01 09:30 CST|2026-03-01 9:30 pm|10m|1M ago|1 month ago|-1m ago|2026-02-30 09:30|1772353800|\
+            2026-10-25T02:30[Europe/Berlin]|Sun, 1 Mar 2026 09:30:00 CST";
+        for text in texts.split('|') {
+            assert!(in_berlin(text).is_err(), "{text}");
+        }
+        assert!(parse("2026-03-01 09:30", Timestamp::now(), None).is_err());
+    }
+
+    #[test]
+    fn a_time_that_is_shown_is_read_back_and_no_text_panics() {
+        let mut random = fastrand::Rng::with_seed(77);
+        let letters: Vec<_> = SPELLINGS.chars().collect();
+        for _ in 0..2000 {
+            let time = Time(random.u64(..1 << 55));
+            assert_eq!(Time::parse(&time.to_string()), Ok(time));
+            assert_eq!(Time::of_compact(&time.compact()), Some(time));
+            let mut piece = || {
+                String::from_iter(
+                    letters[random.usize(..letters.len())..]
+                        .iter()
+                        .take(random.usize(..20)),
+                )
+            };
+            let _ = in_berlin(&(piece() + &piece()));
+        }
+    }
+}

@@ -1,0 +1,14 @@
+import pytest
+from archives import Nodes, run
+
+
+@pytest.fixture
+def archive(tmp_path):
+    return tmp_path / "archive"
+
+
+@pytest.fixture
+def node(tmp_path):
+    with Nodes(tmp_path / "nodes") as nodes:
+        run("sql", nodes.url(), "CREATE TABLE t (n INTEGER PRIMARY KEY, body)")
+        yield nodes

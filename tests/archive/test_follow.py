@@ -1,0 +1,194 @@
+"""The archiver: its sources, its gaps, the leader's clock and the retention."""
+
+import re
+import resource
+import shutil
+import signal
+import subprocess
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+from archives import ROOT, Archiver, Nodes, Refused, end_of, files, now, periods, quorate, restored, run, wait_for
+
+TABLE = "CREATE TABLE t (n INTEGER PRIMARY KEY, body)"
+
+
+def numbers(archive, *options):
+    return restored(archive, *options, read=lambda database: [n for (n,) in database.execute("SELECT n FROM t")])["app"]
+
+
+def insert(url, number):
+    """Return a moment after the commit."""
+    run("sql", url, f"INSERT INTO t (n) VALUES ({number})")
+    return now()
+
+
+def test_an_embedded_database_is_archived_between_its_programs(tmp_path, archive):
+    url = f"dqlite://{tmp_path}/data/app?node_linger=0"
+    run("sql", url, TABLE)
+    with Archiver(url, archive):
+        first = insert(url, 1)
+        with pytest.raises(Refused, match="another backup"):
+            run("backup", "--follow", url, archive)
+    second = insert(url, 2)
+    insert(url, 3)
+    with Archiver(url, archive):
+        insert(url, 4)
+    assert [numbers(archive, "--at", first), numbers(archive, "--at", second), numbers(archive)] == [[1], [1, 2], [1, 2, 3, 4]]
+
+
+def test_the_directory_of_a_server_is_left_to_that_server(node, archive):
+    with Archiver(node.directory / "0", archive) as archiver:
+        described = re.findall(r"quorate_archive_(\w+)", (ROOT / "docs/disaster-recovery.md").read_text())
+        assert set(archiver.metrics()) == set(described)
+        node.kill(0)
+        wait_for("a lag", lambda: archiver.metrics()["lag_seconds"] > 1 or None)
+        node.restart(0)
+        insert(node.url(), 1)
+        archiver.catch_up()
+    assert numbers(archive) == [1]
+
+
+def test_a_cluster_with_tls_is_followed_from_one_address_to_its_next_leader(tmp_path, archive):
+    run("certificates", tls := tmp_path / "tls")
+    options = f"?sslmode=verify-ca&sslrootcert={tls}/ca.crt&sslcert={tls}/client.crt&sslkey={tls}/client.key"
+    with Nodes(tmp_path / "nodes", 3, ["--ca", tls / "ca.crt", "--cert", tls / "node.crt", "--key", tls / "node.key"]) as nodes:
+        run("sql", url := nodes.url() + options, TABLE)
+        with Archiver(f"dqlite://{nodes.address(0)}{options}", archive) as archiver:
+            first = insert(url, 1)
+            nodes.freeze(0)
+            insert(url + "&timeout=30s", 2)
+            archiver.catch_up()
+    assert (len(periods(archive)), numbers(archive, "--at", first), numbers(archive)) == (1, [1], [1, 2])
+
+
+def test_a_stopped_archiver_holds_nothing_back_and_reports_its_gap(node, archive):
+    with Archiver(node.url(), archive) as archiver, quorate.Pool(node.url()) as pool:
+        before = insert(node.url(), 1)
+        insert(node.url(), 2)
+        archiver.catch_up()
+        archiver.process.send_signal(signal.SIGSTOP)
+        for turn in range(300):
+            pool.exec("REPLACE INTO t VALUES (3, randomblob(500000))")
+            if turn == 150:
+                within = now()
+        archiver.process.send_signal(signal.SIGCONT)
+        archiver.catch_up()
+        assert archiver.metrics()["gaps_total"] == 1
+    assert "after a gap: commits were missed" in archiver.log.read_text()
+    assert "gap: commits were missed" in run("restore", archive, "--list")
+    assert (numbers(archive, "--at", before), numbers(archive)) == ([1], [1, 2, 3])
+    with pytest.raises(Refused, match="it has a gap from"):
+        numbers(archive, "--at", within)
+
+
+def test_small_commits_do_not_push_a_large_one_out_of_the_log(node, archive):
+    with Archiver(node.url(), archive) as archiver, quorate.Pool(node.url(), timeout=30) as pool:
+        pool.exec("INSERT INTO t VALUES (0, zeroblob(100000000))")
+        pool.exec("DELETE FROM t; VACUUM")
+        for number in range(1000):
+            pool.exec("INSERT INTO t (n) VALUES (?)", [number])
+        archiver.catch_up()
+    assert (len(periods(archive)), numbers(archive)) == (1, list(range(1000)))
+
+
+@pytest.mark.parametrize("commits", [0, 2, 5])
+@pytest.mark.parametrize("how", ["new cluster", "recover", "copy"])
+def test_two_histories_are_never_mixed(node, archive, tmp_path, how, commits):
+    data, copy = node.directory / "0", tmp_path / "copy"
+    node.kill(0)
+    shutil.copytree(data, copy, ignore=shutil.ignore_patterns("*.sock"))
+    node.restart(0)
+    with Archiver(node.url(), archive):
+        insert(node.url(), 1)
+        old = insert(node.url(), 2)
+    node.kill(0)
+    if how == "recover":
+        run("recover", data, "--yes")
+    else:
+        shutil.rmtree(data)
+    if how == "copy":
+        copy.rename(data)
+    node.restart(0)
+    if how == "new cluster":
+        run("sql", node.url(), TABLE)
+    new = list(range(10, 10 + commits))
+    for number in new:
+        insert(node.url(), number)
+    with Archiver(node.url(), archive):
+        pass
+    assert "gap: the source has another history" in run("restore", archive, "--list")
+    assert (numbers(archive, "--at", old), numbers(archive)) == ([1, 2], [1, 2] * (how == "recover") + new)
+
+
+def test_a_full_disk_is_reported_and_loses_nothing(node, archive):
+    archiver = Archiver(node.url(), archive)
+    archiver.command = ["env", "--ignore-signal=XFSZ", *archiver.command]
+    with archiver:
+        limits = resource.prlimit(archiver.process.pid, resource.RLIMIT_FSIZE)
+        resource.prlimit(archiver.process.pid, resource.RLIMIT_FSIZE, (50000, limits[1]))
+        run("sql", node.url(), "INSERT INTO t VALUES (1, randomblob(100000)); INSERT INTO t VALUES (2, randomblob(3000000))")
+        wait_for("a report", lambda: "cannot write" in archiver.log.read_text() or None)
+        resource.prlimit(archiver.process.pid, resource.RLIMIT_FSIZE, limits)
+        archiver.catch_up()
+    assert (len(periods(archive)), numbers(archive)) == (1, [1, 2])
+
+
+def test_a_leader_that_cannot_send_its_log_is_refused(tmp_path, archive):
+    with Nodes(tmp_path / "nodes", before=["env", "QUORATE_PATCHES=off"]) as nodes, pytest.raises(Refused, match="engine of"):
+        run("backup", "--follow", nodes.url(), archive)
+
+
+def test_a_time_that_the_clock_skips_or_repeats_is_refused(tmp_path, archive):
+    library, link = tmp_path / "clock.so", tmp_path / "shift"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("clock.c")], check=True)
+
+    def shift(seconds):
+        (tmp_path / "next").symlink_to(str(seconds))
+        (tmp_path / "next").replace(link)
+        archiver.catch_up()
+
+    with Nodes(tmp_path / "nodes", before=["env", f"LD_PRELOAD={library}", f"CLOCK_SHIFT={link}"]) as nodes:
+        run("sql", url := nodes.url(), TABLE)
+        with Archiver(url, archive, "--retention", "1h") as archiver:
+            first = insert(url, 1)
+            archiver.catch_up()
+            shift(86400)
+            insert(url, 2)
+            shift(0)
+            third = insert(url, 3)
+            wait_for("a later time", lambda: now() > third + timedelta(seconds=3) or None)
+            twice = now()
+            insert(url, 4)
+            back = int((now() - twice).total_seconds()) + 2
+            shift(-back)
+            wait_for("the same time", lambda: now() > twice + timedelta(seconds=back) or None)
+            insert(url, 5)
+    assert (numbers(archive, "--at", first), numbers(archive, "--at", third)) == ([1], [1, 2, 3])
+    for time, words in [(first + timedelta(hours=2), "does not cover"), (twice, "ambiguous")]:
+        with pytest.raises(Refused, match=words):
+            numbers(archive, "--at", time)
+    last = run("restore", archive, "--list").splitlines()[-1].split()[0]
+    assert (numbers(archive, "--before", last), numbers(archive)) == ([1, 2, 3, 4], [1, 2, 3, 4, 5])
+
+
+def test_retention_keeps_each_moment_within_it_and_the_files_of_others(node, archive):
+    moments = []
+    with Archiver(node.url(), archive, "--retention", "3s") as archiver:
+        (first,) = files(archive, "base")
+        (note := first.with_name("note.txt")).write_text("mine")
+
+        def has_deleted_twice():
+            moments.append(insert(node.url(), len(moments)))
+            return archiver.log.read_text().count("expired files") >= 2 or None
+
+        wait_for("expired files", has_deleted_twice)
+    assert note.exists() and not first.exists()
+    ((start, _),) = periods(archive)
+    assert start <= end_of(files(archive, "base")[-1]) - timedelta(seconds=3)
+    assert numbers(archive, "--at", start)
+    oldest = next(time for time in moments if time >= start)
+    assert numbers(archive, "--at", oldest) == list(range(moments.index(oldest) + 1))
+    with pytest.raises(Refused, match="it begins at|no base|base backup"):
+        numbers(archive, "--at", moments[0])
