@@ -126,7 +126,7 @@ def time_restore(what: str, archive: Path) -> None:
         done = subprocess.run(command, capture_output=True, text=True, check=True)
     seconds, memory = done.stderr.split()[-2:]
     size = sum(path.stat().st_size for path in files(archive)) / 1e6
-    print(f"{what}: {size:.0f} MB of archive, {seconds} s, {int(memory) / 1000:.0f} MB of memory; {done.stdout.splitlines()[0]}")
+    print(f"{what}: {size:.0f} MB of files, {seconds} s, {int(memory) / 1000:.0f} MB of memory; {done.stdout.splitlines()[0]}")
 
 
 def sizes(top: Path) -> None:

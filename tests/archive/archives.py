@@ -24,10 +24,9 @@ sys.path += [str(ROOT / "bindings/python/src"), str(ROOT / "bindings/testing")]
 PROGRAM = os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/debug/quorate"))
 os.environ.setdefault("QUORATE_LIBRARY", str(Path(PROGRAM).with_name("libquorate.so")))
 
+import quorate  # noqa: E402
 from dqlite_nodes import DqliteNodes  # noqa: E402
 from processes import DEADLINE, wait_for  # noqa: E402
-
-import quorate  # noqa: E402
 
 __all__ = ["quorate", "wait_for"]
 

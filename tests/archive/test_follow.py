@@ -190,5 +190,5 @@ def test_retention_keeps_each_moment_within_it_and_the_files_of_others(node, arc
     assert numbers(archive, "--at", start)
     oldest = next(time for time in moments if time >= start)
     assert numbers(archive, "--at", oldest) == list(range(moments.index(oldest) + 1))
-    with pytest.raises(Refused, match="it begins at|no base|base backup"):
+    with pytest.raises(Refused, match="it begins at"):
         numbers(archive, "--at", moments[0])

@@ -378,21 +378,7 @@ fn calls_that_time_out_do_not_keep_others_from_sharing() {
     });
 }
 
-/// After its first packets, a proxy delays its acknowledgements by 40 ms. A node that waited for them would seem slow for ever.
-#[test]
-fn sharing_goes_on_behind_a_proxy() {
-    let database = TestDatabase::new("");
-    if !database.has_own_engine() {
-        return not_run("only the engine sends each answer at once");
-    }
-    let (pool, proxy) = on_dqlite(&database, "1");
-    proxy.delay(Direction::ToClient, Duration::ZERO);
-    // It takes a millisecond or two, so the node does not send all answers together.
-    let count =
-        "WITH n (n) AS (SELECT ? UNION ALL SELECT n + 1 FROM n LIMIT 8000) SELECT count(*) FROM n";
-    (0..10).for_each(|_| teach(&pool, count));
-}
-
+/// The proxy delays its acknowledgements by 40 ms. A node that waits for them seems slow without any distance.
 #[test]
 fn sharing_goes_on_after_the_round_trip_has_grown() {
     let database = TestDatabase::new("");
