@@ -108,7 +108,9 @@ def loss(top: Path, bucket: str | None = None) -> None:
 
 
 def s3(top: Path) -> None:
-    settings = {"TYPE": "s3", "PROVIDER": "SeaweedFS", "ENDPOINT": f"http://{HOST}:8333", "ENV_AUTH": "false"}
+    settings = {"TYPE": "s3", "PROVIDER": "SeaweedFS", "ENDPOINT": f"http://{HOST}:8333", "ENV_AUTH": "true"}
+    # Both the server and its client take these.
+    os.environ.update(AWS_ACCESS_KEY_ID="benchmark", AWS_SECRET_ACCESS_KEY=os.urandom(16).hex())
     os.environ.update({f"RCLONE_CONFIG_S3_{name}": value for name, value in settings.items()}, RCLONE_CONFIG="/dev/null")
     command = ["weed", "server", "-s3", f"-dir={top}", f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false"]
     with subprocess.Popen([*command, "-master.volumeSizeLimitMB=64", "-volume.max=30"], stderr=subprocess.DEVNULL) as server:

@@ -66,6 +66,8 @@
  * - for about 1 MiB of the following entries: the term, the size, which is 0 unless it is a commit, the size of a part, and that part;
  * - the number of databases that are pinned. */
 #define COPY_LOG 9
+/* In place of that time, a commit of an earlier version has a hash from 1 to this, which would be a time in 1970. */
+#define LARGEST_HASH 0x10000000000
 /* If its answer reaches the last entry that is applied, this also pins all databases. */
 #define COPY_LOG_AND_PIN 10
 /* Answers as COPY_PIN for the first of them, followed by its name. */

@@ -5,6 +5,7 @@
 #include "raft/raft.h"
 #include "requests/threads.h"
 #include "requests/writers.h"
+#include "storage/storage.h"
 #include "watch.h"
 
 /* What is added to a node. Its raft, its VFS and its loop point to it. */
@@ -40,11 +41,7 @@ struct patches {
 	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
 	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
 	struct dump *dumps;
-	/* feed.c: the last time that was given out, the entries at which the last answer began and ended, and the loop's time until
-	 * which they count. */
-	struct feed {
-		uint64_t time, asked, read, spared_until;
-	} feed;
+	struct feed feed;
 	/* commits.c: the pages of a large entry, and whether slices copy them. */
 	struct staging *staging;
 	bool is_staging;

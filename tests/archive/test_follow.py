@@ -7,6 +7,7 @@ import signal
 import subprocess
 from datetime import timedelta
 from pathlib import Path
+from time import sleep
 
 import pytest
 from archives import ROOT, Archiver, Nodes, Refused, end_of, files, now, periods, quorate, restored, run, wait_for
@@ -140,16 +141,22 @@ def test_a_leader_that_cannot_send_its_log_is_refused(tmp_path, archive):
         run("backup", "--follow", nodes.url(), archive)
 
 
-def test_a_time_that_the_clock_skips_or_repeats_is_refused(tmp_path, archive):
-    library, link = tmp_path / "clock.so", tmp_path / "shift"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("clock.c")], check=True)
+@pytest.fixture
+def shifted(tmp_path):
+    """The start of a command whose clock is ahead by the seconds that the link `shift` points to."""
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", tmp_path / "clock.so", Path(__file__).with_name("clock.c")], check=True)
+    return ["env", f"LD_PRELOAD={tmp_path}/clock.so", f"CLOCK_SHIFT={tmp_path}/shift"]
+
+
+def test_a_time_that_the_clock_skips_or_repeats_is_refused(tmp_path, archive, shifted):
+    link = tmp_path / "shift"
 
     def shift(seconds):
         (tmp_path / "next").symlink_to(str(seconds))
         (tmp_path / "next").replace(link)
         archiver.catch_up()
 
-    with Nodes(tmp_path / "nodes", before=["env", f"LD_PRELOAD={library}", f"CLOCK_SHIFT={link}"]) as nodes:
+    with Nodes(tmp_path / "nodes", before=shifted) as nodes:
         run("sql", url := nodes.url(), TABLE)
         with Archiver(url, archive, "--retention", "1h") as archiver:
             first = insert(url, 1)
@@ -158,15 +165,14 @@ def test_a_time_that_the_clock_skips_or_repeats_is_refused(tmp_path, archive):
             insert(url, 2)
             shift(0)
             third = insert(url, 3)
-            wait_for("a later time", lambda: now() > third + timedelta(seconds=3) or None)
-            twice = now()
             insert(url, 4)
-            back = int((now() - twice).total_seconds()) + 2
-            shift(-back)
-            wait_for("the same time", lambda: now() > twice + timedelta(seconds=back) or None)
+            shift(-1000)
+        assert (numbers(archive, "--at", first), numbers(archive, "--at", third)) == ([1], [1, 2, 3])
+        # The archiver does not see this jump, so to it the clock runs through those times again.
+        link.unlink()
+        with archiver:
             insert(url, 5)
-    assert (numbers(archive, "--at", first), numbers(archive, "--at", third)) == ([1], [1, 2, 3])
-    for time, words in [(first + timedelta(hours=2), "does not cover"), (twice, "ambiguous")]:
+    for time, words in [(first + timedelta(hours=2), "does not cover"), (third, "ambiguous")]:
         with pytest.raises(Refused, match=words):
             numbers(archive, "--at", time)
     last = run("restore", archive, "--list").splitlines()[-1].split()[0]
@@ -184,11 +190,86 @@ def test_retention_keeps_each_moment_within_it_and_the_files_of_others(node, arc
             return archiver.log.read_text().count("expired files") >= 2 or None
 
         wait_for("expired files", has_deleted_twice)
+        moments.append(insert(node.url(), len(moments)))
     assert note.exists() and not first.exists()
     ((start, _),) = periods(archive)
-    assert start <= end_of(files(archive, "base")[-1]) - timedelta(seconds=3)
-    assert numbers(archive, "--at", start)
+    assert start <= end_of(files(archive)[-1]) - timedelta(seconds=3)
+    assert len(numbers(archive, "--at", start)) - sum(time <= start for time in moments) in (0, 1)
     oldest = next(time for time in moments if time >= start)
     assert numbers(archive, "--at", oldest) == list(range(moments.index(oldest) + 1))
     with pytest.raises(Refused, match="it begins at"):
-        numbers(archive, "--at", moments[0])
+        numbers(archive, "--at", end_of(first))
+
+
+def test_retention_keeps_the_end_of_a_timeline_until_the_next_one_is_old(node, archive, tmp_path, shifted):
+    (tmp_path / "shift").symlink_to("-86400")
+    with Nodes(tmp_path / "lost", before=shifted) as lost, Archiver(lost.url(), archive):
+        run("sql", lost.url(), TABLE)
+        insert(lost.url(), 1)
+    (old,) = archive.glob("timeline-*")
+    for _ in range(2):
+        with Archiver(node.url(), archive, "--retention", "5m"):
+            pass
+    assert numbers(old) == [1]
+    with Archiver(node.url(), archive, "--retention", "1s"):
+        wait_for("its deletion", lambda: not old.exists() or None)
+
+
+@pytest.mark.parametrize("kind", ["base", "commits", "base while it runs"])
+def test_a_lost_file_is_made_up_for_by_a_new_base_backup(node, archive, kind):
+    with Archiver(node.url(), archive) as archiver:
+        insert(node.url(), 1)
+    if " " not in kind:
+        files(archive, kind)[0].write_bytes(b"damaged")
+    with archiver:
+        if " " in kind:
+            files(archive, "base")[0].unlink()
+        wait_for("a report", lambda: "a new base backup is taken" in archiver.log.read_text() or None)
+        archiver.catch_up()
+    assert numbers(archive) == [1]
+
+
+def test_two_copies_whose_commits_have_no_time_are_not_mixed(node, archive, tmp_path):
+    data, copy = node.directory / "0", tmp_path / "copy"
+    node.kill(0)
+    data.rename(copy)
+    for number in (1, 2):
+        shutil.copytree(copy, data, ignore=shutil.ignore_patterns("*.sock"))
+        node.before = ["env", "QUORATE_PATCHES=off"]
+        node.restart(0)
+        insert(node.url(), number)
+        node.kill(0)
+        node.before = []
+        node.restart(0)
+        with Archiver(node.url(), archive):
+            pass
+        node.destroy()
+    assert numbers(archive) == [2]
+
+
+def test_the_lag_follows_a_series_of_large_commits(node, archive):
+    with Archiver(node.url(), archive) as archiver, quorate.Pool(node.url()) as pool:
+
+        def is_archived():
+            pool.exec("REPLACE INTO t VALUES (1, randomblob(1100000))")
+            # Less than the interval between two files, and enough for the archiver to keep up.
+            sleep(0.4)
+            return (now() - began).total_seconds() - 2 > archiver.metrics()["lag_seconds"] or None
+
+        began = now()
+        wait_for("a short lag", is_archived)
+
+
+def test_a_copy_restores_after_the_archiver_has_gone_on_from_an_older_disk(node, archive, tmp_path):
+    with Archiver(node.url(), archive) as archiver:
+        for number in range(4):
+            insert(node.url(), number)
+            archiver.catch_up()
+    shutil.copytree(archive, bucket := tmp_path / "bucket")
+    for path in files(archive, "commits")[1:]:
+        path.unlink()
+    insert(node.url(), 4)
+    with archiver:
+        pass
+    shutil.copytree(archive, bucket, dirs_exist_ok=True)
+    assert numbers(bucket) == [0, 1, 2, 3, 4]

@@ -32,6 +32,7 @@ def test_the_listing_finds_an_accident_and_the_restore_overwrites_nothing(node, 
     assert (moment(time) > before, size, name) == (True, "4096", "app")
     with pytest.raises(Refused, match="not empty: app, log"):
         run("restore", archive, node.url(""), "--before", commit)
+    assert "nothing is restored" in run("restore", archive, node.url(""), "--skip-existing")
     with pytest.raises(Refused, match="--database with one of: app, log"):
         run("restore", archive, node.url("old"), "--before", commit)
     assert "old: 2 rows" in run("restore", archive, node.url("old"), "--before", commit, "--database", "app")
@@ -56,6 +57,31 @@ def test_a_full_backup_has_no_points_in_time_and_is_not_passed_over(node, archiv
 
 def test_the_stored_sample_restores():
     assert restored(SAMPLE, read=column) == LAST
+
+
+def test_the_listing_marks_a_deleted_database_and_no_hint_offers_it():
+    assert re.findall(r"(\w+) \(deleted\)", run("restore", SAMPLE, "--list")) == ["gone"]
+    with pytest.raises(Refused, match=r"one of: app, other ö$"):
+        restored(SAMPLE, "--database", "gone")
+
+
+def test_files_in_the_wrong_folder_are_not_passed_over(archive):
+    shutil.copytree(SAMPLE, archive)
+    for path in files(archive, "commits"):
+        path.rename(path.parents[1] / path.name)
+    with pytest.raises(Refused, match="is missing"):
+        restored(archive)
+
+
+def test_a_database_that_sqlite_finds_damaged_is_kept_as_a_file(node, archive, tmp_path, monkeypatch):
+    with Archiver(node.url(), archive):
+        change = "UPDATE sqlite_master SET sql = replace(sql, 'body', 'body NOT NULL')"
+        run("sql", node.url(), f"INSERT INTO t VALUES (1, NULL); PRAGMA writable_schema = ON; {change}")
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    with pytest.raises(Refused, match="the SQLite files are kept"):
+        run("restore", archive, node.url("copy"), "--database", "app")
+    with closing(sqlite3.connect(*tmp_path.glob("quorate-restore-*/app.sqlite"))) as database:
+        assert column(database) == [1]
 
 
 def test_lz4_and_the_manual_suffice_to_read_an_archive(tmp_path):

@@ -263,7 +263,7 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	case COPY_LOG:
 	case COPY_LOG_AND_PIN: {
 		bool is_complete = false;
-		int code = quorate_put_log(patches, first, count, answer, &is_complete);
+		int code = quorate_put_log(gateway, first, count, answer, &is_complete);
 		if (code != SQLITE_OK) {
 			return code;
 		}
@@ -310,7 +310,8 @@ bool quorate_copies_handle(const struct request_call *call)
 		call->answer(request, code, REQUEST_COPY, 0);
 	} else {
 		answer->offset = start;
-		quorate_answer_failure(call, code, code == SQLITE_ABORT ? "the node has dropped the copy" : sqlite3_errstr(code));
+		const char *message = code == SQLITE_IOERR_NOT_LEADER ? "not leader" : sqlite3_errstr(code);
+		quorate_answer_failure(call, code, code == SQLITE_ABORT ? "the node has dropped the copy" : message);
 	}
 	return true;
 }

@@ -6,6 +6,7 @@
 
 #include <string.h>
 #include <time.h>
+#include <xxhash.h>
 
 #include "src/command.h"
 #include "src/raft/log.h"
@@ -60,7 +61,8 @@ static uint64_t time_from(const struct raft *raft, raft_index index, int step, u
 		if (is_commit(entry)) {
 			uint64_t time;
 			memcpy(&time, place_of_time(&entry->buf), sizeof time);
-			return ByteFlipLe64(time);
+			size_t hashed = entry->buf.len < ANSWER_SIZE ? entry->buf.len : ANSWER_SIZE;
+			return time != 0 ? ByteFlipLe64(time) : XXH64(entry->buf.base, hashed, 0) % LARGEST_HASH + 1;
 		}
 	}
 	return otherwise;
@@ -82,15 +84,26 @@ bool quorate_is_feed_request(const struct request_call *call)
 	return uint64__decode(&cursor, &action) == 0 && IN(action, COPY_LOG, COPY_LOG_AND_PIN);
 }
 
-int quorate_put_log(struct patches *patches, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete)
+/* A new client takes the place of the one that has been silent for longest. */
+static struct feed_reader *reader_of(struct feed *feed, const struct gateway *gateway)
 {
-	const struct raft *raft = &patches->node->raft;
+	struct feed_reader *found = feed->readers;
+	for (struct feed_reader *one = found; one < feed->readers + MOST_FEED_READERS && found->gateway != gateway; one++) {
+		found = one->gateway == gateway || one->until < found->until ? one : found;
+	}
+	return found;
+}
+
+int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete)
+{
+	const struct raft *raft = gateway->raft;
+	struct patches *patches = raft->patches;
 	/* lease.c has held the request until a majority has confirmed the leader. */
 	if (raft->state != RAFT_LEADER || raft->last_applied == 0 || raft->last_applied < patches->lease.inherited) {
 		return SQLITE_IOERR_NOT_LEADER;
 	}
 	after = after == 0 ? raft->last_applied : after;
-	patches->feed.asked = after;
+	raft_index asked = after;
 	bool is_applied = after <= raft->last_applied;
 	uint64_t now = tick(&patches->feed);
 	uint64_t head[] = {
@@ -116,26 +129,32 @@ int quorate_put_log(struct patches *patches, raft_index after, uint64_t offset, 
 		offset = 0;
 	}
 	*is_complete = after == raft->last_applied;
-	patches->feed.read = after;
-	patches->feed.spared_until = uv_now(&patches->node->loop) + READER_TIMEOUT;
+	*reader_of(&patches->feed, gateway) = (struct feed_reader){ gateway, asked, after, uv_now(&patches->node->loop) + READER_TIMEOUT };
 	return code;
 }
 
-/* After a large commit the log keeps only two entries, and the next small ones would push it out while the client reads it. */
-unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing)
+static unsigned trailing_for(const struct feed_reader *reader, const struct raft *raft, raft_index snapshot, unsigned trailing)
 {
-	struct patches *patches = raft->patches;
-	if (patches == NULL || uv_now(&patches->node->loop) >= patches->feed.spared_until) {
-		return trailing;
-	}
 	uint64_t size = 0, largest = 0;
 	const struct raft_entry *entry;
 	/* With the entry that it has asked after, the client can also go on over a new connection. */
-	for (raft_index index = snapshot; index >= patches->feed.asked && (entry = logGet(raft->log, index)) != NULL; index--) {
+	for (raft_index index = snapshot; index >= reader->asked && (entry = logGet(raft->log, index)) != NULL; index--) {
 		size += entry->buf.len;
 		largest = entry->buf.len > largest ? entry->buf.len : largest;
-		if (index <= patches->feed.read + 1 && snapshot - index >= trailing && size - largest <= SPARED_SIZE + largest / 3) {
+		if (index <= reader->read + 1 && snapshot - index >= trailing && size - largest <= SPARED_SIZE + largest / 3) {
 			trailing = (unsigned)(snapshot - index + 1);
+		}
+	}
+	return trailing;
+}
+
+/* After a large commit the log keeps only two entries, and the next small ones would push it out while a client reads it. */
+unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing)
+{
+	for (unsigned i = 0; raft->patches != NULL && i < MOST_FEED_READERS; i++) {
+		const struct feed_reader *reader = &raft->patches->feed.readers[i];
+		if (uv_now(&raft->patches->node->loop) < reader->until) {
+			trailing = trailing_for(reader, raft, snapshot, trailing);
 		}
 	}
 	return trailing;

@@ -28,9 +28,21 @@ int quorate_hold(struct moment *moment, struct db *db);
 const void *quorate_page_of(const struct moment *moment, uint64_t index);
 void quorate_release(struct moment *moment);
 
+/* The state of feed.c. */
+#define MOST_FEED_READERS 8
+struct feed {
+	/* The last time that was given out. */
+	uint64_t time;
+	struct feed_reader {
+		/* Only compared. */
+		const struct gateway *gateway;
+		/* The entries at which its last answer began and ended, and the loop's time until which they count. */
+		uint64_t asked, read, until;
+	} readers[MOST_FEED_READERS];
+};
 /* feed.c. The first is for a request COPY. The second appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
 bool quorate_is_feed_request(const struct request_call *call);
-int quorate_put_log(struct patches *patches, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete);
+int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete);
 
 /* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
  * NULL makes all fail. */

@@ -8,6 +8,7 @@
 //! | `source` | connects to the leader |
 //! | `follow` | `quorate backup --follow`: decides when a timeline and a base backup begin |
 //! | `retention` | deletes what has expired |
+//! | `upkeep` | runs that, and verifies the last files, on a thread |
 //! | `metrics` | the lag |
 //! | `plan` | finds a moment, and the files that lead to it |
 //! | `rebuild` | makes SQLite files of those |
@@ -23,3 +24,4 @@ mod recorder;
 mod retention;
 mod source;
 pub(crate) mod time;
+mod upkeep;

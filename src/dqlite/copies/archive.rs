@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use crate::dqlite::copies::commit::Commit;
 use crate::dqlite::copies::feed::Position;
 use crate::dqlite::copies::image::Images;
-use crate::dqlite::copies::pages::{invalid, read_word};
+use crate::dqlite::copies::pages::{HEADER, invalid, page_count_in, read_word};
+use crate::dqlite::wire::WORD;
 
 const FORMAT: u64 = 1;
 /// Begins a frame that LZ4 skips. Its size follows.
@@ -208,11 +209,20 @@ fn read_commits(
     while !content.fill_buf()?.is_empty() {
         let (index, size) = (read_word(content)?, read_word(content)?);
         let mut command = content.take(size);
-        let commit = Commit::read(&mut command)?.ok_or_else(|| invalid("a record is no commit"))?;
+        let mut commit =
+            Commit::read(&mut command)?.ok_or_else(|| invalid("a record is no commit"))?;
+        // The number of the only page, and its start.
+        let mut ahead = [0; WORD + HEADER];
+        let ahead = &mut ahead[..if commit.pages == 1 { WORD + HEADER } else { 0 }];
+        command.read_exact(ahead)?;
+        commit.is_deletion = ahead
+            .strip_prefix(&1u64.to_le_bytes())
+            .is_some_and(|header| page_count_in(header) == 0);
         if !visit(index, &commit) {
             break;
         }
-        commit.read_pages(&mut command, &mut |number, page| match &mut images {
+        let mut pages = (&*ahead).chain(&mut command);
+        commit.read_pages(&mut pages, &mut |number, page| match &mut images {
             Some(images) => images.put(&commit.name, number, page).map(drop),
             None => Ok(()),
         })?;
@@ -247,10 +257,11 @@ mod tests {
                 let commit = Commit {
                     name,
                     time: random.u64(..),
+                    is_deletion: false,
                     pages: random.u32(1..400),
                     page_size: 512,
                 };
-                let command = commit.encode(7, &vec![random.u8(..); commit.size() as usize]);
+                let command = commit.encode(7, &vec![random.u8(1..); commit.size() as usize]);
                 writer.begin(index, command.len() as u64).unwrap();
                 command
                     .chunks(random.usize(1..9999))

@@ -19,6 +19,8 @@ pub struct Commit {
     pub name: Vec<u8>,
     /// When the leader proposed it, in microseconds since 1970. Only the engine sets it; others leave 0.
     pub time: u64,
+    /// Whether it deletes the database. Only the reader of an archive looks at its page to find out.
+    pub is_deletion: bool,
     pub(crate) pages: u32,
     pub(crate) page_size: usize,
 }
@@ -41,6 +43,7 @@ impl Commit {
         Ok(Some(Commit {
             name,
             time,
+            is_deletion: false,
             pages: u32::from_le_bytes([a, b, c, d]),
             page_size: pages::page_size(u16::from_le_bytes([low, high]).into())?,
         }))

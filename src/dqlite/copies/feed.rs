@@ -11,7 +11,9 @@ use crate::dqlite::copies::engine::{self, Pin, STEP};
 use crate::dqlite::copies::link::Link;
 use crate::dqlite::copies::pages::{invalid, read_text, read_word};
 use crate::dqlite::wire::WORD;
-use crate::dqlite::wire::extensions::{COPY_FIRST_PIN, COPY_LOG, COPY_LOG_AND_PIN, COPY_UNPIN};
+use crate::dqlite::wire::extensions::{
+    COPY_FIRST_PIN, COPY_LOG, COPY_LOG_AND_PIN, COPY_UNPIN, LARGEST_HASH,
+};
 use crate::error::{Error, ErrorKind, Result};
 
 /// The code with which earlier engines refuse the request (`SQLITE_MISUSE`).
@@ -26,8 +28,15 @@ pub struct Position {
     pub index: u64,
     /// 0 if the log lacks the entry.
     pub term: u64,
-    /// The time of the last commit up to the entry, or 0 if the log has none.
+    /// The time of the last commit up to the entry, or 0 if the log has none. For a commit without a time, a hash of it.
     pub time: u64,
+}
+
+impl Position {
+    /// Returns the time of the last commit, if it is known.
+    pub fn commit_time(&self) -> Option<u64> {
+        (self.time > LARGEST_HASH).then_some(self.time)
+    }
 }
 
 /// An entry, or a part of a large one.
@@ -186,6 +195,7 @@ impl Feed {
             let commit = Commit {
                 name,
                 time: self.pinned.1,
+                is_deletion: false,
                 pages,
                 page_size: pin.page_size,
             };

@@ -85,7 +85,7 @@ func WithAutoRecovery(recovery bool) Option {
 }
 
 // WithBusyTimeout sets how many milliseconds a write waits for another connection's transaction. By default it fails at
-// once. The option needs libdqlite 1.18.2.
+// once, or on the engine when one transaction has had the lock for 50 ms. The option needs libdqlite 1.18.2.
 func WithBusyTimeout(msecs int64) Option { return set("busy", true, core.WithBusyTimeout(msecs)) }
 
 // Node runs a dqlite node.

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -19,14 +19,14 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use super::layout::Timeline;
 use super::metrics::Metrics;
 use super::recorder::{Base, Recorder};
-use super::retention;
 use super::source::Source;
 use super::time::Time;
+use super::upkeep::Upkeep;
 use crate::backup::folder;
-use crate::backup::place::Place;
+use crate::backup::place::{Place, refused};
 use crate::common::{Stop, tell};
 
-const LOCK: &str = ".quorate-archive.lock";
+pub(crate) const LOCK: &str = ".quorate-archive.lock";
 /// The pause after the end of the log, and after an error. After one of the disk it is longer.
 const PAUSE: Duration = Duration::from_millis(50);
 const DISK_PAUSE: Duration = Duration::from_secs(1);
@@ -37,6 +37,10 @@ const LAST_READS: Duration = Duration::from_secs(5);
 /// A base backup is due at this age, or after so many bytes of commits and four times its own size. These limit what a restore reads.
 const BASE_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 const BASE_DISTANCE: u64 = 256 << 20;
+/// The time after a base backup has failed or was removed, in which that is not dealt with again.
+const BASE_PAUSE: Duration = Duration::from_secs(60);
+/// The most reads of the log between two steps of a base backup.
+const READS_PER_STEP: u32 = 16;
 
 const MISSED: &str = "commits were missed, since the leader had dropped them from its log";
 const OTHER_HISTORY: &str =
@@ -50,8 +54,9 @@ struct Archiver {
     number: u64,
     metrics: Arc<Mutex<Metrics>>,
     is_signalled: Arc<AtomicBool>,
-    started: (Time, Instant),
-    pruning: Option<JoinHandle<()>>,
+    upkeep: Upkeep,
+    /// Until then, the last base backup has to do.
+    base_paused_until: Instant,
     /// When an error was last reported, unless a file has been written since.
     failing: Option<Instant>,
     has_begun: bool,
@@ -99,8 +104,8 @@ pub(crate) fn run(
         number,
         metrics,
         is_signalled,
-        started: (Time::now(), Instant::now()),
-        pruning: None,
+        upkeep: Upkeep::new(archive, retention),
+        base_paused_until: Instant::now(),
         failing: None,
         has_begun: false,
     };
@@ -149,6 +154,16 @@ impl Archiver {
             return Err(stop);
         }
         let is_of_disk = error.kind() == ErrorKind::Store;
+        if is_of_disk {
+            if !self.archive.join(LOCK).exists() {
+                return Err(refused(format!(
+                    "{} has been removed: start the archiver again",
+                    self.archive.display()
+                )));
+            }
+            self.base_paused_until = Instant::now() + BASE_PAUSE.min(self.base_age());
+            self.upkeep.hurry();
+        }
         if self.failing.is_none_or(|since| since.elapsed() >= REMINDER) {
             let text = if is_of_disk {
                 error.message().to_owned()
@@ -181,12 +196,9 @@ impl Archiver {
                 },
                 Err(_) if self.must_stop() => return Ok(()),
                 Err(cause) => {
-                    let mut recorder = Recorder::begin(
-                        &self.archive,
-                        self.number + 1,
-                        &feed.read(0, 0, true)?,
-                        cause.clone(),
-                    );
+                    let batch = feed.read(0, 0, true)?;
+                    let mut recorder =
+                        Recorder::begin(&self.archive, self.number + 1, &batch, cause.clone());
                     base = Some(recorder.begin_base()?);
                     if self.number > 0 {
                         let (number, time) = (self.number + 1, recorder.sealed_until());
@@ -219,7 +231,7 @@ impl Archiver {
         recorder: &mut Recorder,
         mut base: Option<Base>,
     ) -> Result<Option<&'static str>, Stop> {
-        let (mut signalled, resumed) = (None, recorder.sealed_until());
+        let (mut signalled, resumed, mut reads) = (None, recorder.sealed_until(), 0);
         loop {
             let (asked, now, (last, offset)) = (Instant::now(), Time::now(), recorder.position());
             signalled = signalled.or(self.must_stop().then_some(asked));
@@ -232,7 +244,8 @@ impl Archiver {
                 }
                 return Ok(Some(cause));
             }
-            let is_complete = recorder.add(&batch, asked)?;
+            self.verify(recorder, Time(batch.now))?;
+            let is_complete = recorder.add(&batch, (asked, now))?;
             let has_recovered = self
                 .failing
                 .take_if(|_| recorder.base.is_some() && recorder.sealed_until() != resumed);
@@ -247,29 +260,51 @@ impl Archiver {
                 recorder.seal()?;
                 base = Some(recorder.begin_base()?);
             }
-            if is_complete && recorder.base.is_some() && !recorder.has_unsealed_commits() {
-                self.metrics.lock().complete_at = now;
+            if let Some(time) = recorder.complete_at() {
+                self.metrics.lock().complete_at = time;
             }
             let is_done = is_complete && (recorder.base.is_some() || base.is_none());
             if signalled.is_some_and(|since| is_done || since.elapsed() >= LAST_READS) {
                 return Ok(None);
             }
-            match (is_complete, &base) {
-                (true, Some(_)) => self.continue_base(feed, recorder, &mut base)?,
-                (true, None) => thread::sleep(PAUSE),
-                (false, _) => {}
+            reads = (reads + 1) % READS_PER_STEP;
+            if base.is_some() && (is_complete || reads == 0) {
+                self.continue_base(feed, recorder, &mut base)?;
+            } else if is_complete {
+                thread::sleep(PAUSE);
             }
         }
     }
 
+    /// Forgets a base backup that does not lead to the last commit, so that another is taken.
+    fn verify(&mut self, recorder: &mut Recorder, leader_time: Time) -> Result<(), Stop> {
+        let base = recorder.base.map(|(name, _)| name);
+        let path = base.map(|name| name.path(&recorder.timeline));
+        let missing =
+            path.filter(|path| Instant::now() >= self.base_paused_until && !path.exists());
+        let fault = self.upkeep.turn(leader_time, base)?;
+        if let Some(fault) = fault.or(missing.map(|path| format!("{} is missing", path.display())))
+        {
+            tell(&format!(
+                "quorate: warning: {fault}; a new base backup is taken"
+            ));
+            (recorder.base, self.metrics.lock().base) = (None, None);
+            self.base_paused_until = Instant::now() + BASE_PAUSE;
+        }
+        Ok(())
+    }
+
+    fn base_age(&self) -> Duration {
+        self.retention
+            .map_or(BASE_AGE, |retention| BASE_AGE.min(retention / 2))
+    }
+
     fn is_base_due(&self, recorder: &Recorder) -> bool {
-        let age = self
-            .retention
-            .map_or(BASE_AGE, |retention| BASE_AGE.min(retention / 2));
         recorder.base.is_none_or(|(base, size)| {
             let end = recorder.sealed_until();
-            end.since(base.to).max(base.to.since(end)) >= age
-                || recorder.size_since_base >= BASE_DISTANCE.max(4 * size)
+            let is_old = end.since(base.to).max(base.to.since(end)) >= self.base_age();
+            let is_far = recorder.size_since_base >= BASE_DISTANCE.max(4 * size);
+            (is_old || is_far) && Instant::now() >= self.base_paused_until
         })
     }
 
@@ -290,32 +325,6 @@ impl Archiver {
         let name = recorder.complete_base(begun)?;
         self.metrics.lock().base = Some(name.to);
         tell(&format!("base backup of {} is complete", name.to));
-        self.prune(name.to)
-    }
-
-    /// Deletes on another thread, since a day has many files.
-    fn prune(&mut self, leader_time: Time) -> Result<(), Stop> {
-        let Some(retention) = self
-            .retention
-            .filter(|_| self.pruning.as_ref().is_none_or(JoinHandle::is_finished))
-        else {
-            return Ok(());
-        };
-        // No clock that jumps ahead makes files expire.
-        let start = leader_time
-            .min(self.started.0.plus(self.started.1.elapsed()))
-            .minus(retention);
-        let (archive, number) = (self.archive.clone(), self.number);
-        let work = move || {
-            if let Err(Stop::Failure(error)) = retention::prune(&archive, number, start) {
-                tell(&format!(
-                    "quorate: warning: expired files are kept: {}",
-                    error.message()
-                ));
-            }
-        };
-        let thread = thread::Builder::new().spawn(work);
-        self.pruning = Some(thread.map_err(Stop::cannot(ErrorKind::Store, "start a thread"))?);
         Ok(())
     }
 }

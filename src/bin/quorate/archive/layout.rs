@@ -111,13 +111,16 @@ impl Timeline {
 
     /// Returns the timelines of an archive in their order, or the one that `folder` is.
     pub(crate) fn all(folder: &Path) -> Result<Vec<Timeline>, Stop> {
-        let paths = match Timeline::number_of(folder) {
-            _ if !folder.is_dir() => Vec::new(),
-            Some(_) => vec![folder.to_owned()],
-            None => paths_in(folder)?,
-        };
+        // It may be given as `.`, or by a link.
+        let own = fs::canonicalize(folder)
+            .ok()
+            .and_then(|real| Timeline::number_of(&real));
         let numbered = |path: PathBuf| Some((Timeline::number_of(&path)?, path));
-        let mut found: Vec<_> = paths.into_iter().filter_map(numbered).collect();
+        let mut found = match own {
+            _ if !folder.is_dir() => Vec::new(),
+            Some(number) => vec![(number, folder.to_owned())],
+            None => paths_in(folder)?.into_iter().filter_map(numbered).collect(),
+        };
         found.sort_unstable();
         let read = |(number, path): (u64, PathBuf)| {
             let mut files = files_in(&path)?;
@@ -200,10 +203,8 @@ fn paths_in(folder: &Path) -> Result<Vec<PathBuf>, Stop> {
 }
 
 fn files_in(timeline: &Path) -> Result<Vec<Name>, Stop> {
-    let name_of = |path: &PathBuf| {
-        let name = Name::parse(path.file_name()?.to_str()?)?;
-        (path.parent() == Some(&name.folder(timeline))).then_some(name)
-    };
+    // One in the wrong folder is listed, so that a restore reports it as missing.
+    let name_of = |path: &PathBuf| Name::parse(path.file_name()?.to_str()?);
     let mut files = Vec::new();
     for path in paths_in(timeline)? {
         match path.is_dir() {
@@ -211,9 +212,23 @@ fn files_in(timeline: &Path) -> Result<Vec<Name>, Stop> {
             false => files.extend(name_of(&path)),
         }
     }
-    // A copy may have a file that the archiver has lost in a power cut, beside the longer one that it wrote in its place.
-    files.sort_unstable_by(|one, other| other.cmp(one));
-    files.dedup_by_key(|name| (name.number, name.kind));
-    files.reverse();
-    Ok(files)
+    files.sort_unstable();
+    Ok(without_superseded(&files))
+}
+
+/// A copy keeps the files that the archiver's disk has lost, beside the later ones that it has written with their numbers.
+fn without_superseded(files: &[Name]) -> Vec<Name> {
+    let (mut kept, mut was_rewritten) = (Vec::<Name>::new(), false);
+    for same in files.chunk_by(|one, other| (one.number, one.kind) == (other.number, other.kind)) {
+        let name = same[same.len() - 1];
+        let is_left_over = was_rewritten
+            && kept
+                .last()
+                .is_some_and(|last| name.to < last.to && name.index <= last.index);
+        if !is_left_over {
+            was_rewritten = name != same[0] || was_rewritten && name.kind == Kind::Base;
+            kept.push(name);
+        }
+    }
+    kept
 }

@@ -95,7 +95,7 @@ fn last_commit(timelines: &[Timeline]) -> Option<Time> {
             .iter()
             .rev()
             .find_map(|name| timeline.open(name).ok())?;
-        Some(Time(file.trailer.last.time)).filter(|time| time.0 > 0)
+        file.trailer.last.commit_time().map(Time)
     })
 }
 
@@ -124,10 +124,11 @@ fn commits(
                     let (time, database) =
                         (Time(commit.time), String::from_utf8_lossy(&commit.name));
                     if (from..=to).contains(&time) && only.is_none_or(|only| only == database) {
+                        let note = if commit.is_deletion { " (deleted)" } else { "" };
                         let id = CommitId(timeline.number, index);
                         written = writeln!(
                             output,
-                            "{id:<14} {time} {:>12}  {}",
+                            "{id:<14} {time} {:>12}  {}{note}",
                             commit.size(),
                             escape(&database)
                         );

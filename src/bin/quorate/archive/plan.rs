@@ -256,6 +256,12 @@ impl<'a> Archive<'a> {
     }
 }
 
+/// Returns what is wrong with the last base backup of a timeline, or with a file after it.
+pub(super) fn fault_of(timeline: &Timeline) -> Option<String> {
+    let mut route = Route::to(timeline, timeline.files.len());
+    route.fault.or(route.bypassed.pop())
+}
+
 /// The way from a base backup towards a file.
 #[derive(Default)]
 struct Route {

@@ -24,7 +24,14 @@ pub(crate) struct Rebuilt {
     pub(crate) time: Time,
     /// The time of the last commit that they have, if that is known.
     pub(crate) last_commit: Option<Time>,
-    _folder: Scratch,
+    folder: Scratch,
+}
+
+impl Rebuilt {
+    /// Keeps the files, and returns their folder.
+    pub(crate) fn keep(self) -> PathBuf {
+        std::mem::ManuallyDrop::new(self.folder).0.clone()
+    }
 }
 
 /// A folder that is removed on drop, and before a signal ends the program.
@@ -90,12 +97,15 @@ pub(crate) fn rebuild(
     for (place, name) in plan.files.iter().enumerate() {
         bar.set_message(format!("file {} of {}", place + 1, plan.files.len()));
         let file = timeline.open(name).map_err(refused)?;
-        let before_base = (place == 0).then_some(file.trailer.last.time);
+        let before_base = (place == 0).then(|| file.trailer.last.commit_time().unwrap_or(0));
         let replayed = file.replay(Some(&mut images), &mut |index, commit: &Commit| {
             if index <= plan.index {
                 bar.inc(commit.size());
                 last_commit = before_base.unwrap_or(commit.time);
-                seen.insert(commit.name.clone());
+                match commit.is_deletion {
+                    true => seen.remove(&commit.name),
+                    false => seen.insert(commit.name.clone()),
+                };
             }
             index <= plan.index
         });
@@ -119,8 +129,8 @@ pub(crate) fn rebuild(
             .map(|name| String::from_utf8_lossy(name))
             .collect();
         return Err(refused(match only {
-            Some(name) if !names.is_empty() && !seen.contains(name.as_bytes()) => format!(
-                "there was no database {name} at {time}; to restore one under that name, give --database with one of: {}",
+            Some(name) if !names.is_empty() => format!(
+                "there was no database {name} at {time}; choose another moment, or give --database with one of: {}",
                 names.join(", ")
             ),
             Some(name) => format!(
@@ -136,6 +146,6 @@ pub(crate) fn rebuild(
         files,
         time,
         last_commit,
-        _folder: folder,
+        folder,
     })
 }

@@ -82,6 +82,8 @@ impl Draft {
 struct End {
     name: Name,
     trailer: Trailer,
+    /// When the leader was last known to have no later commit, by this machine's clock.
+    complete_at: Option<Time>,
 }
 
 impl End {
@@ -101,6 +103,7 @@ impl End {
                 after,
                 ..self.trailer.clone()
             },
+            complete_at: self.complete_at,
         }
     }
 }
@@ -174,7 +177,11 @@ impl Recorder {
         };
         Recorder::after(
             archive.join(Timeline::name(number, time)),
-            End { name, trailer },
+            End {
+                name,
+                trailer,
+                complete_at: None,
+            },
         )
     }
 
@@ -185,7 +192,14 @@ impl Recorder {
             .last()
             .ok_or("the timeline before has no files")?;
         let trailer = timeline.open(&name)?.trailer;
-        let mut recorder = Recorder::after(timeline.path.clone(), End { name, trailer });
+        let mut recorder = Recorder::after(
+            timeline.path.clone(),
+            End {
+                name,
+                trailer,
+                complete_at: None,
+            },
+        );
         let unbroken = timeline
             .files
             .chunk_by(|one, next| next.follows(one))
@@ -210,12 +224,17 @@ impl Recorder {
         self.sealed.name.to
     }
 
-    pub(super) fn has_unsealed_commits(&self) -> bool {
-        self.draft.is_some()
+    /// Returns when the files on disk were last known to restore every commit.
+    pub(super) fn complete_at(&self) -> Option<Time> {
+        self.base.and(self.sealed.complete_at)
     }
 
-    /// Adds the answer to a request that was sent at `asked`. Reports whether it reaches the leader's last entry.
-    pub(super) fn add(&mut self, batch: &Batch<'_>, asked: Instant) -> Result<bool, Stop> {
+    /// Adds the answer to a request that was sent at this instant and time. Reports whether it reaches the leader's last entry.
+    pub(super) fn add(
+        &mut self,
+        batch: &Batch<'_>,
+        (asked, time): (Instant, Time),
+    ) -> Result<bool, Stop> {
         let expected = self.clock.replace((Time(batch.now), asked));
         let latest = expected.map(|(time, since)| time.plus(since.elapsed() + JUMP));
         self.jump = self
@@ -228,6 +247,10 @@ impl Recorder {
         let is_complete = self.open.name.index == batch.applied;
         if is_complete {
             self.advance(Time(batch.horizon))?;
+            self.open.complete_at = Some(time);
+            if self.draft.is_none() {
+                self.sealed.complete_at = Some(time);
+            }
         }
         let interval = if self.draft.is_some() {
             BUSY_INTERVAL

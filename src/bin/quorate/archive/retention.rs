@@ -9,9 +9,16 @@ use super::time::Time;
 use crate::backup::place::cannot;
 use crate::common::{Stop, tell};
 
-/// Keeps each moment from `start` on, and the last one of the timeline `current` and of later ones.
-pub(super) fn prune(archive: &Path, current: u64, start: Time) -> Result<(), Stop> {
-    for timeline in Timeline::all(archive)? {
+/// Keeps each moment from `start` on. For one in a gap, that is the last moment before the gap.
+pub(super) fn prune(timelines: &[Timeline], start: Time) -> Result<(), Stop> {
+    let has_old_base = |timeline: &Timeline| {
+        timeline
+            .files
+            .iter()
+            .any(|name| name.kind == Kind::Base && name.to < start)
+    };
+    let replaced = timelines.iter().rposition(has_old_base).unwrap_or(0);
+    for (place, timeline) in timelines.iter().enumerate() {
         let old = timeline
             .files
             .iter()
@@ -25,18 +32,21 @@ pub(super) fn prune(archive: &Path, current: u64, start: Time) -> Result<(), Sto
             };
             name.kind == Kind::Base && timeline.open(name).inspect_err(warn).is_ok()
         };
-        let is_over = old == timeline.files.len() && timeline.number < current;
+        let is_over = old == timeline.files.len() && place < replaced;
         let count = match is_over {
             true => old,
-            false => timeline.files[..old]
-                .iter()
-                .rposition(is_sound_base)
+            false => (1..old)
+                .rfind(|place| is_sound_base(&timeline.files[*place]))
                 .unwrap_or(0),
         };
         let folder = |name: &Name| name.folder(&timeline.path);
         for (place, name) in timeline.files[..count].iter().enumerate() {
             let path = name.path(&timeline.path);
-            fs::remove_file(&path).map_err(cannot("delete", &path))?;
+            match fs::remove_file(&path) {
+                // Somebody has moved it to another folder.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                removed => removed.map_err(cannot("delete", &path))?,
+            }
             // The archiver may be about to use its last folder.
             let next = timeline.files[place + 1..]
                 .iter()

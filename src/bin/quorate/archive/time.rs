@@ -64,7 +64,9 @@ fn micros(time: Duration) -> u64 {
 /// Reads a length of time, such as `7d` or `1 hour 30 min`. A day has 24 hours.
 pub(crate) fn period(text: &str) -> Result<Duration, String> {
     // Some tools take M for months.
-    let is_plain = !text.trim().ends_with('M');
+    let is_plain = text
+        .split(|c: char| !c.is_alphabetic())
+        .all(|unit| unit != "M");
     let span = text
         .trim()
         .to_lowercase()
@@ -85,20 +87,27 @@ fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp
         .collect::<Vec<_>>()
         .join(" ");
     let lower = text.to_ascii_lowercase();
-    let unknown = || format!("it is no time with a date and a time of day: {EXAMPLES}");
+    let unknown = || format!("it needs a valid date and a time of day: {EXAMPLES}");
     let before = lower.strip_suffix("ago").map(|rest| &text[..rest.len()]);
     if let Some(length) = before.or_else(|| text.strip_prefix('-')) {
         return now.checked_sub(period(length)?).map_err(|_| unknown());
     }
-    if matches!(&*lower, "now" | "latest") {
-        return Err("to restore the last commit, leave out --at".into());
+    if lower == "now" {
+        return Ok(now);
     }
     if let Some(seconds) = text.strip_prefix('@') {
-        return Timestamp::strptime("%s%.f", seconds).map_err(|_| unknown());
+        let length = period(&format!("{seconds}s"))
+            .ok()
+            .filter(|_| seconds.parse::<f64>().is_ok());
+        return length
+            .and_then(|length| Timestamp::UNIX_EPOCH.checked_add(length).ok())
+            .ok_or_else(unknown);
     }
-    // As `date` prints it in UTC.
-    if let Ok(time) = DateTime::strptime("%a %b %e %H:%M:%S UTC %Y", &text) {
-        return TimeZone::UTC.to_timestamp(time).map_err(|_| unknown());
+    // As `date` and systemd print it in UTC.
+    for form in ["%a %b %e %H:%M:%S UTC %Y", "%a %Y-%m-%d %H:%M:%S%.f UTC"] {
+        if let Ok(time) = DateTime::strptime(form, &text) {
+            return TimeZone::UTC.to_timestamp(time).map_err(|_| unknown());
+        }
     }
     // RFC 2822 has a meaning for CST too, which is not everybody's.
     if (lower.ends_with(|c: char| c.is_ascii_digit()) || lower.ends_with("gmt"))
@@ -138,16 +147,25 @@ fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp
         .to_ascii_uppercase()
         .replace(" +", "+")
         .replace(" -", "-");
-    // Without this, a date alone would be its midnight.
-    if !standard
-        .split('[')
-        .next()
-        .is_some_and(|time| time.contains('T'))
+    // A date alone would be its midnight, and 14-05 would have an offset.
+    let clock = standard.split_once('T').map_or("", |(_, clock)| clock);
+    if clock
+        .chars()
+        .take_while(|c| c.is_ascii_digit() || *c == ':')
+        .count()
+        < 4
     {
         return Err(unknown());
     }
-    if let Ok(time) = standard.parse() {
-        return Ok(time);
+    if let Ok(time) = standard.parse::<Timestamp>() {
+        // No time zone is further from UTC. 14:30-15:00 is a period.
+        let offset = |local: DateTime| {
+            local
+                .duration_since(TimeZone::UTC.to_datetime(time))
+                .as_secs()
+        };
+        let is_real = (-12 * 3600..=14 * 3600).contains(&standard.parse().map_or(0, offset));
+        return is_real.then_some(time).ok_or_else(unknown);
     }
     // A zone in brackets would be ignored.
     if standard.contains('[') {
@@ -185,7 +203,7 @@ mod tests {
         2026-03-01T09:30|2026-03-01 08:30 UTC|2026-03-01 10:30:00 +0200|2026-03-01 03:30:00-05|20260301T083000Z|2026/3/1 09:30|\
         1.3.2026 09:30|Yesterday 9:30|1d 10m ago|24 Hours 10 minutes AGO|-1450m|@1772353800|Sun Mar  1 08:30:00 UTC 2026|\
         Sun, 1 Mar 2026 09:30:00 +0100|2026-03-01 17:30 Asia/Tokyo|2026-03-01T17:30+09:00[Asia/Tokyo]|2026-03-01 09:30:00,0|\
-        \u{feff}2026-03-01T08:30:00 UTC|2026-03-01 08:30:00 +0000 UTC";
+        \u{feff}2026-03-01T08:30:00 UTC|2026-03-01 08:30:00 +0000 UTC|Sun 2026-03-01 08:30:00 UTC";
 
     #[test]
     fn each_spelling_is_the_same_moment() {
@@ -202,7 +220,7 @@ mod tests {
     fn what_has_several_meanings_or_none_is_refused() {
         let texts = "|2026-03-01|20260301|09:30|yesterday|01/03/2026 09:30|01/03/26 09:30|2026-10-25 02:30|2026-03-29 02:30|\
             2026-03-01 09:30 CST|2026-03-01 9:30 pm|10m|1M ago|1 month ago|-1m ago|2026-02-30 09:30|1772353800|\
-            2026-10-25T02:30[Europe/Berlin]|Sun, 1 Mar 2026 09:30:00 CST";
+            2026-10-25T02:30[Europe/Berlin]|Sun, 1 Mar 2026 09:30:00 CST|2026-03-01 14-05|2026-03-01 14:30-15:00|1M 2s ago|@5m";
         for text in texts.split('|') {
             assert!(in_berlin(text).is_err(), "{text}");
         }
@@ -216,6 +234,8 @@ mod tests {
         for _ in 0..2000 {
             let time = Time(random.u64(..1 << 55));
             assert_eq!(Time::parse(&time.to_string()), Ok(time));
+            let seconds = format!("@{}.{:06}", time.0 / 1_000_000, time.0 % 1_000_000);
+            assert_eq!(Time::parse(&seconds), Ok(time));
             assert_eq!(Time::of_compact(&time.compact()), Some(time));
             let mut piece = || {
                 String::from_iter(

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
-use quorate::{Config, Deadline};
+use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
 use super::place::{Place, dqlite_config, refused, two_arguments};
 use super::{folder, progress};
 use crate::archive::layout::Timeline;
-use crate::archive::listing;
 use crate::archive::plan::{CommitId, Moment};
 use crate::archive::rebuild::rebuild;
 use crate::archive::time::{self, Time};
+use crate::archive::{follow, listing};
 use crate::common::{CHECK_DATABASE, Stop, Warnings, say, tell};
 
 const DESCRIPTION: &str = "\
@@ -110,7 +110,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             database
         };
         let files = vec![(name.to_owned(), file_of(from, database)?)];
-        return load_all(files, &target.config, options.skip_existing, "");
+        return load_all(files, &target.config, options.skip_existing, "").map(drop);
     }
     if !target.has_name
         && let Some(backup) = Backup::find(from)?
@@ -137,6 +137,12 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
 fn archive_in(from: &Path, is_meant: bool) -> Result<Vec<Timeline>, Stop> {
     let timelines = Timeline::all(from)?;
     match (timelines.last(), is_meant) {
+        (None, _) if from.join(follow::LOCK).exists() && folder::backups(from)?.is_empty() => {
+            Err(refused(format!(
+                "the archive in {} has no complete base backup yet",
+                from.display()
+            )))
+        }
         (None, true) => Err(refused(format!(
             "there is no archive in {}: only quorate backup --follow records each point in time",
             from.display()
@@ -177,7 +183,26 @@ fn restore_archive(
         Moment::Before(_) => String::new(),
         _ => format!(" --at {time}"),
     };
-    load_all(files, &target.config, skips_existing, &same_moment)?;
+    match load_all(files, &target.config, skips_existing, &same_moment) {
+        Ok(0) => {}
+        Ok(skipped) if skipped == rebuilt.files.len() => {
+            return say("nothing is restored: each database was skipped");
+        }
+        Ok(_) => {
+            return say(&format!(
+                "restored to {time}, except for the databases that were skipped"
+            ));
+        }
+        // SQLite has refused a file, and its data can be had in no other way.
+        Err(Stop::Failure(error)) if error.kind() == ErrorKind::Store => {
+            let (fault, folder) = (error.message(), rebuilt.keep());
+            return Err(refused(format!(
+                "{fault}; the SQLite files are kept in {}: repair that one, and restore each from there",
+                folder.display()
+            )));
+        }
+        Err(stop) => return Err(stop),
+    }
     say(&match rebuilt.last_commit {
         Some(last) => format!("restored to {time}; the last commit until then was at {last}"),
         None => format!("restored to {time}"),
@@ -227,16 +252,17 @@ fn restore_all(backup: &Backup, config: &Config, skips_existing: bool) -> Result
     {
         files.push((entry.name.clone(), backup.checked(entry)?));
     }
-    load_all(files, config, skips_existing, "")
+    load_all(files, config, skips_existing, "").map(drop)
 }
 
-/// Loads each file as the database of its name. `resume` has the further options with which a second run goes on.
+/// Loads each file as the database of its name, and returns how many were skipped.
+/// `resume` has the further options with which a second run goes on.
 fn load_all(
     mut files: Vec<(String, PathBuf)>,
     config: &Config,
     skips_existing: bool,
     resume: &str,
-) -> Result<(), Stop> {
+) -> Result<usize, Stop> {
     // dqlite 1.11 takes a name for an earlier one that begins with it, so the shorter is opened first.
     files.sort_unstable();
     let Some((first, _)) = files.first() else {
@@ -255,7 +281,7 @@ fn load_all(
     if !existing.is_empty() && !skips_existing {
         return Err(refused(format!(
             "nothing is restored, because a database is not empty: {}; restore into a new cluster or directory, or skip \
-             these databases with --skip-existing",
+             these databases with --skip-existing, or restore one with --database under a new name",
             existing.join(", ")
         )));
     }
@@ -269,7 +295,7 @@ fn load_all(
             })?,
         }
     }
-    Ok(())
+    Ok(existing.len())
 }
 
 struct Backup {
