@@ -9,6 +9,7 @@
 struct buffer;
 struct conn;
 struct db;
+struct disposal;
 struct exec;
 struct gateway;
 struct handle;
@@ -99,6 +100,10 @@ void quorate_take_load(struct sqlite3 *db, struct vfsTransaction *written);
 
 /* checksum.c. It calls byteCrc32 for at most eight bytes. */
 unsigned quorate_checksum(const void *data, size_t size, unsigned sum);
+
+/* contexts.c. The first destroys a context of AIO. Unless `last` is NULL, no request may be under way, and the second waits for the end. */
+int quorate_dispose(struct disposal **last, unsigned long context);
+void quorate_await_disposal(struct disposal **last);
 
 /* marks.c. Marks the batch that lies from `start` to `end` in the blocks of a write. */
 void quorate_mark_batch(void *blocks, size_t start, size_t end, unsigned entries, bool continues_write);
