@@ -13,6 +13,7 @@ struct disposal;
 struct exec;
 struct gateway;
 struct handle;
+struct iocb;
 struct leader;
 struct patches;
 struct raft;
@@ -107,6 +108,13 @@ void quorate_await_disposal(struct disposal **last);
 
 /* marks.c. Marks the batch that lies from `start` to `end` in the blocks of a write. */
 void quorate_mark_batch(void *blocks, size_t start, size_t end, unsigned entries, bool continues_write);
+
+/* throwaway.c. The second returns a descriptor or -1, and the third what AIO would. */
+bool quorate_is_throwaway(const char *directory);
+int quorate_create_sparse(const char *directory, const char *name, size_t size);
+int quorate_write_plainly(const struct iocb *request);
+/* In the place of the number of concurrent writes: one, without AIO. */
+#define PLAIN_WRITES 0
 
 /* prepare.c. Prepares the first statement of a request, and sets `is_prepared` and the status. Returns true if that happens later,
  * and calls `resume` on the loop then. */
