@@ -286,3 +286,55 @@ def test_iterdump_has_the_collations_of_its_connection(db: ours.Connection) -> N
             one.execute("INSERT INTO t VALUES ('a'), ('b')")
         assert list(db.iterdump()) == list(theirs.iterdump())
     assert not db.in_transaction
+
+
+def reads_locally(db: ours.Connection, sql: str, expected: list[Any]) -> bool:
+    """Repeat a query, which must give the same rows wherever it runs."""
+    before = db._native.pool.stats()["local_reads"]
+    for _ in range(40):
+        assert db.execute(sql).fetchall() == expected
+    return db._native.pool.stats()["local_reads"] > before
+
+
+def test_only_the_queries_that_call_a_function_need_the_node(db: ours.Connection) -> None:
+    calls: list[int] = []
+    db.create_function("twice", 1, abs, deterministic=True)
+    db.create_function("twice", 1, lambda n: calls.append(n) or 2 * n, deterministic=True)
+    db.create_function("regexp", 2, lambda *_: 7)
+    db.create_aggregate("added", 1, Sum)
+    db.executescript("""
+        CREATE TABLE t (n, doubled AS (twice(n)));
+        CREATE VIEW v AS SELECT twice(n) FROM t;
+        CREATE TABLE checked (n CHECK (twice(n) > 0));
+        CREATE INDEX of_checked ON checked (twice(n));
+        INSERT INTO t VALUES (3);
+        INSERT INTO checked VALUES (4);
+    """)
+    for sql in ("SELECT twice(n) FROM t", "SELECT * FROM v", "SELECT doubled FROM t"):
+        calls.clear()
+        assert not reads_locally(db, sql, [(6,)])
+        assert calls == [3] * 40
+    assert not reads_locally(db, "SELECT added(n) FROM t", [(3,)])
+    assert not reads_locally(db, "SELECT n REGEXP 'a' FROM t", [(7,)])
+    assert reads_locally(db, "SELECT n FROM t", [(3,)])
+    assert reads_locally(db, "SELECT n FROM checked", [(4,)])
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments", "call", "built_in"),
+    [("UPPER", 1, "upper(s)", "A"), ("length", -1, "length(s)", 1), ("like", 2, "s LIKE 'a'", 1), ("->>", 2, "'[5]' ->> 0", 5)],
+)
+def test_no_query_gets_a_replaced_function(db: ours.Connection, name: str, arguments: int, call: str, built_in: Any) -> None:
+    db.executescript(f"CREATE TABLE t AS SELECT 'a' AS s; CREATE VIEW v AS SELECT {call} FROM t")
+    assert reads_locally(db, "SELECT * FROM v", [(built_in,)])
+    db.create_function(name, arguments, lambda *_: "own")
+    db.create_function("other", 1, abs)
+    # As in SQLite, a statement that is prepared already keeps the function that it has found.
+    assert not reads_locally(db, "SELECT v.* FROM v", [("own",)])
+
+
+def test_no_query_gets_a_replaced_collation(db: ours.Connection) -> None:
+    db.executescript("CREATE TABLE t (s COLLATE nocase); INSERT INTO t VALUES ('a'), ('b')")
+    assert reads_locally(db, "SELECT s FROM t ORDER BY s", [("a",), ("b",)])
+    db.create_collation("nocase", backwards)
+    assert not reads_locally(db, "SELECT s FROM t ORDER BY s", [("b",), ("a",)])

@@ -272,11 +272,29 @@ static int create(sqlite3 *db, struct definition one)
 					      one.kind == WINDOW ? on_value : NULL, one.kind == WINDOW ? on_inverse : NULL, NULL);
 }
 
+static int stop_at_name(void *name, int count, char **values, char **columns)
+{
+	(void)count, (void)columns;
+	return values[0] == NULL || sqlite3_stricmp(name, values[0]) == 0;
+}
+
+/* A local reader cannot prepare a query that needs a function which it lacks, so that goes to the node. But it would call SQLite's own
+ * function of the same name, and it plans without the indexes whose collation it lacks. In doubt, this returns true. */
+static bool misleads_reader(struct definition one)
+{
+	/* Unlike the client's connection, a new one has just the functions of a reader. */
+	sqlite3 *plain = NULL;
+	bool misleads = one.kind == COLLATION || sqlite3_open(":memory:", &plain) != SQLITE_OK ||
+			sqlite3_exec(plain, "PRAGMA function_list", stop_at_name, one.name, NULL) != SQLITE_OK;
+	sqlite3_close(plain);
+	return misleads;
+}
+
 void quorate_callbacks_define(struct client *client, sqlite3 *db)
 {
 	struct callbacks *callbacks = &client->callbacks;
 	sqlite3_rollback_hook(db, on_rollback, NULL);
-	client->has_own_state = true;
+	client->has_own_state = client->has_own_state || misleads_reader(callbacks->next);
 	/* The program gets SQLite's code in the place of a run. */
 	int code = create(db, callbacks->next);
 	if (code == SQLITE_BUSY && quorate_spool_all(client)) {
