@@ -50,7 +50,7 @@ class Converters:
             return sent or ()
         return self.derived.of(operation, ask) if found is None else found
 
-    def names(self, names: Sequence[str]) -> Sequence[str]:
+    def names(self, names: tuple[str, ...]) -> tuple[str, ...]:
         """Return the names of columns without their `[type]`."""
         if not self.detect_types & PARSE_COLNAMES:
             return names

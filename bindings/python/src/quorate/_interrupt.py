@@ -129,6 +129,9 @@ class _Main:
 
     def asker(self) -> _SignalCheck:
         """Return the asker for the calls that are made now."""
+        first = self.askers[0]
+        if not first.generator.gi_running and first.generator.gi_frame is not None:
+            return first
         for depth, asker in enumerate(self.askers):
             if asker.generator.gi_frame is None:
                 # A handler has raised while the generator was noting the exception of another.
@@ -355,7 +358,9 @@ class ConnectionLock:
             handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
         self.handle, self.began = handle, began
         if self._errands is not None:
-            _inside.locks = [weakref.ref(one) for one in {*_held(_inside.locks), self}]
+            known = _inside.locks
+            if len(known) != 1 or known[0]() is not self:
+                _inside.locks = [weakref.ref(one) for one in {*_held(known), self}]
             if self._errands:
                 self.ask_after(0)
         was_whole, self._is_whole = self._is_whole, False
@@ -406,7 +411,7 @@ class ConnectionLock:
             end.delay_thread()
         if thrown and thread in thrown:
             raise thrown.pop(thread)
-        if kind is None:
+        if _raised and kind is None:
             # The reply may have arrived already when a handler raised.
             raise_pending()
 

@@ -19,6 +19,8 @@ from quorate._rows import Reader
 
 # The maximum number of rows that are returned with a result.
 FIRST_ROWS = 64
+# ctypes would keep the former array of a member that is set to None.
+_NO_VALUES = (c.Value * 1)()
 
 
 class Query:
@@ -83,7 +85,7 @@ class Query:
     def forget_values(self) -> None:
         """Release the last values."""
         self._values = None
-        self._asked.params, self._asked.params_len = None, 0
+        self._asked.params, self._asked.params_len = _NO_VALUES, 0
 
     def forget_last_rows(self) -> None:
         """Leave the rows of the last statement to their reader."""

@@ -69,11 +69,10 @@ class Reader:
             self._first_count = self._count
         self.columns = self._columns.count
         """The number of columns; 0 for a statement that returns no rows."""
-
-    @property
-    def names(self) -> tuple[str, ...]:
+        self.names: tuple[str, ...] = self._columns.names
         """The names of the columns."""
-        return self._columns.names
+        self.is_whole = self.done
+        """Whether `first` has all rows. Unlike `done`, it may be read while another thread uses the connection."""
 
     @property
     def declared(self) -> tuple[type, ...]:

@@ -400,6 +400,18 @@ def adapted(
     parameters: Parameters, operation: str, is_dqlite: bool, defaults: Mapping[type, Callable[[Any], Any]] | None = None
 ) -> Parameters:
     """Return the parameters after the program's adapters, or else those in `defaults`. What is wrong is left to `encode`."""
+    if type(parameters) is tuple:
+        for value in parameters:
+            if (defaults and type(value) in defaults) or (adapters and (type(value), PrepareProtocol) in adapters):
+                break
+        else:
+            return parameters
+    return _adapt_each(parameters, operation, is_dqlite, defaults)
+
+
+def _adapt_each(
+    parameters: Parameters, operation: str, is_dqlite: bool, defaults: Mapping[type, Callable[[Any], Any]] | None
+) -> Parameters:
     if not (adapters or defaults) or not isinstance(operation, str):
         return parameters
 
@@ -415,30 +427,35 @@ def adapted(
 
 
 # Values of exactly these types never change.
-_are_constant = frozenset(_PUT.keys() - {bytearray, memoryview, dict, list, Json}).issuperset
+_CONSTANT = frozenset(_PUT.keys() - {bytearray, memoryview, dict, list, Json})
+_are_constant = _CONSTANT.issuperset
 
 
 def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Iterator[Parameters]:
     """Yield each set of parameters with the values that it has when the program gives it. An iterator may go on to change
     the set, or an object in it, for the next one. What is wrong is left to `encode`."""
-    constant = partial(_constant, _PUT if is_dqlite else _PUT_ELSEWHERE)
     for one in sets:
-        if type(one) is tuple:
-            yield one if _are_constant(map(type, one)) else tuple(map(constant, one))
-        elif type(one) is list:
-            yield tuple(one if _are_constant(map(type, one)) else map(constant, one))
-        elif type(one) is dict and _are_constant(map(type, one.values())):
-            yield one.copy()
-        elif isinstance(one, Mapping):
-            try:
-                used = _used(one, operation, is_dqlite)
-            except (Error, TypeError):
-                used = one
-            yield {name: constant(value) for name, value in used.items()}
-        elif one is None or isinstance(one, (str, bytes)) or not hasattr(one, "__len__"):
-            yield one
-        else:
-            yield tuple(map(constant, islice(one, len(one))))
+        yield one if type(one) is tuple and _are_constant(map(type, one)) else constant_set(one, operation, is_dqlite)
+
+
+def constant_set(one: Parameters, operation: str, is_dqlite: bool) -> Parameters:
+    """Like `as_given`, for one set."""
+    if (type(one) is tuple or type(one) is list) and _are_constant(map(type, one)):
+        return tuple(one)
+    if type(one) is dict and _are_constant(map(type, one.values())):
+        return one.copy()
+    constant = partial(_constant, _PUT if is_dqlite else _PUT_ELSEWHERE)
+    if type(one) is tuple or type(one) is list:
+        return tuple(map(constant, one))
+    if isinstance(one, Mapping):
+        try:
+            used = _used(one, operation, is_dqlite)
+        except (Error, TypeError):
+            used = one
+        return dict(zip(used, map(constant, used.values())))
+    if one is None or isinstance(one, (str, bytes)) or not hasattr(one, "__len__"):
+        return one
+    return tuple(map(constant, islice(one, len(one))))
 
 
 def _constant(put: dict[type, _Put], value: Any) -> Any:
@@ -481,10 +498,10 @@ def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) 
     return array
 
 
-def _fill(slots: Iterable[c.Value], parameters: Sequence[Any], is_dqlite: bool) -> None:
+def _fill(slots: Iterable[c.Value], parameters: Sequence[Any], is_dqlite: bool, start: int = 0) -> None:
     put, value = _PUT if is_dqlite else _PUT_ELSEWHERE, None
     try:
-        for slot, value in zip(slots, parameters):
+        for slot, value in zip(slots, parameters[start:] if start else parameters):
             # Most values are numbers, and a call costs more than these lines.
             kind = type(value)
             if kind is int and -(2**63) <= value < 2**63:
@@ -506,32 +523,44 @@ def _place_of(value: Any, parameters: Sequence[Any]) -> int | None:
     return next((number for number, one in enumerate(parameters, 1) if one is value), None)
 
 
-# Texts and bytes that are longer are not kept until the next statement.
+# Texts and bytes that are longer are not kept after their statement.
 _LARGE = 1 << 12
-_SIZED = frozenset((str, bytes, bytearray, memoryview))
+MOST_SLOTS = 32
+"""A connection keeps memory for each number of parameters up to this."""
 
 
 class Slots:
-    """The parameters of successive statements. They use the same memory while their number is the same."""
+    """The memory for a number of parameters, which successive statements use, one at a time."""
 
-    def __init__(self) -> None:
-        self.last: tuple[Any, list[c.Value]] = (), []
-        """The array, and its slots."""
+    def __init__(self, count: int) -> None:
+        self.array = (c.Value * count)()
+        self._slots = list(self.array)
 
-    def encode(self, parameters: Parameters, operation: str, is_dqlite: bool) -> Any:
-        """Like the function `encode`."""
-        if type(parameters) is not tuple or type(operation) is not str:
-            return encode(parameters, operation, is_dqlite)
-        for value in parameters:
-            if type(value) in _SIZED and len(value) > _LARGE:
-                return encode(parameters, operation, is_dqlite)
-        array, slots = self.last
-        if len(slots) != len(parameters):
-            array = (c.Value * len(parameters))()
-            slots = list(array)
-            self.last = array, slots
-        _fill(slots, parameters, is_dqlite)
-        return array
+    def fill(self, parameters: tuple[Any, ...], is_dqlite: bool) -> bool:
+        """Store as many values as there are slots. Return whether they are small enough to stay."""
+        slots = self._slots
+        for at, value in enumerate(parameters):
+            # Most values are of these kinds, which cannot fail. A call costs more than their lines.
+            kind, slot = type(value), slots[at]
+            if kind is int and -(2**63) <= value < 2**63:
+                slot.kind, slot.integer = c.TYPE_INT64, value
+            elif kind is str and value.isascii() and len(value) <= _LARGE:
+                slot.kind, slot.pointer, slot.length = c.TYPE_TEXT, value.encode(), len(value)
+            elif kind is float:
+                slot.kind, slot.real = c.TYPE_DOUBLE, value
+            elif value is None:
+                slot.kind = c.TYPE_NULL
+            else:
+                return self._fill_rest(parameters, at, is_dqlite)
+        return True
+
+    def _fill_rest(self, parameters: tuple[Any, ...], start: int, is_dqlite: bool) -> bool:
+        _fill(self._slots[start:], parameters, is_dqlite, start)
+        for value in parameters[start:]:
+            kind = type(value)
+            if len(value) > _LARGE if kind is str or kind is bytes else kind not in _CONSTANT or kind is _Converted:
+                return False
+        return True
 
 
 # Exceptions that a value of a class of the program, or of a library, may raise.

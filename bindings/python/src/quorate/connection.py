@@ -73,7 +73,8 @@ class Connection(SqliteMethods):
 
     def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
         """Return a new cursor. Its rows are created by `row_factory`, or by the connection's row factory."""
-        self._check()
+        if self._handle is None:
+            self._check()
         return Cursor(self, row_factory)
 
     def execute(self, operation: str, parameters: Parameters = ()) -> Cursor:
@@ -146,6 +147,7 @@ class Connection(SqliteMethods):
             status = library.quorate_connection_close(handle, byref(error))
             self._free_transaction()
             self._query.free()
+            self._slots.clear()
             handle.free()
         try:
             if not self.inherited:

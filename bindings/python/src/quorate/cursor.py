@@ -21,7 +21,7 @@ from quorate._query import FIRST_ROWS
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate._settings import Refused
 from quorate._statements import read
-from quorate._values import Parameters, Slots, adapted
+from quorate._values import MOST_SLOTS, Parameters, Slots, adapted, encode
 from quorate.arrow import ArrowRows
 from quorate.copying import Copying
 from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
@@ -69,13 +69,15 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
         self.connection = connection
         self._session = connection
-        self.row_factory = row_factory or connection.row_factory
+        self._row_factory: RowFactory = tuple_row
+        self._make: RowMaker | None = None
+        if (factory := row_factory or connection.row_factory) is not tuple_row:
+            self.row_factory = factory
         self._lastrowid: int | None = None
         self._closed = False
         self._operation = ""
         # The number for a statement without rows.
         self._rowcount = -1
-        self._slots = Slots()
         self._reader: Reader | None = None
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
@@ -92,7 +94,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if value is not None and not callable(value):
             raise ProgrammingError(f"row_factory is {shown(value)}; it must be a function, such as quorate.dict_row")
         self._row_factory = value or tuple_row
-        self._make: RowMaker | None = None
+        self._make = None
 
     @property
     def rowcount(self) -> int:
@@ -142,9 +144,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             self._description = tuple(map(Description, self._names(), self._types(reader)))
         return self._description
 
-    def _names(self) -> Sequence[str]:
+    def _names(self) -> tuple[str, ...]:
         names, converters = self._reader.names if self._reader else (), self._session._converters
-        return names if converters is None else converters.names(names)
+        return names if converters is None or not converters.detect_types else converters.names(names)
 
     def _type_names(self) -> Sequence[str] | None:
         return self._reader.type_names if self._reader else None
@@ -179,10 +181,18 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if connection._notify_handlers:
             connection._raise_missed()
-        if (adapters or connection._converters or connection.pool._adapters) and not self._is_plain:
-            parameters = self._adapted(parameters, operation)
+        pool, converters = connection.pool, None if self._is_plain else connection._converters
+        if converters is not None:
+            parameters = adapted(parameters, operation, pool._is_dqlite, SQLITE_ADAPTERS)
             self._make = None
-        values, alone = self._slots.encode(parameters, operation, connection.pool._is_dqlite), False
+        elif (adapters or pool._adapters) and not self._is_plain:
+            parameters = adapted(parameters, operation, pool._is_dqlite, pool._adapters)
+        kept, alone = None, False
+        if type(parameters) is tuple and type(operation) is str and len(parameters) <= MOST_SLOTS:
+            slots = connection._slots.pop(len(parameters), None) or Slots(len(parameters))
+            values, kept = slots.array, slots if slots.fill(parameters, pool._is_dqlite) else None
+        else:
+            values = encode(parameters, operation, pool._is_dqlite)
         if self._trace is not None:
             self._trace(parameters)
         try:
@@ -192,10 +202,12 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     connection._keep_open_rows()
                 if not connection._autocommit:
                     alone = connection._prepare(operation)
-                if connection._converters and not self._is_plain:
-                    self._run_converting(connection._converters, operation, values, alone)
+                if converters is not None and converters.detect_types:
+                    self._run_converting(converters, operation, values, alone)
                 else:
                     self._run(operation, values, alone)
+                if kept is None:
+                    connection._query.forget_values()
         except BaseException as error:
             connection._note_failure(error)
             if not isinstance(error, Error):
@@ -207,6 +219,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
             with connection._inside():
                 self._run(operation, values, not outside and connection._prepare(operation))
+                connection._query.forget_values()
+        if kept is not None:
+            connection._slots[len(values)] = kept
         if connection._notify_handlers:
             connection._call_notify_handlers()
         return self
@@ -242,8 +257,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _run(self, operation: str, values: Any, alone: bool) -> None:
         connection = self._session
         reader = connection._run(operation, values)
-        if values is not self._slots.last[0]:
-            connection._query.forget_values()
         if not reader.done and connection._transaction is None and not connection._has_transaction():
             reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
         self._reader, self._operation = reader, operation
@@ -322,6 +335,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         reader = self._reader
         if reader is None or not reader.columns:
             raise self._misuse("the last statement returned no rows, or no statement was run")
+        if reader.is_whole:
+            return False
         try:
             with self._session._inside():
                 if reader.done:
@@ -346,8 +361,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _maker(self) -> RowMaker:
         if self._make is None:
             assert self._reader is not None
-            make, converters = maker_of(self.row_factory, self._names(), self), self._session._converters
-            if converters is not None and not self._is_plain:
+            factory, converters = self._row_factory, self._session._converters
+            make = tuple if factory is tuple_row else maker_of(factory, self._names(), self)
+            if converters and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
                 make = converters.before(make, self._reader.names, self._declared)
             self._make = make
         return self._make
@@ -388,9 +404,18 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return self._fetch(None)
 
     def _fetch(self, wanted: int | None) -> list[Any]:
-        rows: list[tuple[Any, ...]] = []
-        if self._reader is None or not self._reader.columns:
+        reader = self._reader
+        if reader is None or not reader.columns:
             self._fetch_more(0)
+        if wanted is None and reader is not None and reader.is_whole and self._stream is None:
+            rows, self._next = self._rows[self._next :], len(self._rows)
+        else:
+            rows = self._collect(wanted)
+        maker = self._make or self._maker()
+        return rows if maker is tuple else list(map(maker, rows))
+
+    def _collect(self, wanted: int | None) -> list[tuple[Any, ...]]:
+        rows: list[tuple[Any, ...]] = []
         try:
             while wanted is None or len(rows) < wanted:
                 more = MAX_ROWS if wanted is None else wanted - len(rows)
@@ -403,8 +428,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             if is_of_row(error):
                 self._next, self._rows = 0, rows
             raise
-        maker = self._maker()
-        return rows if maker is tuple else list(map(maker, rows))
+        return rows
 
     def __iter__(self) -> Iterator[Any]:
         return self

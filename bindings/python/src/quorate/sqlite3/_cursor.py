@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 import quorate
 from quorate import _script
+from quorate._errors import Error
 from quorate._library import shown
-from quorate._statements import read, statements
 from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
 from quorate.sqlite3._bindings import explain, with_prefixes
-from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
+from quorate.sqlite3._exceptions import ProgrammingError, translated
 from quorate.sqlite3._many import Many
 from quorate.sqlite3._session import Session
+from quorate.sqlite3._text import Text, checked_text, known_text
 
 if TYPE_CHECKING:
     # Only the type of the public attribute `connection`. What a cursor needs of its connection is in Session.
     from quorate.sqlite3._connection import Connection
+
+_NO_MAKER: tuple[object, RowMaker] = None, tuple
 
 
 class Cursor:
@@ -35,7 +38,7 @@ class Cursor:
         self._native = quorate.Cursor(connection._open())
         self._description: tuple[tuple[Any, ...], ...] | None = None
         self._lastrowid: int | None = None
-        self._maker: tuple[object, RowMaker] = None, tuple
+        self._maker = _NO_MAKER
         self.row_factory: Callable[[Any, Any], Any] | None = None
 
     @property
@@ -66,43 +69,45 @@ class Cursor:
             raise ProgrammingError("Cannot operate on a closed cursor.")
         return self._native
 
-    def _prepare(self, sql: str) -> quorate.Cursor:
-        native = self._open()
-        if not isinstance(sql, str):
-            raise TypeError(f"a statement must be a str, not {shown(sql)}")
-        if ";" in sql and len(statements(_without_comment_start(sql).encode(), True)) > 1:
-            raise misuse("You can only execute one statement at a time.", "run several with executescript")
-        if "\0" in sql:
-            raise misuse("the query contains a null character", "pass such a value as a parameter")
+    def _prepare(self, native: quorate.Cursor, sql: str) -> Text:
+        text = known_text(sql) if type(sql) is str else checked_text(sql)
         native._trace = self._connection._trace and partial(self._connection._tell, sql)
-        self._description, self._maker = None, (None, tuple)
-        return native
+        self._description, self._maker = None, _NO_MAKER
+        return text
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
-        native = self._prepare(sql)
+        native, connection = self._open(), self._connection
+        text = self._prepare(native, sql)
         try:
-            self._connection._run(native.execute, _without_comment_start(sql), with_prefixes(sql, _checked(parameters)))
+            values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
+            try:
+                connection._run(native.execute, text, values)
+                if text.inserts:
+                    connection._note_rowid(native, sql)
+            except Error:
+                # Around the statement, the block would cost two calls each time.
+                with translated:
+                    raise
         except ProgrammingError as error:
             explain(error, sql, parameters)
             raise
-        with translated:
-            self._connection._note_rowid(native, sql)
-        self._lastrowid = self._connection._last_rowid
-        self._description = tuple((name, None, None, None, None, None, None) for name in native._names()) or None
+        self._lastrowid, self._description = connection._last_rowid, _described(native._names())
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run an INSERT, UPDATE, DELETE or REPLACE with each set of parameters, and return the cursor."""
-        native = self._prepare(sql)
-        if not read(sql, True).writes:
+        native = self._open()
+        text = self._prepare(native, sql)
+        if not text.writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        many, sql = Many(native, self._connection, _checked_set), _without_comment_start(sql)
+        many = Many(native, self._connection, _checked_set)
         try:
-            self._connection._run(many.run, sql, seq_of_parameters)
+            with translated:
+                self._connection._run(many.run, text, seq_of_parameters)
         except BaseException as error:
             with translated:
-                many.keep_interrupted(sql, error)
+                many.keep_interrupted(text.sql, error)
             raise
         return self
 
@@ -147,11 +152,14 @@ class Cursor:
         native = self._open()
         if self._description is None:
             raise StopIteration
-        if native._next < len(native._rows):
+        rows, at = native._rows, native._next
+        if at >= len(rows):
+            row = self._connection._receive(native._operation, native.__next__)
+        elif (native._make or native._maker()) is tuple and native._session._handle is not None:
+            row, native._next = rows[at], at + 1
+        else:
             with translated:
                 row = next(native)
-        else:
-            row = self._connection._receive(native._operation, native.__next__)
         return row if self.row_factory is None else self._make(native)(row)
 
     def close(self) -> None:
@@ -167,9 +175,9 @@ class Cursor:
         """Do nothing, as PEP 249 allows."""
 
 
-def _without_comment_start(sql: str) -> str:
-    """Remove a last `/*` after a statement. It is a comment to sqlite3, and two operators to SQLite."""
-    return sql[:-2] if sql.endswith("/*") and sql[:-2].rstrip().endswith(";") else sql
+@lru_cache(maxsize=256)
+def _described(names: tuple[str, ...]) -> tuple[tuple[Any, ...], ...] | None:
+    return tuple((name, None, None, None, None, None, None) for name in names) or None
 
 
 def _checked(parameters: Any) -> Any:

@@ -19,7 +19,7 @@ from quorate._adapters import adapters
 from quorate._errors import Error, Outcome, mark_unknown
 from quorate._many import are_plain, take
 from quorate._script import OF_A_ROW
-from quorate._values import Parameters, as_given
+from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._session import Session
@@ -50,7 +50,7 @@ class Many:
         """Run the statements, and give the cursor the number of all their rows."""
         # No code of the program runs between the rows of a list, so they are prepared a part at a time.
         is_list = type(seq_of_parameters) in (list, tuple) and not any(kind in _BUILT_IN for kind, _ in adapters)
-        sets = iter(seq_of_parameters) if is_list else self._prepared(sql, seq_of_parameters)
+        sets = iter(seq_of_parameters) if is_list else self._prepared(sql, iter(seq_of_parameters))
         self._cursor._forget()
         least = size = _PART if self._cursor.connection.in_transaction else _SMALL_PART
         try:
@@ -92,7 +92,12 @@ class Many:
         self._cursor._forget()
 
     def _prepared(self, sql: str, sets: Iterable[Parameters]) -> Iterator[Parameters]:
-        return as_given((self._cursor._adapted(self._check(one), sql) for one in sets), sql, is_dqlite=True)
+        is_plain = frozenset(_BUILT_IN).issuperset
+        for one in sets:
+            # The iterator may register an adapter at any row.
+            if adapters or type(one) is not tuple or not is_plain(map(type, one)):
+                one = constant_set(self._cursor._adapted(self._check(one), sql), sql, True)
+            yield one
 
     def _run_part(self, sql: str, part: list[Parameters]) -> None:
         # The adapters have had the rows.

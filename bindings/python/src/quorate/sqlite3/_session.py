@@ -17,12 +17,11 @@ from quorate.sqlite3._callbacks import acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
 from quorate.sqlite3._functions import Functions
 from quorate.sqlite3._progress import Progress
+from quorate.sqlite3._text import Text
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
 
-# SQLite answers with the current journal mode if it cannot change it. The driver would refuse the statement.
-_SETS_JOURNAL = re.compile(r"""\s*(PRAGMA\s+(?:main\.)?journal_mode)\s*[=(]\s*['"]?\w+['"]?\s*\)?[\s;]*""", re.IGNORECASE)
 # SQLite has one code for a statement that it cannot compile and for many that fail while they run.
 _NOT_COMPILED = re.compile(
     r"no such (table|column|function|collation)|table .* has (no column named|\d+ columns)|near .*: syntax error|incomplete"
@@ -43,7 +42,7 @@ class Session(Functions):
     _owes_begin = False
     _level: str | None
     _autocommit: bool | int
-    _thread: tuple[int, int] | None
+    _thread: tuple[int, int] | None = None
     _trace: Callable[[str], object] | None
     _progress: Progress | None
     _last_rowid: int
@@ -51,6 +50,11 @@ class Session(Functions):
     """The part of the session's `total_changes()` that sqlite3 would not count."""
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
+        native, thread = self._native, self._thread
+        # Every call begins here, and usually passes all checks.
+        is_own_thread = thread is None or thread[0] == threading.get_ident()
+        if is_own_thread and native is not None and native._handle is not None and not serving():
+            return native
         native = self._initialized(in_any_thread)
         if native.closed:
             raise ProgrammingError("Cannot operate on a closed database.")
@@ -95,45 +99,48 @@ class Session(Functions):
         self._open().begin("deferred")
         self._owes_begin = False
 
-    def _run(self, execute: Execute, sql: str, parameters: object) -> None:
-        with translated:
-            if self._callbacks.is_cut_off:
-                self._callbacks.restore(self._open(), sql)
-            has_begun = self._begin_for(sql)
-            try:
-                self._send(execute, sql, parameters)
-            except (errors.ProgrammingError, errors.DataError) as error:
-                # In sqlite3, a statement that cannot run takes no lock.
-                is_malformed = _NOT_COMPILED.match(error._code_message or "")
-                cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
-                if has_begun and cannot_run and error.outcome != errors.Outcome.UNKNOWN:
-                    with suppress(errors.Error):
-                        self._open().rollback()
-                raise
+    def _run(self, execute: Execute, text: Text, parameters: object) -> None:
+        """The caller translates the errors."""
+        if self._callbacks.is_cut_off:
+            self._callbacks.restore(self._open(), text.sql)
+        has_begun = text.writes and self._level is not None and self._begin_for_write()
+        try:
+            self._send(execute, text, parameters)
+        except (errors.ProgrammingError, errors.DataError) as error:
+            # In sqlite3, a statement that cannot run takes no lock.
+            is_malformed = _NOT_COMPILED.match(error._code_message or "")
+            cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
+            if has_begun and cannot_run and error.outcome != errors.Outcome.UNKNOWN:
+                with suppress(errors.Error):
+                    self._open().rollback()
+            raise
 
-    def _send(self, execute: Execute, sql: str, parameters: object) -> None:
+    def _send(self, execute: Execute, text: Text, parameters: object) -> None:
+        sql = text.sql
         if self._owes_begin:
             self._begin_deferred()
-        if found := _SETS_JOURNAL.fullmatch(sql):
-            sql = found[1]
         if self._progress is not None:
             self._progress.restart()
             execute = partial(self._progress.during, execute)
         assert self._native is not None
         try:
-            self._callbacks.run(self._native, sql, execute, sql, parameters)
+            if self._callbacks.are_defined or text.changes_session:
+                self._callbacks.run(self._native, sql, execute, sql, parameters)
+            else:
+                execute(sql, parameters)
         except errors.Error as error:
             self._follow_rollback(error, sql)
             raise
 
     def _receive(self, sql: str, fetch: Callable[..., T], *arguments: object) -> T:
         """Make a call that may wait for the rows of a statement."""
-        with translated:
-            try:
-                return fetch(*arguments) if self._progress is None else self._progress.during(fetch, *arguments)
-            except errors.OperationalError as error:
-                self._callbacks.note_failure(error)
-                self._follow_rollback(error, sql)
+        try:
+            return fetch(*arguments) if self._progress is None else self._progress.during(fetch, *arguments)
+        except errors.Error as error:
+            with translated:
+                if isinstance(error, errors.OperationalError):
+                    self._callbacks.note_failure(error)
+                    self._follow_rollback(error, sql)
                 raise
 
     def _follow_rollback(self, error: errors.Error, sql: str) -> None:
@@ -152,11 +159,11 @@ class Session(Functions):
                 native.rollback()
                 self._keep_open()
 
-    def _begin_for(self, sql: str) -> bool:
-        """Begin the transaction that a statement needs. Return whether it needed one."""
+    def _begin_for_write(self) -> bool:
+        """Begin the transaction that a write needs. Return whether it needed one."""
         native, level = self._open(), self._level
         is_legacy = self._autocommit == LEGACY_TRANSACTION_CONTROL
-        if not is_legacy or level is None or not read(sql, True).writes or native.in_transaction:
+        if not is_legacy or native.in_transaction:
             return False
         self._tell(f"BEGIN {level}")
         # The write takes the lock at once in any mode.
@@ -176,7 +183,7 @@ class Session(Functions):
             nonlocal last
             last = sql
             self._tell(sql)
-            self._send(cursor.execute, sql, ())
+            self._send(cursor.execute, Text(sql), ())
             self._note_rowid(cursor, sql)
 
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
