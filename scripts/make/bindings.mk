@@ -6,7 +6,7 @@ PYTHON := target/python-venv/bin/python
 # The folders outside of the package that have Python programs.
 PYTHON_PROGRAMS := benches bindings/testing engine/tools examples ffi-tests fuzz/run.py tests
 
-.PHONY: python-check python-own python-test python-package-test python-test-on python-suite python-bench test-logins wheel bench-wheel
+.PHONY: python-check python-own python-test python-package-test python-test-on python-suite python-bench test-logins wheel bench-wheel bench-workloads
 
 python-check:
 	@scripts/install-deps.sh python
@@ -58,6 +58,12 @@ python-bench: engine
 	cargo build --release --lib --bin quorate
 	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) bindings/python/bench/arrow.py
 	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) bindings/python/bench/calls.py
+
+# What Python programs do, beside sqlite3. WORKLOADS has parts of the names to run.
+bench-workloads: engine
+	@scripts/install-deps.sh python
+	cargo build --release --lib --bin quorate
+	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) benches/workloads.py $(WORKLOADS)
 
 wheel: engine
 	@scripts/install-deps.sh wheel
