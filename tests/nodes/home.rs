@@ -281,7 +281,11 @@ fn a_single_database_becomes_the_first_of_a_cluster() {
         let voters = nodes.iter().filter(|node| node.role as u64 == 0);
         (voters.count() == 3).then_some(())
     });
-    // The cluster continues without its first member.
+    // The cluster continues without its first member, also for a pool that has stored the list from before the others joined.
+    let stale = format!("- ID: 1\n  Address: {}\n  Role: 0\n", address(0));
+    let [new, list] = ["new", "data/cluster.yaml"].map(|name| directories[1].path().join(name));
+    std::fs::write(&new, stale).unwrap();
+    std::fs::rename(new, list).unwrap();
     pools.remove(0).close().unwrap();
     assert_eq!(count(&pools[0].within(DEADLINE)), 4);
     // The notes in its directory lead it back to the cluster.

@@ -15,11 +15,16 @@ pub(super) struct Members {
 
 impl NodeStore for Members {
     fn get(&self) -> Result<Vec<NodeInfo>> {
-        match self.anchor.is_in_place() {
-            true => self.file.get(),
-            // A dial of this address says what has happened.
-            false => Ok(vec![NodeInfo::voter(0, &*self.own)]),
+        let mut nodes = match self.anchor.is_in_place() {
+            true => self.file.get()?,
+            // A dial of the own address says what has happened.
+            false => Vec::new(),
+        };
+        // A pool may have stored a list from before the node joined. The node knows the leader when all of those are gone.
+        if nodes.iter().all(|node| node.address != *self.own) {
+            nodes.push(NodeInfo::voter(0, &*self.own));
         }
+        Ok(nodes)
     }
 
     fn set(&self, nodes: &[NodeInfo]) -> Result<()> {
