@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 import pytest
 import quorate
+import quorate.sqlite3
 import sqlalchemy as sa
 
 import programs
@@ -306,3 +307,21 @@ def test_the_directory_of_a_killed_process_is_removed(tmp_path: Path, monkeypatc
             assert time.monotonic() < deadline
             time.sleep(0.01)
         kept.execute("CREATE TABLE t (n)")
+
+
+@pytest.mark.parametrize("module", [sqlite3, quorate.sqlite3])
+def test_executemany_asks_for_an_iterator_once(module: Any) -> None:
+    lines = iter([("a",), ("b",)])
+
+    class Position:
+        def __next__(self) -> tuple[str]:
+            return next(lines)
+
+    class Lines:
+        def __iter__(self) -> Position:
+            return Position()
+
+    with closing(module.connect(":memory:")) as db:
+        db.execute("CREATE TABLE t (a)")
+        db.executemany("INSERT INTO t VALUES (?)", Lines())
+        assert db.execute("SELECT a FROM t").fetchall() == [("a",), ("b",)]

@@ -50,7 +50,7 @@ class Many:
         """Run the statements, and give the cursor the number of all their rows."""
         # No code of the program runs between the rows of a list, so they are prepared a part at a time.
         is_list = type(seq_of_parameters) in (list, tuple) and not any(kind in _BUILT_IN for kind, _ in adapters)
-        sets = iter(seq_of_parameters) if is_list else self._prepared(sql, iter(seq_of_parameters))
+        sets = iter(seq_of_parameters) if is_list else self._prepared(sql, seq_of_parameters)
         self._cursor._forget()
         least = size = _PART if self._cursor.connection.in_transaction else _SMALL_PART
         try:
