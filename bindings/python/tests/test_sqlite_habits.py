@@ -325,3 +325,17 @@ def test_executemany_asks_for_an_iterator_once(module: Any) -> None:
         db.execute("CREATE TABLE t (a)")
         db.executemany("INSERT INTO t VALUES (?)", Lines())
         assert db.execute("SELECT a FROM t").fetchall() == [("a",), ("b",)]
+
+
+def test_a_subclass_of_cursor_may_choose_the_row_factory() -> None:
+    plain: Any = quorate.Cursor.row_factory
+
+    class Setting(quorate.Cursor):
+        row_factory = plain.setter(lambda self, _: plain.fset(self, quorate.dict_row))
+
+    class Getting(quorate.Cursor):
+        row_factory = plain.getter(lambda _: quorate.dict_row)
+
+    with quorate.connect(":memory:") as db:
+        for cursor in (Setting(db), Getting(db, quorate.Row)):
+            assert cursor.execute("SELECT 1 AS a").fetchall() == [{"a": 1}]

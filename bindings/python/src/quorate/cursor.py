@@ -71,7 +71,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._session = connection
         self._row_factory: RowFactory = tuple_row
         self._make: RowMaker | None = None
-        if (factory := row_factory or connection.row_factory) is not tuple_row:
+        if (factory := row_factory or connection.row_factory) is not tuple_row or type(self) is not Cursor:
             self.row_factory = factory
         self._lastrowid: int | None = None
         self._closed = False
@@ -362,7 +362,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if self._make is None:
             assert self._reader is not None
             factory, converters = self._row_factory, self._session._converters
-            make = tuple if factory is tuple_row else maker_of(factory, self._names(), self)
+            make = tuple if factory is tuple_row else maker_of(self.row_factory, self._names(), self)
             if converters and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
                 make = converters.before(make, self._reader.names, self._declared)
             self._make = make
