@@ -228,3 +228,12 @@ def test_numbers_and_times_of_postgresql_have_types(picodata: str) -> None:
         assert cursor.fetch_arrow_table().to_pylist() == [{"n": "1.5", "t": "12:30:00"}]
         late = connection.execute("SELECT time '24:00' AS t").fetch_arrow_table()
         assert late.to_pylist() == [{"t": "24:00:00"}]
+
+
+def test_a_cursor_never_gets_the_rows_of_a_later_statement() -> None:
+    with quorate.connect(":memory:") as connection:
+        first, second = connection.execute("SELECT 1 AS a"), connection.execute("SELECT 2 AS a")
+        with pytest.raises(quorate.ProgrammingError, match="another statement"):
+            first.fetch_arrow_table()
+        assert first.fetchall() == [(1,)]
+        assert second.fetch_arrow_table().to_pylist() == [{"a": 2}]

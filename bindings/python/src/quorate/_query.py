@@ -31,6 +31,8 @@ class Query:
     """
 
     def __init__(self) -> None:
+        self.count = 0
+        """How many statements were run."""
         self._buffer = Buffer()
         self._asked = c.PickledQuery(size=sizeof(c.PickledQuery), max_rows=FIRST_ROWS)
         self._operation: str | None = None
@@ -73,6 +75,7 @@ class Query:
         if rest:
             # A handler raised before the rows could be taken.
             rest.free()
+        self.count += 1
         status = library.quorate_connection_query_pickle(connection, *places)
         if status:
             check_call(status, self._error)

@@ -61,6 +61,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     format = Refused("the driver chooses between text and binary for each type")
     _is_plain = False
     """Whether the cursor is the driver's own, to which no adapters and converters apply."""
+    _number = 0
+    """The number of the last statement among those of the connection."""
     _declared: Sequence[str] = ()
     """The declared types of the columns, if converters need them."""
     _trace: Callable[[Parameters], None] | None = None
@@ -257,6 +259,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _run(self, operation: str, values: Any, alone: bool) -> None:
         connection = self._session
         reader = connection._run(operation, values)
+        self._number = connection._query.count
         if not reader.done and connection._transaction is None and not connection._has_transaction():
             reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
         self._reader, self._operation = reader, operation
@@ -452,6 +455,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
+        if self._number != self._session._query.count:
+            raise self._misuse("the connection has run another statement since; run this one again to read its rows as Arrow")
         self._rows = []
         rest = reader.take_handle()
         try:
