@@ -83,6 +83,7 @@ def lose_site(top: Path, remote: str | None) -> float:
             settings = {**os.environ, "ARCHIVE": str(archive), "REMOTE": remote}
             loop = site.enter_context(subprocess.Popen(["sh", "-c", recipe], cwd=top, env=settings, start_new_session=True))
             site.callback(os.killpg, loop.pid, signal.SIGKILL)
+            wait_for("the first upload", lambda: any(path.stat().st_mtime for path in top.glob("copied")) or None)
         with writing(nodes.url(), 8) as rows:
             time.sleep(random.uniform(4, 6))
             site.close()

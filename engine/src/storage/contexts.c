@@ -27,7 +27,7 @@ void quorate_await_disposal(struct disposal **last)
 
 int quorate_dispose(struct disposal **last, unsigned long context)
 {
-	struct disposal *next = last == NULL ? NULL : malloc(sizeof *next);
+	struct disposal *next = last == NULL || context == 0 ? NULL : malloc(sizeof *next);
 	if (next != NULL) {
 		next->context = context;
 	}

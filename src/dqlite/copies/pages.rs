@@ -135,7 +135,8 @@ pub(crate) fn read_dump(input: &mut dyn Read, sink: Sink<'_>) -> io::Result<()> 
     Ok(())
 }
 
-#[cfg(all(test, feature = "sqlite-store"))]
+#[cfg(feature = "sqlite-store")]
+#[cfg(test)]
 mod tests {
     use std::fs;
 
