@@ -127,6 +127,9 @@
 #define REQUEST_DROP_ROWS 103
 /* A bit of `extra` in the last ROWS of an answer whose result has more rows. Behind any state, the body begins with its id. */
 #define IS_PARKED 128
+/* A bit of `extra` in an answer to a client that wants the state. A query of the open transaction has the same result as one of a new
+ * connection on a certain version of the database (readers/shared.h). That is the last of the words before the body. */
+#define HAS_SNAPSHOT 256
 /* The type of a text that has a NUL, in rows and in parameters. It is sent as a blob is. */
 #define TYPE_SIZED_TEXT 12
 /* A bit in the number of columns of ROWS. Their names are followed by their declared types, of which a missing one is empty. */
@@ -142,7 +145,8 @@
 /* 2^62. A previous index from here on names no entry: the heartbeat asks a voter to confirm the leader (lease.c). */
 #define NO_ENTRY 0x4000000000000000
 /* The term with which a node refuses its vote if the rest of its log has no entry that makes it a voter, and none that the candidate
- * lacks (src/embedded/node/consensus/guard). Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that term. */
+ * lacks (src/embedded/node/consensus/guard). Such a node never asks for votes, so others would not hear it otherwise. Raft ignores that
+ * term. */
 #define HAS_NO_LOG 0
 /* Bits of `features` in a follower's answer, which dqlite leaves 0 (replication.c). With the first, the follower takes entries that end
  * before the leader's commit index, and sets the second whenever it is receiving or storing something large. */

@@ -181,6 +181,8 @@ void *quorate_page_new(struct page_table *table, size_t size);
 void quorate_page_free(struct page_table *table, void *page);
 /* Readers can no longer find or read the database. */
 void quorate_table_withdraw(struct page_table *table);
+/* Returns the version that readers see, or 0 while there is none or it changes. Any thread may call this. */
+uint64_t quorate_table_version(const struct page_table *table);
 /* Readers see all that is done between these at once. The other functions need the lock. */
 void quorate_table_lock(struct page_table *table);
 void quorate_table_unlock(struct page_table *table);
@@ -189,6 +191,10 @@ void quorate_table_publish(struct page_table *table, void *const *pages, uint32_
 /* A page of the next commit. */
 void quorate_table_write(struct page_table *table, uint32_t number, const void *page);
 void quorate_table_commit(struct page_table *table, uint32_t page_count);
+
+/* versions.inc. The version that the main file of a connection reads, and the last one of its database. 0 is unknown. */
+uint64_t quorate_version_read(struct sqlite3_file *file);
+uint64_t quorate_last_version(struct sqlite3_file *file);
 
 /* lease.c. The first returns false for a message that raft must not see. */
 bool quorate_before_message(struct raft *raft, const struct raft_message *message);

@@ -13,8 +13,8 @@ use crate::dqlite::floor::Floor;
 use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
-    ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_SHARED_COMMIT, HAS_STATE, IN_TRANSACTION,
-    IS_NATIVE, IS_PARKED, STATE_IS_PLAIN,
+    ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_SHARED_COMMIT, HAS_SNAPSHOT, HAS_STATE,
+    IN_TRANSACTION, IS_NATIVE, IS_PARKED, STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -87,6 +87,8 @@ pub(crate) struct Channel {
     row_id: Option<u64>,
     /// The word of the last answer for [`HAS_SHARED_COMMIT`].
     shared_commit: Option<u64>,
+    /// That for [`HAS_SNAPSHOT`].
+    snapshot: Option<u64>,
     /// The node's id of a native session.
     session_id: Option<u64>,
     broken: bool,
@@ -127,6 +129,7 @@ impl Channel {
             in_transaction: None,
             row_id: None,
             shared_commit: None,
+            snapshot: None,
             session_id: None,
             broken: false,
             parked: None,
@@ -188,8 +191,17 @@ impl Channel {
 
     /// Reports whether the node has said, in its last answer, that a query has the same result as on a new connection.
     pub(super) fn is_plain(&self) -> bool {
-        let is_in_step = !self.broken && self.unanswered.is_empty();
-        is_in_step && self.state.is_some_and(|state| state & STATE_IS_PLAIN != 0)
+        self.is_in_step() && self.state.is_some_and(|state| state & STATE_IS_PLAIN != 0)
+    }
+
+    /// Returns the version of the database on which a new connection has the results of the open transaction, if the node has named
+    /// one in its last answer.
+    pub(super) fn snapshot(&self) -> Option<u64> {
+        self.snapshot.filter(|_| self.is_in_step())
+    }
+
+    fn is_in_step(&self) -> bool {
+        !self.broken && self.unanswered.is_empty()
     }
 
     /// Reports whether the node speaks the native protocol (`engine/src/requests/PROTOCOL.md`), for which OPEN has to ask.
@@ -411,6 +423,10 @@ impl Channel {
             (self.parked, self.is_paused) = (parked.or(self.parked), parked.is_some());
             self.row_id = self.take_word(HAS_ROW_ID);
             self.shared_commit = self.take_word(HAS_SHARED_COMMIT);
+            self.snapshot = self.take_word(HAS_SNAPSHOT);
+        } else if !self.unanswered.is_empty() {
+            // It is no local answer, so the node has closed the database.
+            self.snapshot = None;
         }
         if header.kind == RESPONSE_WELCOME {
             self.ends_statements = self.body() == ENDS_STATEMENTS.to_le_bytes();

@@ -17,6 +17,9 @@ pub(crate) trait Reader: Send {
     /// Runs a query on this thread, for some milliseconds at most.
     fn read(&mut self, query: &LocalQuery<'_>, call: &Call<'_>) -> LocalAnswer<'_>;
 
+    /// Frees the memory that a large answer has taken.
+    fn release(&mut self);
+
     /// Returns nanoseconds, of a clock that also runs while the machine is suspended.
     fn time(&self) -> u64;
 }
@@ -29,6 +32,8 @@ pub(crate) struct LocalQuery<'a> {
     pub(crate) trusts_lease: bool,
     /// A replica that has applied this entry of the log need not be current.
     pub(crate) sufficient_entry: Option<u64>,
+    /// In a transaction, the version of the database that the node has named. Any other query reads the last one.
+    pub(crate) snapshot: Option<u64>,
 }
 
 pub(crate) enum LocalAnswer<'a> {

@@ -1,11 +1,11 @@
-//! Queries that run on the caller's thread. Their judge is the node: within a transaction, it runs them itself.
+//! Queries that run on the caller's thread. Their judge is the node, which runs the first query of a deferred transaction itself.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate::dqlite::ClusterClient;
+use quorate::dqlite::{ClusterClient, activity};
 use quorate::{Connection, ErrorKind, Pool, Value};
 use quorate_testing::not_run;
 use rustix::process::{Signal, kill_process};
@@ -205,6 +205,124 @@ fn generated_queries_give_what_the_node_gives() {
     }
 }
 
+/// Returns the answer, and whether the query has run locally.
+fn counted(
+    pool: &Pool,
+    connection: &mut Connection,
+    sql: &str,
+    values: &[Value],
+) -> (String, bool) {
+    let before = pool.stats().local_reads;
+    let found = answer(connection, sql, values);
+    (found, pool.stats().local_reads > before)
+}
+
+#[test]
+fn a_transaction_reads_its_snapshot_locally_beside_other_commits() {
+    for (seed, process) in (3..).zip(PROCESSES) {
+        let (directory, mut chance) = (TempDir::new(), Rng::with_seed(seed));
+        let Some(pool) = with_table(&url(&directory, process)) else {
+            return;
+        };
+        let other = Pool::open(&url(&directory, &format!("{process}&statement_cache=0"))).unwrap();
+        other.exec(SCHEMA, ()).unwrap();
+        let (mut own, mut judge) = (warm(&pool), other.acquire().unwrap());
+        // Before the first commit of the other pool, and after it.
+        let mut local = [0, 0];
+        for _ in 0..50 {
+            let begin = pick(&mut chance, &["BEGIN DEFERRED", "SAVEPOINT s"]);
+            for connection in [&mut own, &mut judge] {
+                connection.exec(begin, ()).unwrap();
+                connection.exec("SELECT count(*) FROM t", ()).unwrap();
+            }
+            for step in 0..5 {
+                let (sql, value) = (query(&mut chance), [3.into()]);
+                let (found, is_local) = counted(&pool, &mut own, &sql, &value);
+                assert_eq!(found, answer(&mut judge, &sql, &value), "{sql}");
+                local[step.min(1)] += u32::from(is_local);
+                other.exec(change(&mut chance), ()).unwrap();
+            }
+            for connection in [&mut own, &mut judge] {
+                connection.exec("COMMIT", ()).unwrap();
+            }
+        }
+        println!("{process}: {local:?} of [50, 200] queries ran locally");
+        assert!(local[0] > 20 && local[1] > 30, "{local:?}");
+        assert_eq!(other.stats().local_reads, 0, "the judge is the node");
+    }
+}
+
+#[test]
+fn a_transaction_reads_locally_until_it_has_changed_something() {
+    let directory = TempDir::new();
+    let Some(pool) = with_table(&url(&directory, "")) else {
+        return;
+    };
+    // A row of this table changes no page before the commit.
+    let schema = "CREATE VIRTUAL TABLE bare USING fts5(b, content='', columnsize=0); CREATE TABLE u (n UNIQUE)";
+    pool.exec(schema, ()).unwrap();
+    for begin in ["BEGIN DEFERRED", "BEGIN IMMEDIATE", "SAVEPOINT s"] {
+        for (write, rows) in [
+            ("INSERT INTO t VALUES (1)", "t"),
+            ("INSERT INTO t VALUES (1) RETURNING n", "t"),
+            ("INSERT OR FAIL INTO u VALUES (1), (1)", "u"),
+            ("INSERT INTO bare (rowid, b) VALUES (1, 'x')", "bare('x')"),
+            ("CREATE TABLE v (n)", "sqlite_master WHERE name = 'v'"),
+            ("CREATE TEMP TABLE t AS SELECT 1", "t"),
+        ] {
+            let (mut connection, sql) = (warm(&pool), format!("SELECT count(*) FROM {rows}"));
+            connection.exec(begin, ()).unwrap();
+            wait_for("a local read", DEADLINE, || {
+                counted(&pool, &mut connection, &sql, &[]).1.then_some(())
+            });
+            assert_eq!(connection.exec(write, ()).is_err(), write.contains("FAIL"));
+            for _ in 0..2 {
+                let found: (i64,) = connection.query_row(&sql, ()).unwrap();
+                assert_eq!(found, (1,), "{begin}; {write}");
+            }
+            connection.exec("ROLLBACK", ()).unwrap();
+            connection.discard();
+        }
+    }
+}
+
+#[test]
+fn a_transaction_whose_session_has_ended_reads_nothing() {
+    let directory = TempDir::new();
+    let Some(pool) = with_table(&url(&directory, "")) else {
+        return;
+    };
+    let (mut connection, sql) = (warm(&pool), "SELECT count(*) FROM t");
+    connection.exec("BEGIN IMMEDIATE", ()).unwrap();
+    wait_for("a local read", DEADLINE, || {
+        counted(&pool, &mut connection, sql, &[]).1.then_some(())
+    });
+    let node = ClusterClient::open(&url(&directory, "")).unwrap();
+    for session in activity::sessions(&node).unwrap() {
+        if session.lock_age.is_some() {
+            activity::end(&node, session.id).unwrap();
+        }
+    }
+    pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
+    let error = connection.query_row::<(i64,)>(sql, ()).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Disconnected, "{error}");
+}
+
+#[test]
+fn a_large_value_is_read_locally_in_the_last_row() {
+    let directory = TempDir::new();
+    let Some(pool) = with_table(&url(&directory, "")) else {
+        return;
+    };
+    pool.exec("INSERT INTO t VALUES (1), (randomblob(300000)), (3)", ())
+        .unwrap();
+    let mut connection = warm(&pool);
+    assert!(!compare(&pool, &mut connection, "SELECT n FROM t", &[]));
+    wait_for("a local read", DEADLINE, || {
+        compare(&pool, &mut connection, "SELECT n FROM t LIMIT 2", &[]).then_some(())
+    });
+}
+
 #[test]
 fn what_depends_on_the_node_or_its_connection_runs_there() {
     let directory = TempDir::new();
@@ -246,7 +364,7 @@ fn what_depends_on_the_node_or_its_connection_runs_there() {
         ("", "SELECT digest FROM sums"),
         ("", "SELECT fts3_tokenizer('simple')"),
         ("", "SELECT abs(-9223372036854775807 - 1)"),
-        ("", "SELECT length(printf('%.*c', 3000000, 'x'))"),
+        ("", "SELECT length(printf('%.*c', 5000000, 'x'))"),
         ("", &large),
         ("", &slow),
     ] {

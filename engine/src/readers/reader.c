@@ -20,9 +20,9 @@
 /* Beside a statement that takes longer, in milliseconds, the way to the node costs nothing. Preparing may have to read the schema. */
 #define RUN_TIME 10
 #define PREPARE_TIME 100
-/* Bytes. A larger result is streamed by the node. */
+/* Bytes. The node streams a result that has more before its last row. */
 #define LARGEST_RESULT (256 << 10)
-#define LARGEST_BLOCK (1 << 20)
+#define LARGEST_BLOCK (4 << 20)
 #define FOR_STATEMENT (16 << 20)
 #define FOR_CONNECTION (64 << 20)
 /* Recursion that allocates ends at the first. The limits in `restrict_connection` keep any other within the rest of the second. */
@@ -63,6 +63,8 @@ struct reader {
 
 EXPORTED enum read_result quorate_engine_reader_open(int file, const char *name, struct reader **opened);
 EXPORTED void quorate_engine_reader_close(struct reader *reader);
+EXPORTED enum read_result quorate_engine_read_at(struct reader *reader, struct read *read, uint64_t version);
+EXPORTED void quorate_engine_reader_release(struct reader *reader);
 EXPORTED enum read_result quorate_engine_read(struct reader *reader, struct read *read);
 EXPORTED uint64_t quorate_engine_time(void);
 WRAPPED(localtime_r);
@@ -118,9 +120,10 @@ static void leave_to_node(sqlite3_context *context, int count, sqlite3_value **a
 static int authorize(void *client, int action, const char *first, const char *second, const char *schema, const char *trigger)
 {
 	(void)schema, (void)trigger;
-	bool is_refused = IN(action, SQLITE_ATTACH, SQLITE_TRANSACTION, SQLITE_SAVEPOINT) ||
-			  (action == SQLITE_READ && sqlite3_strnicmp(first, "pragma_", 7) == 0) ||
-			  (action == SQLITE_PRAGMA && (second != NULL || (strcmp(first, "data_version") != 0 && strcmp(first, "page_size") != 0)));
+	bool is_refused =
+		IN(action, SQLITE_ATTACH, SQLITE_TRANSACTION, SQLITE_SAVEPOINT) ||
+		(action == SQLITE_READ && sqlite3_strnicmp(first, "pragma_", 7) == 0) ||
+		(action == SQLITE_PRAGMA && (second != NULL || (strcmp(first, "data_version") != 0 && strcmp(first, "page_size") != 0)));
 	((struct client *)client)->is_gone |= is_refused;
 	return is_refused ? SQLITE_DENY : SQLITE_OK;
 }
@@ -128,12 +131,14 @@ static int authorize(void *client, int action, const char *first, const char *se
 /* The connection lacks our own functions too, so a statement that calls one fails here. */
 static bool restrict_connection(struct client *client)
 {
-	/* These read the node's connection or are refused by it. The generator of random numbers would be the same in each child of a fork. */
+	/* These read the node's connection or are refused by it. The generator of random numbers would be the same in each child of a fork.
+	 */
 	static const struct {
 		const char *name;
 		int arguments;
-	} of_node[] = { { "changes", 0 },    { "total_changes", 0 },  { "last_insert_rowid", 0 }, { "random", 0 },	    { "randomblob", 1 },
-			{ "load_extension", 1 }, { "load_extension", 2 }, { "fts3_tokenizer", 1 },	  { "fts3_tokenizer", 2 } };
+	} of_node[] = { { "changes", 0 },	 { "total_changes", 0 },  { "last_insert_rowid", 0 },
+			{ "random", 0 },	 { "randomblob", 1 },	  { "load_extension", 1 },
+			{ "load_extension", 2 }, { "fts3_tokenizer", 1 }, { "fts3_tokenizer", 2 } };
 	sqlite3 *db = client->db;
 	int code = sqlite3_exec(db, "PRAGMA temp_store = MEMORY", NULL, NULL, NULL);
 	for (size_t i = 0; i < sizeof of_node / sizeof *of_node; i++) {
@@ -212,7 +217,8 @@ static bool prepare(struct reader *reader, const struct read *read)
 		return false;
 	}
 	return read->sql_size < LARGEST_BLOCK &&
-	       sqlite3_prepare_v3(client->db, read->sql, (int)read->sql_size, SQLITE_PREPARE_PERSISTENT, read->statement, NULL) == SQLITE_OK &&
+	       sqlite3_prepare_v3(client->db, read->sql, (int)read->sql_size, SQLITE_PREPARE_PERSISTENT, read->statement, NULL) ==
+		       SQLITE_OK &&
 	       sqlite3_stmt_readonly(*read->statement) && sqlite3_column_count(*read->statement) > 0 &&
 	       !sqlite3_stmt_isexplain(*read->statement);
 }
@@ -230,7 +236,9 @@ static bool run(struct reader *reader, struct read *read)
 	}
 	reader->deadline = reader->client.next_look + RUN_TIME;
 	reader->answer.offset = sizeof header;
-	char *place = quorate_encode_rows(*read->statement, &reader->answer) == SQLITE_DONE ? buffer__advance(&reader->answer, sizeof(uint64_t)) : NULL;
+	int code = quorate_encode_rows(*read->statement, &reader->answer);
+	code = code == SQLITE_ROW ? sqlite3_step(*read->statement) : code;
+	char *place = code == SQLITE_DONE ? buffer__advance(&reader->answer, sizeof(uint64_t)) : NULL;
 	if (place == NULL) {
 		return false;
 	}
@@ -241,13 +249,13 @@ static bool run(struct reader *reader, struct read *read)
 	return true;
 }
 
-enum read_result quorate_engine_read(struct reader *reader, struct read *read)
+enum read_result quorate_engine_read_at(struct reader *reader, struct read *read, uint64_t version)
 {
 	OWNS(reader);
 	struct client *client = &reader->client;
 	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
 	if (!has_stack(client->memory.stack) || !has_standard_arithmetic() || !is_acceptable(&reader->replica, read) ||
-	    !quorate_replica_take_snapshot(&reader->replica)) {
+	    !quorate_replica_take_snapshot(&reader->replica, version)) {
 		return quorate_replica_is_gone(&reader->replica) ? GONE : NOT_NOW;
 	}
 	reader->read = read;
@@ -264,16 +272,30 @@ enum read_result quorate_engine_read(struct reader *reader, struct read *read)
 	} else {
 		sqlite3_finalize(*read->statement);
 		*read->statement = NULL;
-		void *smaller = reader->answer.n_pages > 1 ? realloc(reader->answer.data, LARGEST_RESULT) : NULL;
-		if (smaller != NULL) {
-			reader->answer = (struct buffer){ .data = smaller, .page_size = LARGEST_RESULT, .n_pages = 1 };
-		}
 	}
 	/* SQLite would not look at the change counter again. */
 	if (client->db != NULL && sqlite3_txn_state(client->db, NULL) != SQLITE_TXN_NONE) {
 		return GONE;
 	}
 	return is_answered ? ANSWERED : NOT_THIS;
+}
+
+/* The last answer is no longer needed. */
+void quorate_engine_reader_release(struct reader *reader)
+{
+	OWNS(reader);
+	void *smaller = reader->answer.n_pages > 1 ? malloc(LARGEST_RESULT) : NULL;
+	if (smaller != NULL) {
+		buffer__close(&reader->answer);
+		reader->answer = (struct buffer){ .data = smaller, .page_size = LARGEST_RESULT, .n_pages = 1 };
+	}
+}
+
+/* For the library of a release. */
+enum read_result quorate_engine_read(struct reader *reader, struct read *read)
+{
+	quorate_engine_reader_release(reader);
+	return quorate_engine_read_at(reader, read, 0);
 }
 
 /* The statements are finalized, and no other thread uses the reader. */

@@ -37,6 +37,11 @@ struct replica {
 
 /* state.c. Brings `told_state` up to date, and reports whether it has changed. */
 bool quorate_has_new_state(struct client *client, const struct gateway *gateway);
+/* Returns the word for HAS_SNAPSHOT, or 0. */
+uint64_t quorate_snapshot_to_tell(struct client *client, const struct gateway *gateway);
+
+/* engine/changes/versions.change. Reports whether the open transaction may have changed the main database. */
+bool quorate_has_changes(sqlite3 *db);
 
 /* arena.c. Returns NULL if the node can have none. Closing ends the node's use of it. */
 struct arena *quorate_arena_open(struct patches *patches);
@@ -57,7 +62,8 @@ uint32_t quorate_arena_slot_of(struct arena *arena, const void *page);
 enum read_result quorate_replica_open(struct replica *replica, int file, const char *name);
 void quorate_replica_close(struct replica *replica);
 bool quorate_replica_is_gone(const struct replica *replica);
-bool quorate_replica_take_snapshot(struct replica *replica);
+/* Takes that version, or for 0 the last one. */
+bool quorate_replica_take_snapshot(struct replica *replica, uint64_t version);
 /* Returns false if that of the snapshot can no longer be read. */
 bool quorate_replica_schema_version(struct replica *replica, uint32_t *version);
 /* Opens the replica of `quorate_running`. Returns a code of SQLite. */

@@ -132,16 +132,26 @@ void quorate_replica_close(struct replica *replica)
 	unmap_slot(replica->node);
 }
 
-bool quorate_replica_take_snapshot(struct replica *replica)
+bool quorate_replica_take_snapshot(struct replica *replica, uint64_t version)
 {
 	uint64_t sequence;
+	uint32_t last, page_count;
 	do {
 		if (!begin_reading(replica, &sequence)) {
 			return false;
 		}
-		replica->commit = replica->database->commit;
-		replica->page_count = replica->database->page_count;
+		last = replica->database->commit;
+		page_count = replica->database->page_count;
 	} while (!was_whole(replica, sequence));
+	uint64_t commit = version == 0 ? last : version - replica->token;
+	if (commit > last) {
+		return false;
+	}
+	/* The first page has the size. So an earlier commit had the same, or else that page of it can no longer be read. */
+	if (commit != replica->commit) {
+		replica->commit = (uint32_t)commit;
+		replica->page_count = page_count;
+	}
 	replica->has_missed = false;
 	return !quorate_replica_is_gone(replica);
 }
@@ -155,11 +165,11 @@ static bool read_page(struct replica *replica, uint32_t index, size_t offset, vo
 	for (int attempt = 0; attempt < YIELDS && leaf / BRANCH_SIZE < MOST_BRANCHES && begin_reading(replica, &sequence); attempt++) {
 		struct known_leaf found = known->index == leaf ? *known : (struct known_leaf){ .index = leaf };
 		struct shared_page page;
-		bool is_read =
-			(found.slot != 0 || read_slot(replica, replica->database->branches[leaf / BRANCH_SIZE],
-						      leaf % BRANCH_SIZE * sizeof found.slot, &found.slot, sizeof found.slot)) &&
-			read_slot(replica, found.slot, index % LEAF_SIZE * sizeof page, &page, sizeof page) && page.commit <= replica->commit &&
-			read_slot(replica, page.slot, offset, bytes, size) && !quorate_replica_is_gone(replica);
+		bool is_read = (found.slot != 0 || read_slot(replica, replica->database->branches[leaf / BRANCH_SIZE],
+							     leaf % BRANCH_SIZE * sizeof found.slot, &found.slot, sizeof found.slot)) &&
+			       read_slot(replica, found.slot, index % LEAF_SIZE * sizeof page, &page, sizeof page) &&
+			       page.commit <= replica->commit && read_slot(replica, page.slot, offset, bytes, size) &&
+			       !quorate_replica_is_gone(replica);
 		if (was_whole(replica, sequence)) {
 			/* A leaf never moves. */
 			*known = is_read ? found : *known;
@@ -183,7 +193,8 @@ static int read_file(sqlite3_file *file, void *bytes, int size, sqlite3_int64 of
 		BytePutBe32(replica->commit, memcpy(header, replica->version, sizeof replica->version));
 		return SQLITE_OK;
 	}
-	if (offset % SLOT_SIZE + size > SLOT_SIZE || !read_page(replica, (uint32_t)(offset / SLOT_SIZE), (size_t)(offset % SLOT_SIZE), bytes, (size_t)size)) {
+	if (offset % SLOT_SIZE + size > SLOT_SIZE ||
+	    !read_page(replica, (uint32_t)(offset / SLOT_SIZE), (size_t)(offset % SLOT_SIZE), bytes, (size_t)size)) {
 		replica->has_missed = true;
 		return SQLITE_IOERR_READ;
 	}

@@ -1,4 +1,5 @@
-/* The file in memory that has the pages of a node, for readers in any process of its machine. src/embedded/node/reader/README.md is the design.
+/* The file in memory that has the pages of a node, for readers in any process of its machine. src/embedded/node/reader/README.md is the
+ * design.
  *
  * It is an array of slots, and slot 0 is the node's. Only the node's loop writes. */
 #ifndef QUORATE_SHARED_H
@@ -27,8 +28,8 @@ struct shared_node {
 	/* The pages have all entries of the log up to this one. */
 	_Atomic uint64_t applied;
 	_Atomic uint32_t first_database;
-	/* struct robust_list_head of Linux, and its only entry, which leads to `owner`. An out-of-memory kill may free the private memory of
-	 * a process before the kernel has read this. */
+	/* struct robust_list_head of Linux, and its only entry, which leads to `owner`. An out-of-memory kill may free the private memory
+	 * of a process before the kernel has read this. */
 	struct futex_list {
 		void *first;
 		long futex_offset;
@@ -47,6 +48,7 @@ struct shared_page {
 #define BRANCH_SIZE (SLOT_SIZE / sizeof(uint32_t))
 #define MOST_BRANCHES 512
 
+/* A version of a database is the sum of its token and a commit. */
 struct shared_database {
 	/* Random, and 0 once the database is deleted or replaced by a snapshot. The slot may then be used for anything. */
 	_Atomic uint64_t token;

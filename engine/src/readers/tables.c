@@ -15,6 +15,7 @@ struct page_table {
 	const char *name;
 	/* No later page has a slot. */
 	uint32_t last_page;
+	_Atomic uint64_t version;
 };
 
 struct page_table *quorate_table_open(struct patches *patches, const char *name)
@@ -47,9 +48,15 @@ static struct shared_node *node_of(struct page_table *table)
 	return quorate_arena_at(table->arena, 0);
 }
 
+uint64_t quorate_table_version(const struct page_table *table)
+{
+	return table == NULL ? 0 : table->version;
+}
+
 void quorate_table_lock(struct page_table *table)
 {
 	if (table != NULL) {
+		table->version = 0;
 		node_of(table)->sequence++;
 		atomic_thread_fence(memory_order_release);
 	}
@@ -59,6 +66,7 @@ void quorate_table_unlock(struct page_table *table)
 {
 	if (table != NULL) {
 		node_of(table)->sequence++;
+		table->version = table->database == NULL ? 0 : table->database->token + table->database->commit;
 	}
 }
 

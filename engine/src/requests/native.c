@@ -133,7 +133,7 @@ int quorate_run_step(struct raft_io_async_work *work)
 	return quorate_step(client, work);
 }
 
-size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[3])
+size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[MOST_REPORTED])
 {
 	size_t count = 0;
 	if (quorate_has_new_state(client, gateway)) {
@@ -163,6 +163,11 @@ size_t quorate_report(struct client *client, const struct gateway *gateway, stru
 		header->extra |= HAS_SHARED_COMMIT;
 		words[count++] = client->writer.shared;
 		client->writer.shared = 0;
+	}
+	uint64_t snapshot = quorate_snapshot_to_tell(client, gateway);
+	if (snapshot != 0) {
+		header->extra |= HAS_SNAPSHOT;
+		words[count++] = snapshot;
 	}
 	return count;
 }
@@ -204,7 +209,7 @@ bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
 	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
 		return false;
 	}
-	uint64_t words[3];
+	uint64_t words[MOST_REPORTED];
 	size_t count = quorate_report(client, &connection->gateway, header, words), body = buffer->offset - sizeof *header;
 	if (buffer__advance(buffer, count * sizeof *words) == NULL) {
 		return false;

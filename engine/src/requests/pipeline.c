@@ -28,7 +28,7 @@
 #define INPUT_SIZE (64 << 10)
 #define OUTPUT_SIZE (64 << 10)
 #define LONGEST_ANSWER (16 << 10)
-#define FULL_OUTPUT (OUTPUT_SIZE - LONGEST_ANSWER - 7 * sizeof(uint64_t))
+#define FULL_OUTPUT (OUTPUT_SIZE - LONGEST_ANSWER - (4 + MOST_REPORTED) * sizeof(uint64_t))
 /* The milliseconds for which a thread waits for the next request. */
 #define LINGER 5
 
@@ -106,7 +106,7 @@ static void answer(struct run *run, uint8_t type, uint8_t schema, const uint64_t
 	struct message header = { .type = type, .schema = schema };
 	size_t size = body->offset - sizeof header;
 	char *start = run->output + run->output_size, *place = start + sizeof header;
-	uint64_t report[3];
+	uint64_t report[MOST_REPORTED];
 	size_t reported = quorate_report(run->client, &run->connection->gateway, &header, report);
 	for (size_t i = 0; i < reported; i++) {
 		uint64__encode(&report[i], &place);

@@ -38,8 +38,9 @@ int quorate_step(struct client *client, struct raft_io_async_work *work);
 int quorate_run_step(struct raft_io_async_work *work);
 /* In place of a write that has yet to ask for the lock. Spools the parked results in its way, and has it begin again. */
 int quorate_run_before_lock(struct raft_io_async_work *work);
+#define MOST_REPORTED 4
 /* Sets `extra` in the header of an answer, and returns how many of `words` go before its body. */
-size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[3]);
+size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[MOST_REPORTED]);
 /* Does the same to the answer that the loop is about to write. Returns false if there is no memory. */
 bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer);
 

@@ -221,6 +221,7 @@ static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
 		return SQLITE_BUSY_SNAPSHOT;
 	}
 	int code = vfsMainFileShmLock(base, first, count, flags);
+	note_version(file, flags, code);
 	return_if_unlocked(file);
 	return code;
 }

@@ -12,6 +12,7 @@ use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::net::call::Call;
 use crate::net::replica::{LocalAnswer, LocalQuery};
+use crate::net::socket::Idle;
 use crate::sql::Writes;
 
 /// The most bytes of a request that is tried locally.
@@ -23,8 +24,10 @@ impl DqliteSession {
             && statement.id.is_some()
             && statement.kind.facts.writes == Writes::Nothing
             && !statement.kind.pragma
-            && self.channel.is_plain()
-            && !self.transaction.is_open()
+            && match self.transaction.is_open() {
+                true => self.channel.snapshot().is_some() && !self.transaction.is_aborted(),
+                false => self.channel.is_plain(),
+            }
             && self.is_idle()
     }
 
@@ -46,6 +49,11 @@ impl DqliteSession {
         else {
             return false;
         };
+        let snapshot = self.channel.snapshot();
+        // A transaction ends with its session, and its next statement has to say so.
+        if snapshot.is_some() && self.channel.idle() != Idle::Ready {
+            return false;
+        }
         let Some(local) = self.local.as_deref_mut() else {
             return false;
         };
@@ -56,7 +64,7 @@ impl DqliteSession {
             return false;
         };
         let mut sufficient_entry = None;
-        if let Some((bound, floor)) = &local.shared.staleness {
+        if let (Some((bound, floor)), None) = (&local.shared.staleness, snapshot) {
             let (time, mark) = (reader.time(), floor.mark());
             let is_recent = |last: &Question| u128::from(time - last.time) < bound.as_nanos();
             sufficient_entry =
@@ -74,8 +82,9 @@ impl DqliteSession {
             request: &local.request,
             trusts_lease: local.shared.trusts_lease,
             sufficient_entry,
+            snapshot,
         };
-        match reader.read(&query, call) {
+        let is_answered = match reader.read(&query, call) {
             // The node would send the rows in smaller parts.
             LocalAnswer::Rows(rows)
                 if rows.len() - Header::SIZE <= self.channel.max_message as usize =>
@@ -90,9 +99,11 @@ impl DqliteSession {
             LocalAnswer::Rows(_) | LocalAnswer::AskNode => false,
             LocalAnswer::Gone => {
                 local.reader = None;
-                false
+                return false;
             }
-        }
+        };
+        reader.release();
+        is_answered
     }
 
     /// Notes that the first response to a statement has been received.

@@ -78,6 +78,7 @@ from_header! {
     REQUEST_RESUME: u8,
     REQUEST_DROP_ROWS: u8,
     IS_PARKED: u16,
+    HAS_SNAPSHOT: u16,
     TYPE_SIZED_TEXT: u8,
     HAS_DECLARED_TYPES: u64,
     NO_ENTRY: u64,

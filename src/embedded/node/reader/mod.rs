@@ -47,23 +47,28 @@ extern "C" fn has_ended(call: &Call<'_>) -> bool {
 struct Functions {
     open: unsafe extern "C" fn(c_int, *const c_char, &mut *mut c_void) -> c_int,
     close: unsafe extern "C" fn(*mut c_void),
-    read: unsafe extern "C" fn(*mut c_void, &mut RawRead<'_>) -> c_int,
+    read: unsafe extern "C" fn(*mut c_void, &mut RawRead<'_>, u64) -> c_int,
+    release: unsafe extern "C" fn(*mut c_void),
     time: unsafe extern "C" fn() -> u64,
     finalize: unsafe extern "C" fn(*mut c_void) -> c_int,
 }
 
-impl Functions {
-    /// Returns `None` if this process has no engine, or one of an earlier release.
-    fn get(call: &Call<'_>) -> Option<Functions> {
-        static FOUND: Mutex<Option<Option<Functions>>> = Mutex::new(None);
-        if let Some(found) = *FOUND.try_lock()? {
-            return found;
-        }
-        // On a thread of its own, because that of the program may have a small stack.
-        let load = || Ok(*FOUND.lock().get_or_insert_with(Functions::look_up));
-        start_within(call, load).ok()?
-    }
+/// Functions of the engine, once they were looked up. They are missing if this process has no engine, or one of an earlier release.
+pub(super) type Found<T> = Mutex<Option<Option<T>>>;
 
+pub(super) fn look_up_once<T: Copy + Send>(
+    found: &'static Found<T>,
+    look_up: fn() -> Option<T>,
+    call: &Call<'_>,
+) -> Option<T> {
+    if let Some(found) = *found.try_lock()? {
+        return found;
+    }
+    // On a thread of its own, because that of the program may have a small stack.
+    start_within(call, move || Ok(*found.lock().get_or_insert_with(look_up))).ok()?
+}
+
+impl Functions {
     fn look_up() -> Option<Functions> {
         let library = Library::open_for_reading()?;
         // SAFETY: the types are those of `reader.c` and `sqlite3.h`, and the library is never unloaded.
@@ -71,7 +76,8 @@ impl Functions {
             Some(Functions {
                 open: *library.get(b"quorate_engine_reader_open\0").ok()?,
                 close: *library.get(b"quorate_engine_reader_close\0").ok()?,
-                read: *library.get(b"quorate_engine_read\0").ok()?,
+                read: *library.get(b"quorate_engine_read_at\0").ok()?,
+                release: *library.get(b"quorate_engine_reader_release\0").ok()?,
                 time: *library.get(b"quorate_engine_time\0").ok()?,
                 finalize: *library.get(b"sqlite3_finalize\0").ok()?,
             })
@@ -123,7 +129,8 @@ impl Replica for SharedPages {
             Some(file) => file,
             None => Arc::new(Own::new((self.fetch)(call)?)),
         };
-        let functions = Functions::get(call)?;
+        static FOUND: Found<Functions> = Mutex::new(None);
+        let functions = look_up_once(&FOUND, Functions::look_up, call)?;
         let mut handle = ptr::null_mut();
         // SAFETY: the name ends with a NUL, and the reader keeps the file open.
         let result = unsafe { (functions.open)(file.as_raw_fd(), name.as_ptr(), &mut handle) };
@@ -200,7 +207,7 @@ impl Reader for PageReader {
             answer_size: 0,
         };
         // SAFETY: the reader is open, the statement is null or one of it, and the other pointers outlive the call.
-        let result = unsafe { function(reader, &mut read) };
+        let result = unsafe { function(reader, &mut read, query.snapshot.unwrap_or(0)) };
         let (answer, size) = (read.answer, read.answer_size);
         if matches!(result, ANSWERED | NOT_THIS) {
             statement.attempts.note(result == ANSWERED);
@@ -211,6 +218,11 @@ impl Reader for PageReader {
             GONE => LocalAnswer::Gone,
             _ => LocalAnswer::AskNode,
         }
+    }
+
+    fn release(&mut self) {
+        // SAFETY: the reader is open, and `&mut self` shows that its last answer is no longer borrowed.
+        unsafe { (self.functions.release)(self.handle.as_ptr()) }
     }
 
     fn time(&self) -> u64 {
