@@ -140,6 +140,9 @@
 #define WANTS_TYPES "/* with declared types */"
 #define TYPE_SEPARATOR 0x1f
 
+/* The bytes of a call of a program's function, or of its answer, that fit a mailbox (mailbox.c). */
+#define MAILBOX_SIZE 16376
+
 /* Between nodes. */
 
 /* 2^62. A previous index from here on names no entry: the heartbeat asks a voter to confirm the leader (lease.c). */

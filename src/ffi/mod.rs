@@ -67,6 +67,7 @@ mod copy;
 mod credentials;
 mod error;
 mod hook;
+mod mailbox;
 mod node;
 mod nodes;
 mod notice;

@@ -33,6 +33,7 @@ const SOURCES: &[&str] = &[
     "batch",
     "steps",
     "pending",
+    "mailbox",
     "copy",
     "notice",
     "notification",
@@ -402,6 +403,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
         "quorate_config_set_binary_types",
         "the model knows no command tags and no bytes of the server: raw.c",
+    ),
+    (
+        "quorate_mailbox_",
+        "only the Python package has user-defined functions: test_function_calls.py",
     ),
     (
         "quorate_pending_",

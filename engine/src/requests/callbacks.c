@@ -4,7 +4,10 @@
  * address does so. The other end is quorate/sqlite3/_callbacks.py, which has the same numbers.
  *
  * A call is a `struct call` and its values, an answer is one value. A value is a `struct datum`, and the bytes of a text or a
- * blob. Numbers are in the order of the machine. */
+ * blob. Numbers are in the order of the machine.
+ *
+ * While the program listens to its mailbox (mailbox.c), both go through that. An answer that does not fit leaves its datum there, and
+ * takes the socket as a whole. */
 #include "node.h"
 #include "requests/requests.h"
 
@@ -51,6 +54,8 @@ static void hang_up(struct callbacks *callbacks)
 		close(callbacks->socket);
 	}
 	callbacks->has_socket = false;
+	quorate_engine_mailbox_close(callbacks->mailbox);
+	callbacks->mailbox = NULL;
 }
 
 /* Sends or receives all of the bytes. After a failure, the socket is closed. */
@@ -105,6 +110,29 @@ static sqlite3_str *begin_call(enum method method, void *function, uint64_t run)
 	return message;
 }
 
+static bool has_bytes(const struct datum *value)
+{
+	return !IN(value->type, SQLITE_NULL, SQLITE_INTEGER, SQLITE_FLOAT);
+}
+
+/* Waits for the answer to the call in the mailbox, and returns its bytes. With NULL, the socket has the answer, or is closed. */
+static const char *collect(struct client *client, struct datum *answer)
+{
+	struct callbacks *callbacks = &client->callbacks;
+	const char *start;
+	while ((start = quorate_mailbox_answer(callbacks->mailbox, LOOK_INTERVAL)) == NULL) {
+		struct pollfd socket = { .fd = callbacks->socket, .events = POLLRDHUP };
+		if (poll(&socket, 1, 0) > 0 || quorate_must_stop(client)) {
+			hang_up(callbacks);
+			return NULL;
+		}
+	}
+	memcpy(answer, start, sizeof *answer);
+	/* The compiler must not read the size from the shared memory again. */
+	atomic_signal_fence(memory_order_seq_cst);
+	return has_bytes(answer) && answer->size > MAILBOX_SIZE - sizeof *answer ? NULL : start + sizeof *answer;
+}
+
 /* Sends and frees a call, and receives its answer. The caller frees `bytes`.
  *
  * SQLite also ends an aggregate when the node's loop drops its statement. The loop must not wait, so that call fails. */
@@ -113,22 +141,30 @@ static bool ask(sqlite3_str *message, struct datum *answer, char **bytes)
 	struct client *client = quorate_running;
 	bool is_sent =
 		client != NULL && sqlite3_str_errcode(message) == SQLITE_OK && !quorate_must_stop(client) && quorate_await_commits(client);
+	const char *collected = NULL;
 	if (is_sent) {
 		uint64_t size = (uint64_t)sqlite3_str_length(message) - sizeof(struct call);
 		memcpy(sqlite3_str_value(message), &size, sizeof size);
-		is_sent = transfer(client, true, sqlite3_str_value(message), size + sizeof(struct call));
+		if (quorate_mailbox_call(client->callbacks.mailbox, sqlite3_str_value(message), size + sizeof(struct call))) {
+			collected = collect(client, answer);
+		} else {
+			is_sent = transfer(client, true, sqlite3_str_value(message), size + sizeof(struct call));
+		}
 	}
 	sqlite3_free(sqlite3_str_finish(message));
 	*bytes = NULL;
-	if (!is_sent || !transfer(client, false, answer, sizeof *answer)) {
+	if (!is_sent || (collected == NULL && !transfer(client, false, answer, sizeof *answer))) {
 		return false;
 	}
-	if (answer->type == SQLITE_NULL || answer->type == SQLITE_INTEGER || answer->type == SQLITE_FLOAT) {
+	if (!has_bytes(answer)) {
 		return true;
 	}
 	*bytes = answer->size < INT32_MAX ? sqlite3_malloc64(answer->size + 1) : NULL;
 	if (*bytes == NULL) {
 		hang_up(&client->callbacks);
+	} else if (collected != NULL) {
+		memcpy(*bytes, collected, answer->size);
+		return true;
 	}
 	return transfer(client, false, *bytes, answer->size);
 }
@@ -218,6 +254,24 @@ static void on_rollback(void *argument)
 	}
 }
 
+/* Sends the file of a new mailbox with the secret, and returns how many bytes of that have gone. The program may ignore the file. */
+static size_t offer_mailbox(struct callbacks *callbacks, void *secret, size_t size)
+{
+	int file;
+	if (!callbacks->has_socket || (callbacks->mailbox = quorate_mailbox_create(&file)) == NULL) {
+		return 0;
+	}
+	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof file)] = { 0 };
+	struct iovec bytes = { secret, size };
+	struct msghdr message = { .msg_iov = &bytes, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control };
+	struct cmsghdr *rights = CMSG_FIRSTHDR(&message);
+	*rights = (struct cmsghdr){ .cmsg_len = CMSG_LEN(sizeof file), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS };
+	memcpy(CMSG_DATA(rights), &file, sizeof file);
+	ssize_t sent = sendmsg(callbacks->socket, &message, MSG_NOSIGNAL);
+	close(file);
+	return sent < 0 ? 0 : (size_t)sent;
+}
+
 /* quorate_callback_socket(name, secret) connects to the program, and proves itself with the secret. */
 static void dial(sqlite3_context *context, int count, sqlite3_value **arguments)
 {
@@ -237,8 +291,9 @@ static void dial(sqlite3_context *context, int count, sqlite3_value **arguments)
 	if (callbacks->has_socket && connect(callbacks->socket, (struct sockaddr *)&address, size) != 0) {
 		hang_up(callbacks);
 	}
-	void *secret = (void *)sqlite3_value_blob(arguments[1]);
-	if (!transfer(client, true, secret, (size_t)sqlite3_value_bytes(arguments[1]))) {
+	char *secret = (char *)sqlite3_value_blob(arguments[1]);
+	size_t whole = (size_t)sqlite3_value_bytes(arguments[1]), sent = offer_mailbox(callbacks, secret, whole);
+	if (!transfer(client, true, sent == 0 ? secret : secret + sent, whole - sent)) {
 		sqlite3_result_error(context, "the node cannot reach the program, which may be in another network namespace", -1);
 	}
 }

@@ -3,6 +3,7 @@
 #define QUORATE_CLIENT_H
 
 #include "common.h"
+#include "requests/mailbox.h"
 #include "requests/parked.h"
 #include "requests/sessions.h"
 #include "requests/writers.h"
@@ -14,6 +15,8 @@
 struct callbacks {
 	int socket;
 	bool has_socket;
+	/* It may be NULL. */
+	struct mailbox *mailbox;
 	/* Whether a collation has failed in a write of the open transaction. */
 	bool refuses_commit;
 	/* The runs of aggregates so far. */

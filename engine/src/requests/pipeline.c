@@ -61,6 +61,7 @@ static void settle(struct run *run)
 	run->settled = quorate_now();
 	run->is_withheld = run->output_size > 0 && !quorate_may_answer(run->client);
 	if (run->output_size > 0 && !run->is_withheld) {
+		quorate_mailbox_dismiss(run->client->callbacks.mailbox);
 		ssize_t sent = send(run->socket, run->output, run->output_size, MSG_NOSIGNAL | MSG_DONTWAIT);
 		if (sent < 0 && errno != EAGAIN && errno != EINTR) {
 			quorate_hang_up(run->client);

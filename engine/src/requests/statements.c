@@ -112,6 +112,7 @@ void quorate_run_statement(struct client *client)
 	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
 	quorate_running = client;
 	client->run(client->work);
+	quorate_mailbox_dismiss(client->callbacks.mailbox);
 	quorate_review_deletion(client);
 	if (client->callbacks.next.name != NULL) {
 		quorate_callbacks_define(client, db);

@@ -81,6 +81,7 @@ from_header! {
     HAS_SNAPSHOT: u16,
     TYPE_SIZED_TEXT: u8,
     HAS_DECLARED_TYPES: u64,
+    MAILBOX_SIZE: usize,
     NO_ENTRY: u64,
     HAS_NO_LOG: u64,
     NAMES_PEER: u64,

@@ -1,24 +1,22 @@
-"""The functions, aggregates and collations of a program, which the node of a directory calls back over a Unix socket.
+"""The functions, aggregates and collations of a program, which the node of a directory calls back: see `_link`.
 
-The other end is engine/src/requests/callbacks.c, which describes the messages. The node stays in its own process,
-and each connection has its own functions, in whichever process it is.
+The node stays in its own process, and each connection has its own functions, in whichever process it is.
 
-A thread reads the socket, and passes each call to the thread that waits for the statement. Under gevent, it
-makes the call itself. After the exit handlers no other thread runs, and the one that waits reads the socket.
+A thread reads the socket, and passes each call to the thread that waits for the statement, which then takes the next calls from
+the mailbox. Under gevent, the first thread makes all calls itself.
+After the exit handlers no other thread runs, and the one that waits reads the socket.
 """
 
 from __future__ import annotations
 
 import enum
-import hmac
 import operator
 import os
 import select
 import socket
-import struct
 import threading
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from functools import partial
@@ -32,6 +30,7 @@ from quorate._errors import Error, NotSupportedError, OperationalError, Outcome,
 from quorate._interrupt import ConnectionLock, raise_later
 from quorate._statements import changes_session, read
 from quorate.sqlite3._exceptions import NO_MEMORY, TOO_BIG
+from quorate.sqlite3._link import HEAD, NULL, Mailbox, accept, decode, encode, encode_failure, receive, send
 
 T = TypeVar("T")
 
@@ -41,9 +40,7 @@ class Kind(enum.IntEnum):
 
 
 _DEFINED, _CALL, _STEP, _FINALIZE, _VALUE, _INVERSE, _COMPARE = range(7)
-_FAILURE, _INTEGER, _FLOAT, _TEXT, _BLOB, _NULL = range(6)
 _METHODS = {_STEP: "step", _FINALIZE: "finalize", _VALUE: "value", _INVERSE: "inverse"}
-_HEAD, _WHOLE, _REAL = struct.Struct("=4Q"), struct.Struct("=2q"), struct.Struct("=qd")
 _SOCKET_PREFIX = "\0quorate-callbacks-"
 _MARK = "PRAGMA quorate_callbacks = 1"
 _SQLITE_DETERMINISTIC = 0x800
@@ -53,6 +50,8 @@ _UNANSWERED = (1, 9)
 _END_TIMEOUT = 1.0
 _LOOK_FOR = 0.001
 _Served = tuple["weakref.ref[Callbacks]", ConnectionLock, socket.socket]
+# The method, the function, the run of an aggregate, and the values.
+_Call = tuple[int, int, int, bytes]
 _NO_NODE = (
     "user-defined functions need an embedded database without a cluster, or :memory:, and work only on quorate's "
     "own engine: compute the value in Python and pass it as a parameter"
@@ -92,7 +91,11 @@ class Definition(NamedTuple):
 
 
 class _Failed(Exception):
-    """A function has raised. The argument is sqlite3's message."""
+    """A collation has raised."""
+
+    def __init__(self, message: str, cause: BaseException) -> None:
+        super().__init__(message)
+        self.__cause__ = cause
 
 
 class Callbacks:
@@ -111,6 +114,7 @@ class Callbacks:
         self._aggregates: dict[int, Any] = {}
         # None while the node's connection may lack the functions.
         self._socket: socket.socket | None = None
+        self._mailbox: Mailbox | None = None
         self._reader: threading.Thread | None = None
         self._code: int | None = None
         self._was_called = False
@@ -211,7 +215,7 @@ class Callbacks:
                 if error.code != 1:
                     raise
                 raise _not_supported(_NO_NODE if "no such function" in str(error) else str(error)) from None
-            self._socket, self.is_cut_off = _accept(listener, secret), False
+            (self._socket, self._mailbox), self.is_cut_off = accept(listener, secret, native._time_left()), False
         self._aggregates.clear()
         try:
             served = weakref.ref(self), native._turn, self._socket
@@ -254,58 +258,62 @@ class Callbacks:
 
     def _hang_up(self) -> None:
         link, self._socket, self.is_cut_off = self._socket, None, True
+        self._mailbox = None
         if link is not None:
             with suppress(OSError):
                 link.shutdown(socket.SHUT_RDWR)
 
-    def _answer(self, method: int, number: int, run: int, values: bytes) -> bytes:
-        if method == _DEFINED:
-            self._code = run
-            return _encode(None)
+    def _answer(self, turn: ConnectionLock, link: socket.socket, call: _Call) -> bytes | None:
+        """Make a call of the socket. Return its answer if that is yet to be sent."""
         self._was_called = True
+        mailbox, outer = self._mailbox, _serving.set((*serving(), self))
         try:
-            if _gevent.gevent:
-                return self._context.copy().run(self._call, method, number, run, values)
-            return self._call(method, number, run, values)
-        except _Failed as failure:
-            if isinstance(cause := failure.__cause__, Exception):
-                report(cause, getattr(self._definitions.get(number), "function", None))
-            elif cause is not None:
-                # Ctrl-C, or the exit of a signal handler.
-                raise_later(cause)
-            # SQLite reports the first error. That of a collation it does not know.
-            self._raised = self._raised or (failure if method == _COMPARE else failure.__cause__)
-            return _with_bytes(_FAILURE, str(failure).encode())
+            answer = self._call(*call)
+            if mailbox is None or turn.is_cancelled:
+                return answer
+            if not mailbox.converse(link, answer, turn.handle, self._call):
+                self._hang_up()
+            return None
+        except BaseException:
+            # A signal handler has raised between a call and its answer.
+            self._hang_up()
+            raise
+        finally:
+            _serving.reset(outer)
 
     def _call(self, method: int, number: int, run: int, values: bytes) -> bytes:
-        outer = _serving.set((*serving(), self))
-        name, problem = _METHODS.get(method), "raised error"
+        name, problem = None, "raised error"
         try:
-            function, arguments = self._definitions[number].function, _decode(values)
+            function = self._definitions[number].function
+            if method == _CALL:
+                return encode(function(*decode(values)))
             if method == _COMPARE:
-                order = operator.index(function(*arguments))
-                return _encode((order > 0) - (order < 0))
-            if name is None:
-                return _encode(function(*arguments))
+                order = operator.index(function(*decode(values)))
+                return encode((order > 0) - (order < 0))
             if method == _STEP and run not in self._aggregates:
                 name = "__init__"
                 self._aggregates[run] = function()
-                name = "step"
+            name = _METHODS[method]
             aggregate = self._aggregates.pop(run, None) if method == _FINALIZE else self._aggregates.get(run)
             if aggregate is None:
                 # As in sqlite3, an aggregate of no rows is NULL, and a window without rows is asked for its value.
-                return _encode(function().value() if method == _VALUE else None)
+                return encode(function().value()) if method == _VALUE else NULL
             problem = problem if hasattr(aggregate, name) else "not defined"
-            result = getattr(aggregate, name)(*arguments)
-            return _encode(result if method in (_FINALIZE, _VALUE) else None)
+            result = getattr(aggregate, name)(*decode(values))
+            return encode(result) if method in (_FINALIZE, _VALUE) else NULL
         except BaseException as error:
-            if isinstance(error, (OverflowError, MemoryError)) and method != _COMPARE:
-                raise _Failed(TOO_BIG if isinstance(error, OverflowError) else NO_MEMORY) from error
             what = "collation" if method == _COMPARE else "function"
-            text = f"aggregate's '{name}' method {problem}" if name else f"{what} raised exception"
-            raise _Failed(f"user-defined {text}") from error
-        finally:
-            _serving.reset(outer)
+            text = "user-defined " + (f"aggregate's '{name}' method {problem}" if name else f"{what} raised exception")
+            if isinstance(error, (OverflowError, MemoryError)) and method != _COMPARE:
+                text = TOO_BIG if isinstance(error, OverflowError) else NO_MEMORY
+            if isinstance(error, Exception):
+                report(error, getattr(self._definitions.get(number), "function", None))
+            else:
+                # Ctrl-C, or the exit of a signal handler.
+                raise_later(error)
+            # SQLite reports the first error. That of a collation it does not know.
+            self._raised = self._raised or (_Failed(text, error) if method == _COMPARE else error)
+            return encode_failure(text)
 
 
 def _identity(one: Definition) -> tuple[bytes, int | None]:
@@ -325,25 +333,12 @@ def _cancelled(answer: Error) -> OperationalError:
     return error
 
 
-def _accept(listener: socket.socket, secret: bytes) -> socket.socket:
-    """Return the connection of the node, which waits with the secret. Any process could have dialled the name."""
-    listener.setblocking(False)
-    while True:
-        link, _ = listener.accept()
-        link.setblocking(False)
-        with suppress(OSError):
-            if hmac.compare_digest(link.recv(len(secret)), secret):
-                link.setblocking(True)
-                return link
-        link.close()
-
-
 def _serve(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
     """Answer calls until the node's connection ends. A function may refer to the program's connection, so this thread holds
     none while it waits."""
     with suppress(OSError), link, link.makefile("rb") as stream:
-        while len(head := stream.read(_HEAD.size)) == _HEAD.size:
-            size, method, number, run = _HEAD.unpack(head)
+        while len(head := stream.read(HEAD.size)) == HEAD.size:
+            size, method, number, run = HEAD.unpack(head)
             if len(values := stream.read(size)) < size or reference() is None:
                 break
             reply = partial(_reply, reference, turn, link, (method, number, run, values))
@@ -361,8 +356,8 @@ def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link
     calls.register(link, select.POLLIN)
     if calls.poll(_LOOK_FOR * 1000):
         try:
-            size, method, number, run = _HEAD.unpack(_receive(link, _HEAD.size))
-            values = _receive(link, size)
+            size, method, number, run = HEAD.unpack(receive(link, HEAD.size))
+            values = receive(link, size)
         except OSError:
             link.close()
             if (callbacks := reference()) is not None and callbacks._socket is link:
@@ -372,55 +367,22 @@ def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link
     turn.post(partial(_serve_in_turn, reference, turn, link))
 
 
-def _receive(link: socket.socket, size: int) -> bytes:
-    found = bytearray()
-    while len(found) < size:
-        if not (part := link.recv(min(size - len(found), 1 << 16))):
-            raise ConnectionResetError
-        found += part
-    return bytes(found)
-
-
-def _reply(
-    reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket, call: tuple[int, int, int, bytes]
-) -> None:
+def _reply(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket, call: _Call) -> None:
     if (callbacks := reference()) is None or callbacks._socket is not link:
         return
-    answer = callbacks._answer(*call)
+    answer: bytes | None = NULL
+    if call[0] == _DEFINED:
+        callbacks._code = call[2]
+    elif _gevent.gevent:
+        answer = callbacks._context.copy().run(callbacks._answer, turn, link, call)
+    else:
+        answer = callbacks._answer(turn, link, call)
+    if answer is None:
+        return
     if turn.is_cancelled:
         # With an answer, the node could still commit the statement.
         callbacks._hang_up()
         return
     # The answer lets the program go on, and it may drop its connection before this thread runs again.
     del callbacks
-    with suppress(OSError):
-        link.sendall(answer, socket.MSG_NOSIGNAL)
-
-
-def _decode(values: bytes) -> Iterator[Any]:
-    at = 0
-    while at < len(values):
-        kind, number = _WHOLE.unpack_from(values, at)
-        if kind == _FLOAT:
-            yield _REAL.unpack_from(values, at)[1]
-        elif kind in (_TEXT, _BLOB):
-            content = values[at + _WHOLE.size : at + _WHOLE.size + number]
-            at += number
-            yield content.decode() if kind == _TEXT else content
-        else:
-            yield number if kind == _INTEGER else None
-        at += _WHOLE.size
-
-
-def _encode(value: Any) -> bytes:
-    if isinstance(value, int) and not -(2**63) <= value < 2**63:
-        raise OverflowError("Python int too large to convert to SQLite INTEGER")
-    if value is None or isinstance(value, int):
-        return _WHOLE.pack(_NULL if value is None else _INTEGER, value or 0)
-    if isinstance(value, float):
-        return _REAL.pack(_FLOAT, value)
-    return _with_bytes(_TEXT, value.encode()) if isinstance(value, str) else _with_bytes(_BLOB, bytes(memoryview(value)))
-
-
-def _with_bytes(kind: int, content: bytes) -> bytes:
-    return _WHOLE.pack(kind, len(content)) + content
+    send(link, answer)
