@@ -5,6 +5,7 @@
 #include "common.h"
 #include "requests/mailbox.h"
 #include "requests/parked.h"
+#include "requests/polling.h"
 #include "requests/sessions.h"
 #include "requests/writers.h"
 
@@ -112,6 +113,7 @@ struct client {
 	struct run *pipeline;
 	bool has_sent_rows;
 	struct unsent *unsent;
+	struct polling polling;
 	/* turns.c: when the turn began, and at how many ticks of the clock its current request was seen running. */
 	struct turn {
 		uint64_t began, last_tick, ticks;
