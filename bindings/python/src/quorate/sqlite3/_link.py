@@ -87,9 +87,12 @@ def accept(listener: socket.socket, secret: bytes, timeout: int) -> tuple[socket
 
 
 def send(link: socket.socket, answer: bytes) -> None:
-    # If the node has hung up, the statement has its error.
-    with suppress(OSError):
+    try:
         link.sendall(answer, socket.MSG_NOSIGNAL)
+    except OSError as error:
+        # If the node has hung up, the statement has its error. The TimeoutError of a signal handler has no number.
+        if error.errno is None:
+            raise
 
 
 def receive(link: socket.socket, size: int) -> bytes:
