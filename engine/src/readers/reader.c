@@ -59,6 +59,7 @@ struct reader {
 	uint64_t deadline;
 	/* The last commit at which the schema was looked at, and its version then. */
 	uint32_t checked_commit, schema_version;
+	bool has_schema;
 };
 
 EXPORTED enum read_result quorate_engine_reader_open(int file, const char *name, struct reader **opened);
@@ -149,7 +150,7 @@ static bool restrict_connection(struct client *client)
 	sqlite3_limit(db, SQLITE_LIMIT_COMPOUND_SELECT, 100);
 	sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000);
 	sqlite3_progress_handler(db, INSTRUCTIONS, on_progress, client);
-	return (code | sqlite3_set_authorizer(db, authorize, client)) == SQLITE_OK;
+	return code == SQLITE_OK;
 }
 
 /* A coroutine's stack is of unknown size. */
@@ -178,26 +179,34 @@ static bool is_acceptable(const struct replica *replica, const struct read *read
 	       replica->node->applied >= read->sufficient_entry;
 }
 
+/* SQLite goes on without statistics that it could not read, and would plan otherwise than the node from then on. */
+static bool load_schema(struct reader *reader)
+{
+	struct client *client = &reader->client;
+	reader->deadline = client->next_look + PREPARE_TIME;
+	if (client->db == NULL && (quorate_replica_connect(&client->db) != SQLITE_OK || !restrict_connection(client))) {
+		sqlite3_close(client->db);
+		client->db = NULL;
+		return false;
+	}
+	sqlite3_set_authorizer(client->db, NULL, NULL);
+	int code = sqlite3_exec(client->db, "PRAGMA writable_schema = RESET; SELECT 1 FROM sqlite_master LIMIT 0", NULL, NULL, NULL);
+	/* This has each statement prepared again. */
+	code |= sqlite3_set_authorizer(client->db, authorize, client);
+	return code == SQLITE_OK && !client->is_gone && !reader->replica.has_missed;
+}
+
 /* SQLite notices a new schema only in a statement that reads a table, which one on a view need not. */
 static bool follow_schema(struct reader *reader)
 {
 	uint32_t version = reader->schema_version;
-	sqlite3 *db = reader->client.db;
 	if (reader->checked_commit != reader->replica.commit && !quorate_replica_schema_version(&reader->replica, &version)) {
 		return false;
 	}
-	if (db != NULL && version != reader->schema_version) {
-		sqlite3_set_authorizer(db, NULL, NULL);
-		reader->deadline = reader->client.next_look + PREPARE_TIME;
-		int code = sqlite3_exec(db, "PRAGMA writable_schema = RESET", NULL, NULL, NULL);
-		/* This has each statement prepared again. */
-		if ((code | sqlite3_set_authorizer(db, authorize, &reader->client)) != SQLITE_OK) {
-			return false;
-		}
-	}
+	reader->has_schema = (reader->has_schema && version == reader->schema_version) || load_schema(reader);
 	reader->checked_commit = reader->replica.commit;
 	reader->schema_version = version;
-	return true;
+	return reader->has_schema;
 }
 
 /* A program may round in another direction, and a library that was linked with -ffast-math makes tiny numbers 0. */
@@ -211,11 +220,6 @@ static bool prepare(struct reader *reader, const struct read *read)
 {
 	struct client *client = &reader->client;
 	reader->deadline = client->next_look + PREPARE_TIME;
-	if (client->db == NULL && (quorate_replica_connect(&client->db) != SQLITE_OK || !restrict_connection(client))) {
-		sqlite3_close(client->db);
-		client->db = NULL;
-		return false;
-	}
 	return read->sql_size < LARGEST_BLOCK &&
 	       sqlite3_prepare_v3(client->db, read->sql, (int)read->sql_size, SQLITE_PREPARE_PERSISTENT, read->statement, NULL) ==
 		       SQLITE_OK &&

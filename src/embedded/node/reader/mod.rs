@@ -152,7 +152,8 @@ impl Replica for SharedPages {
 struct Statement {
     /// Null while it is not prepared.
     handle: *mut c_void,
-    attempts: Attempts,
+    /// Outside of transactions, and in them, where an old snapshot makes more of them fail.
+    attempts: [Attempts; 2],
 }
 
 struct PageReader {
@@ -170,7 +171,7 @@ impl PageReader {
     fn add(&mut self, sql: &str) -> Option<&mut Statement> {
         let new = Statement {
             handle: ptr::null_mut(),
-            attempts: Attempts::default(),
+            attempts: Default::default(),
         };
         if let Some((_, old)) = self.statements.push(sql.into(), new) {
             // SAFETY: the statement is null or one of this reader, and is not used again.
@@ -190,7 +191,8 @@ impl Reader for PageReader {
         let Some(statement) = statement else {
             return LocalAnswer::AskNode;
         };
-        if !statement.attempts.take() {
+        let attempts = &mut statement.attempts[usize::from(query.snapshot.is_some())];
+        if !attempts.take() {
             return LocalAnswer::AskNode;
         }
         let mut read = RawRead {
@@ -210,7 +212,7 @@ impl Reader for PageReader {
         let result = unsafe { function(reader, &mut read, query.snapshot.unwrap_or(0)) };
         let (answer, size) = (read.answer, read.answer_size);
         if matches!(result, ANSWERED | NOT_THIS) {
-            statement.attempts.note(result == ANSWERED);
+            attempts.note(result == ANSWERED);
         }
         match result {
             // SAFETY: the answer stays until the next call, which the borrow of `self` rules out.
