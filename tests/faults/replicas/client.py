@@ -1,7 +1,8 @@
 """A process that has a node's directory open: client.py NAME KIND URL JOURNAL. It works until its input ends.
 
-KIND is `write`, `read` or `stale`; the last does both, on a pool with `max_staleness`. The journal gets the fields of a
-`ledger.Call` for each write, and for the first and the last read of each run of equal results. The others would confirm those.
+KIND is `write`, `read`, `stale` or `transact`. `stale` does both, on a pool with `max_staleness`, and `transact` does both in
+transactions. The journal gets the fields of a `ledger.Call` for each write, for each read in a transaction, and for the first
+and the last of each run of other reads with equal results. Those between would confirm them.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ import random
 import select
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import quorate
 
@@ -22,7 +25,13 @@ KEY_TIME = 2_000_000_000
 READ = """SELECT (SELECT coalesce(group_concat(value, ' '), '') FROM debit WHERE key = ?1),
     (SELECT count(*) FROM (SELECT 1 FROM ballast, ballast AS other LIMIT 10000)),
     (SELECT coalesce(group_concat(value, ' '), '') FROM credit WHERE key = ?1)"""
-WRITE_PAUSE, READ_PAUSE, AFTER_FAILURE = 0.05, 0.002, 0.2
+# A transaction reads the tables apart too, so that it needs pages of its snapshot that it has not cached.
+DEBITS, CREDITS = (f"SELECT value FROM {table} WHERE key = ?" for table in ("debit", "credit"))
+LARGE = f"{CREDITS} UNION ALL SELECT zeroblob(4000) FROM ballast"
+WRITE = "INSERT INTO debit VALUES (?, ?, zeroblob(200))"
+# In seconds, on average.
+PAUSES = {"write": 0.05, "read": 0.002, "stale": 0.002, "transact": 0.02}
+AFTER_FAILURE = 0.2
 # In seconds: how long a read may wait to be written to the journal.
 LONGEST_RUN = 0.1
 
@@ -39,17 +48,56 @@ class Client:
         # In one piece, because all clients append to the same file, and may be killed.
         os.write(self.journal, json.dumps([self.name, *fields]).encode() + b"\n")
 
-    def write(self, connection: quorate.Connection) -> None:
-        begin, value, outcome = time.monotonic_ns(), f"{self.name}-{next(self.numbers)}", "ok"
+    @contextmanager
+    def writing(self, key: int, begin: int, found: int | None = None) -> Iterator[str]:
+        """Give a new value, and note whether the block has committed it. `found` is the size that the set must have had."""
+        value, outcome = f"{self.name}-{next(self.numbers)}", "ok"
         # Its client may be killed before it knows the outcome.
-        self.note("write", begin // KEY_TIME, [value], "unknown", begin, begin)
+        self.note("write", key, [value], "unknown", begin, begin)
         try:
-            connection.execute("INSERT INTO debit VALUES (?, ?, zeroblob(200))", (begin // KEY_TIME, value))
+            yield value
         except quorate.Error as error:
-            outcome = "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused"
+            outcome, found = "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused", None
             raise
         finally:
-            self.note("write", begin // KEY_TIME, [value], outcome, begin, time.monotonic_ns())
+            self.note("write", key, [value], outcome, begin, time.monotonic_ns(), "", found)
+
+    def write(self, connection: quorate.Connection) -> None:
+        begin = time.monotonic_ns()
+        with self.writing(begin // KEY_TIME, begin) as value:
+            connection.execute(WRITE, (begin // KEY_TIME, value))
+
+    def transact(self, connection: quorate.Connection, pool: quorate.Pool) -> None:
+        """Read a set several times, and perhaps add to it. Each read must return what the first has, and the own write."""
+        begin = time.monotonic_ns()
+        key = begin // KEY_TIME
+
+        def read(expected: list[str] | None, has_written: bool = False) -> list[str]:
+            before, query = pool.stats()["local_reads"], self.chance.choice([DEBITS, DEBITS, CREDITS, CREDITS, LARGE])
+            values = sorted(row[0] for row in connection.execute(query, (key,)) if isinstance(row[0], str))
+            kind = "after-write" if has_written else "large" if query == LARGE else "before-write"
+            kind += "-local" if pool.stats()["local_reads"] > before else "-node"
+            outcome = "ok" if expected is None or values == sorted(expected) else "unrepeatable"
+            self.note(kind, key, values, outcome, begin, time.monotonic_ns(), "" if expected is None else "repeated")
+            return values
+
+        start = self.chance.choice(["BEGIN DEFERRED", "BEGIN DEFERRED", "SAVEPOINT whole", "BEGIN IMMEDIATE"])
+        writes = self.chance.random() < 0.3
+        connection.execute(start)
+        snapshot = read(None)
+        for _ in range(self.chance.randint(2, 5)):
+            if not writes and start != "BEGIN IMMEDIATE":
+                # Others commit meanwhile. The longest pause outlasts a lease.
+                time.sleep(self.chance.choices([0, 0.03, 0.6], [70, 29, 1])[0])
+            read(snapshot)
+        if not writes:
+            connection.execute(self.chance.choice(["COMMIT", "ROLLBACK"]))
+            return
+        with self.writing(key, begin, len(snapshot)) as value:
+            connection.execute(WRITE, (key, value))
+            for _ in range(2):
+                read([*snapshot, value], has_written=True)
+            connection.execute("COMMIT")
 
     def read(self, connection: quorate.Connection, pool: quorate.Pool) -> None:
         before, begin = pool.stats()["local_reads"], time.monotonic_ns()
@@ -73,9 +121,11 @@ class Client:
                 writes = self.kind == "write" or (self.kind == "stale" and self.chance.random() < 0.002)
                 if writes:
                     self.write(connection)
+                elif self.kind == "transact":
+                    self.transact(connection, pool)
                 else:
                     self.read(connection, pool)
-                pause = (WRITE_PAUSE if self.kind == "write" else READ_PAUSE) * self.chance.uniform(0, 2)
+                pause = PAUSES[self.kind] * self.chance.uniform(0, 2)
                 if select.select([sys.stdin], [], [], pause)[0]:
                     return False
 

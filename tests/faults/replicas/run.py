@@ -1,6 +1,7 @@
 """The campaign for local reads: processes read the directory of their machine, while they and the nodes suffer faults.
 
-Porcupine judges the reads with the defaults. Those with `max_staleness` are compared with the writes before them.
+Porcupine judges the reads with the defaults, and the transactions. Reads with `max_staleness` are compared with the writes
+before them.
 """
 
 from __future__ import annotations
@@ -40,6 +41,8 @@ CHANGES = [
     "DROP INDEX IF EXISTS extra",
     "VACUUM",
 ]
+# The calls of each kind that a run needs, for its verdict to say something about them.
+FEWEST = {"write": 1, "write after reads": 5, "read-local": 1, "stale-local": 1, "before-write-local": 20, "large-local": 5}
 
 
 def stale_faults(calls: Sequence[Call]) -> Iterator[str]:
@@ -96,7 +99,6 @@ class Campaign:
         leader = [self.address(machine) for machine in range(self.machines)].index(cluster.leader())
         # Long enough for the writers to give up their calls, and to write to the next leader.
         other, pause = (leader + 1) % self.machines, self.chance.uniform(3, 4)
-        reader = self.clients[leader, "read"]
         if name in ("cut off the leader", "cut off a follower"):
             self.network.isolate(leader if name == "cut off the leader" else other, True)
             time.sleep(pause)
@@ -111,10 +113,13 @@ class Campaign:
         elif name == "transfer":
             cluster.transfer(next(node.id for node in cluster.nodes() if node.address == self.address(other)))
         elif name == "kill a reader":
-            reader.kill()
-            reader.communicate()
-            self.start(leader, "read")
+            for kind in ("read", "transact"):
+                self.clients[leader, kind].kill()
+                self.clients[leader, kind].communicate()
+                self.start(leader, kind)
         elif name == "stop a reader":
+            # Not the one with transactions, which may hold the write lock.
+            reader = self.clients[leader, "read"]
             reader.send_signal(signal.SIGSTOP)
             try:
                 for change in CHANGES:
@@ -133,7 +138,7 @@ class Campaign:
         with quorate.Pool(self.url) as pool, quorate.Cluster(self.url) as cluster:
             pool.exec(SCHEMA, timeout=30)
             for machine in range(self.machines):
-                for kind in ["read", "stale"]:
+                for kind in ["read", "stale", "transact"]:
                     self.start(machine, kind)
             end = time.monotonic() + seconds
             while time.monotonic() < end:
@@ -160,11 +165,15 @@ def judge(folder: Path) -> Counter[str]:
     calls = [call for call in journal if call.kind != "write"]
     calls += {call.values[0]: call for call in journal if call.kind == "write"}.values()
     kinds = Counter(call.kind for call in calls if call.outcome == "ok")
+    kinds["write after reads"] = sum(call.found is not None for call in calls)
+    kinds.setdefault("after-write-local", 0)
     print("calls:", dict(sorted(kinds.items())))
     failures = Counter(stale_faults(calls))
     failures.update("a part of a commit" for call in calls if call.outcome == "torn")
-    failures.update(f"no call of the kind {kind}" for kind in ("write", "read-local", "stale-local") if not kinds[kind])
-    current = [call for call in calls if not call.kind.startswith("stale")]
+    failures.update("a transaction has left its snapshot" for call in calls if call.outcome == "unrepeatable")
+    failures.update(f"too few calls of the kind {kind}" for kind, fewest in FEWEST.items() if kinds[kind] < fewest)
+    # A transaction's first read stands for the others, which are equal to it and end later.
+    current = [call for call in calls if not call.kind.startswith("stale") and call.form != "repeated"]
     failures.update(f"Porcupine: {failure.kind}" for _, failure in history.judge(current, [], folder))
     return failures
 
