@@ -135,10 +135,12 @@ equivalence equivalence-quick:
 # Generated programs on sqlite3 and on quorate.sqlite3: tests/sessions/README.md.
 .PHONY: sessions
 sessions: SESSIONS ?= --programs 2000 --all-paths
+sessions: INTERLEAVED ?= --programs 500
 sessions:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
 	$(PYTHON) tests/sessions/run.py $(SESSIONS)
+	$(PYTHON) tests/sessions/interleaved/run.py $(INTERLEAVED)
 
 # Connections that wait while their database or cluster changes: tests/bystanders/README.md.
 .PHONY: bystanders soak

@@ -88,6 +88,7 @@ TEST = [
     test("bystanders", "python3 tests/bystanders/run.py"),
     test("surface", "python3 tests/surface/run.py"),
     test("sessions", "python3 tests/sessions/run.py"),
+    test("interleaved", "python3 tests/sessions/interleaved/run.py"),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
     *rust_alone(reversed(FIRST_RUST)),
 ]
