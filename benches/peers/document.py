@@ -9,7 +9,9 @@ import argparse
 import functools
 import json
 import os
+import platform
 import re
+import sqlite3
 import statistics
 import subprocess
 import sys
@@ -18,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import callers
+import chart
 import scaling
 import writers
 from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX, build_library
@@ -38,6 +41,31 @@ CALLS = {
     "pool": "point SELECT",
     'pool with the hook "log"': "the same with `log_slow`",
     'pool with the hook "span"': "the same with a hook that asks for the span",
+}
+# The title of each timed line of benches/workloads.py.
+WORKLOADS = {
+    "point-read": "point read",
+    "point-read-beside-a-function": "the same on a connection that has a function",
+    "order-entry-26-statements": "an order of 26 statements",
+    "50-reads-in-a-transaction": "50 reads in a transaction",
+    "autocommit-insert": "INSERT with its commit",
+    "scan-100-rows": "`fetchall` of 100 rows",
+    "scan-100000-rows-fetchall": "`fetchall` of 100,000 rows",
+    "scan-100000-rows-for-loop": "a loop over 100,000 rows",
+    "first-row-without-limit": "the first row of 100,000, without LIMIT",
+    "aggregate-group-by": "GROUP BY of 35,000 rows",
+    "aggregate-no-sort": "an aggregate of 100,000 rows",
+    "full-text-search": "full-text search",
+    "blob-1-mb-read": "reading a blob of 1 MB",
+    "blob-1-mb-write": "writing a blob of 1 MB",
+    "python-function-20000-rows": "a Python function on 20,000 rows",
+    "executemany-20000-from-a-generator": "`executemany` of 20,000 rows from a generator",
+    "migration-100-ddl": "a migration of 100 statements",
+    "connect-query-close": "connect, query, close",
+    "memory-database-per-test": "a new `:memory:` database with 8 tables",
+    "cold-open-small": "first open, small",
+    "cold-open-100-mb": "first open, 100 MB",
+    "geometric-mean": "**geometric mean**",
 }
 
 
@@ -70,14 +98,26 @@ def many_writers(page: Path, quick: bool) -> str:
     return figures.tables()
 
 
-def beside_sqlite(page: Path, quick: bool) -> str:
-    figures = list(embedded.measure(list(embedded.PARTS), quick))
-    page.with_name("reads.svg").write_text(embedded.chart(figures))
+def beside_sqlite(_: Path, quick: bool) -> str:
     cells = []
-    for one in figures:
+    for one in embedded.measure(list(embedded.PARTS), quick):
         row = f"{one.work}, vs. {one.peer}"
         cells += [(row, "quorate", embedded.duration(one.ours)), (row, "the other", embedded.duration(one.theirs))]
         cells.append((row, "ratio", f"{one.ratio:.2f}"))
+    return table("work", cells)
+
+
+def whole_programs(_: Path, __: bool) -> str:
+    cells = []
+    for line in output(sys.executable, "benches/workloads.py").splitlines():
+        print(line, flush=True)
+        name, *microseconds, ratio = line.split()
+        if name.endswith("/native"):
+            cells.append((WORKLOADS[name.removesuffix("/native")], "ratio with `quorate.connect`", ratio))
+        elif not name.endswith("-kib"):
+            times = [embedded.duration(float(time) * 1e3) for time in microseconds]
+            cells += [(WORKLOADS[name], column, time) for column, time in zip(["`quorate.sqlite3`", "sqlite3"], times)]
+            cells.append((WORKLOADS[name], "ratio", ratio))
     return table("work", cells)
 
 
@@ -145,6 +185,7 @@ def failover(_: Path, quick: bool) -> str:
 
 PARTS: dict[str, Callable[[Path, bool], str]] = {
     "embedded": beside_sqlite,
+    "workloads": whole_programs,
     "writers": many_writers,
     "callers": many_callers,
     "scaling": more_callers,
@@ -164,10 +205,25 @@ def around(page: Path, part: str) -> tuple[str, str]:
     return found[1], found[2]
 
 
+def source(part: str) -> str:
+    """Return the line under a table: its command, the versions and the machine."""
+    option, facts = "", [output(PREFIX / "bin/quorate", "--version").strip()]
+    for setting, variable in (("opt-level", "OPT_LEVEL"), ("lto", "LTO")):
+        if value := os.environ.get(f"CARGO_PROFILE_RELEASE_{variable}"):
+            facts.append(f"`{setting}={value}`")
+    if part == "writers":
+        option = " RQLITED=PATH"
+        facts.append(writers.rqlite_version())
+    elif part == "workloads":
+        facts.append(f"Python {platform.python_version()} with SQLite {sqlite3.sqlite_version}")
+    return f"`make bench-docs PARTS={part}{option}`: {', '.join(facts)}, {machine()}."
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; all without one")
     parser.add_argument("--build", action="store_true", help="build the programs, and measure nothing")
+    parser.add_argument("--built", action="store_true", help="take target/prefix and the program in Rust as they are")
     parser.add_argument("--trial", metavar="COPY", type=Path, help="take a rough look, and write it into this copy of the page")
     asked = parser.parse_args()
     parts, page = asked.parts or list(PARTS), asked.trial or ROOT / "docs/performance.md"
@@ -180,7 +236,8 @@ def main() -> None:
         around(page, part)
     os.environ["QUORATE_PROGRAM"] = str(PREFIX / "bin/quorate")
     # Everything is built before anything is measured.
-    build_library()
+    if not asked.built:
+        build_library()
     needs = {"embedded": list(LANGUAGES), "callers": list(LANGUAGES)}
     for language in {one for part in parts for one in needs.get(part, [part])} & set(LANGUAGES):
         program(language)
@@ -190,11 +247,10 @@ def main() -> None:
     for part in [] if asked.build else parts:
         measured = PARTS[part](page, asked.trial is not None)
         before, after = around(page, part)
-        option, peer = (" RQLITED=PATH", f", {writers.rqlite_version()}") if part == "writers" else ("", "")
-        version = output(PREFIX / "bin/quorate", "--version").strip()
-        source = f"`make bench-docs PARTS={part}{option}`: {version}{peer}, {machine()}."
-        page.write_text(f"{before}\n{measured}\n\n{source}\n\n{after}", "utf-8")
+        page.write_text(f"{before}\n{measured}\n\n{source(part)}\n\n{after}", "utf-8")
         clock.done(part)
+    if not asked.build and {"embedded", "workloads"} & set(parts):
+        chart.draw(page)
 
 
 if __name__ == "__main__":

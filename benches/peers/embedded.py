@@ -22,7 +22,6 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from build import ENVIRONMENT, HERE, LANGUAGES, PREFIX, TARGET, run
-from chart import picture
 from servers import loopback, running, running_servers
 from table import compare
 
@@ -33,6 +32,8 @@ TABLES = [
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000) INSERT INTO t SELECT i, 3 * i FROM n",
     "CREATE TABLE entry (id INTEGER PRIMARY KEY, v BIGINT)",
 ]
+# Those of benches/workloads.py that the programs in Rust and Go have too.
+TRANSACTIONS = ["50 reads in a transaction", "an order of 26 statements", "INSERT with its commit"]
 
 
 class Figure(NamedTuple):
@@ -149,13 +150,13 @@ class Bench:
         yield Figure.of("one INSERT after another in a transaction", "sqlite3", *self.from_python("each:5000", 5, *both))
 
     def language(self, name: str, works: dict[str, str]) -> Iterator[Figure]:
+        works = works | {work: f"{work} from {name.title()}" for work in TRANSACTIONS}
+        options = ["--embedded", f"dqlite://{self.folder}/{name}/main", "--works", "|".join(works), *["--quick"] * self.quick]
+        output = subprocess.check_output([*LANGUAGES[name](lambda: None), *options], text=True, env=self.environment)
+        rows = {row["work"]: row for row in compare(map(json.loads, output.splitlines())) if row["callers"] == 1}
         for work, title in works.items():
-            command = [*LANGUAGES[name](lambda: None), "--embedded", f"dqlite://{self.folder}/{name}/main", "--only", work]
-            output = subprocess.check_output(command + ["--quick"] * self.quick, text=True, env=self.environment)
-            for row in compare([json.loads(line) for line in output.splitlines()]):
-                if row["work"] == work and row["callers"] == 1:
-                    ours, ratio = row["wall"]["ours_ns"], row["wall"]["median"]
-                    yield Figure(title, row["peer"].removesuffix(" (file)"), ours, ours / ratio, ratio)
+            ours, ratio = rows[work]["wall"]["ours_ns"], rows[work]["wall"]["median"]
+            yield Figure(title, rows[work]["peer"].removesuffix(" (file)"), ours, ours / ratio, ratio)
 
     def rust(self) -> Iterator[Figure]:
         works = {"point SELECT": "point read from Rust", "bulk INSERT, a row": "`exec_many` from Rust, a row"}
@@ -180,25 +181,6 @@ def measure(parts: Sequence[str], quick: bool) -> Iterator[Figure]:
             for one in PARTS[part](bench):
                 print(f"{one.work}: {duration(one.ours)}, {one.ratio:.2f} times {one.peer}", flush=True)
                 yield one
-
-
-def chart(figures: Sequence[Figure]) -> str:
-    """Return a bar for each way to read a row from C, as SVG."""
-    found = {(one.work, one.peer): one for one in figures}
-    local, remote = found["point read from C", "SQLite"], found["point read over TCP", "PostgreSQL"]
-    bars = [
-        ("SQLite file, WAL", 0, local.theirs),
-        ("quorate, embedded", 1, local.ours),
-        ("quorate, over TCP", 3, remote.ours),
-        ("PostgreSQL, over TCP", 0, remote.theirs),
-    ]
-    scale, parts = 480 / max(time for _, _, time in bars), []
-    for index, (name, colour, nanoseconds) in enumerate(bars):
-        top, width = 44 + index * 24, nanoseconds * scale
-        parts.append(f'<text x="176" y="{top + 13}" text-anchor="end">{name}</text>')
-        parts.append(f'<rect class="bar{colour}" x="184" y="{top}" width="{width:.0f}" height="17"/>')
-        parts.append(f'<text class="strong" x="{190 + width:.0f}" y="{top + 13}">{duration(nanoseconds)}</text>')
-    return picture("Time of one read by primary key, from C, on one machine", parts, 152)
 
 
 def main() -> None:

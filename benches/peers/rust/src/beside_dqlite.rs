@@ -9,6 +9,7 @@ use crate::client::{Client, Prepared};
 use crate::harness::items::{Sums, check};
 use crate::measure::Contender;
 use crate::ours::{Ours, Statements};
+use crate::shop;
 use crate::tables::{self, for_sqlite};
 use crate::work::{BATCH, BLOB, Driver, Sizes, Work, bulk_rows, id};
 
@@ -28,6 +29,8 @@ pub(crate) fn run(
     for statement in tables::statements(false, sizes) {
         floor.execute(&statement, ()).unwrap();
     }
+    ours.exec(shop::TABLES, ()).unwrap();
+    floor.execute_batch(shop::TABLES).unwrap();
     let contenders = [
         Contender::ours(|| Ours::new(url, &ours, &statements, sizes)),
         Contender {
@@ -48,6 +51,9 @@ pub(crate) fn run(
                 Work::Point,
                 Work::Insert,
                 Work::Transaction,
+                Work::Reads,
+                Work::Order,
+                Work::Log,
                 Work::Bulk,
                 Work::Scan,
                 Work::Wide,
@@ -120,6 +126,9 @@ impl LocalFile {
             .pragma_update(None, "journal_mode", "WAL")
             .unwrap();
         connection
+            .pragma_update(None, "synchronous", "FULL")
+            .unwrap();
+        connection
     }
 }
 
@@ -185,9 +194,7 @@ impl<'a> Floor<'a> {
 
 fn point(connection: &Connection, number: usize) {
     let id = id(number);
-    let mut statement = connection
-        .prepare_cached(&for_sqlite(tables::POINT))
-        .unwrap();
+    let mut statement = connection.prepare_cached(tables::POINT).unwrap();
     let (found, price, name): (i64, f64, String) = statement
         .query_row([id], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?)))
         .unwrap();
@@ -218,6 +225,17 @@ impl Driver for Floor<'_> {
                     );
                 }
                 tx.commit().unwrap();
+            }
+            Work::Reads => shop::reads(self.connection.transaction().unwrap(), number),
+            Work::Order => {
+                let tx = self
+                    .connection
+                    .transaction_with_behavior(TransactionBehavior::Immediate);
+                shop::order(tx.unwrap(), number);
+            }
+            Work::Log => {
+                let mut statement = self.connection.prepare_cached(shop::LOG).unwrap();
+                statement.execute(shop::message(number)).unwrap();
             }
             Work::Bulk => self.bulk(),
             Work::Scan => self.scan(),

@@ -194,7 +194,9 @@ impl Driver for Theirs<'_> {
                 }
                 tx.commit().unwrap();
             }
-            Work::Batch => unreachable!("it is not in its list"),
+            Work::Batch | Work::Reads | Work::Order | Work::Log => {
+                unreachable!("it is not in its list")
+            }
             Work::Bulk => self.bulk(),
             Work::Columns => self.copy(),
             Work::Scan => self.scan(),

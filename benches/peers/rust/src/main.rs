@@ -1,8 +1,9 @@
 //! Compares the driver with others for the same servers: on PostgreSQL with libpq, and with `postgres` with
 //! `r2d2_postgres`; on dqlite with a loop over a socket, and with SQLite on a local file as a lower bound.
 //!
-//! `quorate-peers --postgres URL --dqlite URL --embedded URL [--quick] [--only WORD]` prints one JSON object per line, for each
-//! round and driver. `--idle DRIVER` and `--growth all` measure what has no rounds: see `idle` and `growth`.
+//! `quorate-peers --postgres URL --dqlite URL --embedded URL [--quick] [--only WORD] [--works NAME|NAME]` prints one JSON object
+//! per line, for each round and driver.
+//! `--idle DRIVER` and `--growth all` measure what has no rounds: see `idle` and `growth`.
 //! `--loads` is for `benches/peers/callers.py`.
 //! `benches/peers/run.py` starts the program.
 
@@ -21,6 +22,7 @@ mod loads;
 mod measure;
 mod memory;
 mod ours;
+mod shop;
 mod tables;
 mod work;
 
@@ -56,6 +58,8 @@ struct Arguments {
     quick: bool,
     loads: bool,
     only: String,
+    /// Whole names, separated by `|`.
+    works: Option<String>,
     idle: Option<String>,
     /// A work, or `all`.
     growth: Option<String>,
@@ -74,6 +78,7 @@ impl Arguments {
                 "--quick" => found.quick = true,
                 "--loads" => found.loads = true,
                 "--only" => found.only = words.next().unwrap_or_default(),
+                "--works" => found.works = words.next(),
                 "--idle" => found.idle = words.next(),
                 "--growth" => found.growth = words.next(),
                 "--size" => found.size = words.next().and_then(|word| word.parse().ok()),
@@ -81,6 +86,12 @@ impl Arguments {
             }
         }
         found
+    }
+
+    fn wants(&self, database: &str, work: Work) -> bool {
+        let has_it = |names: &str| names.split('|').any(|name| name == work.name());
+        format!("{database} {}", work.name()).contains(&self.only)
+            && self.works.as_deref().is_none_or(has_it)
     }
 }
 
@@ -116,7 +127,7 @@ fn main() {
                 (Plan::FULL, Sizes::FULL)
             };
             let measure = |work: Work, contenders: &[Contender<'_>]| {
-                if format!("{database} {}", work.name()).contains(&arguments.only) {
+                if arguments.wants(database, work) {
                     measure::measure(database, work, plan, sizes, contenders);
                 }
             };

@@ -4,6 +4,7 @@ use quorate::client::Client;
 use quorate::{Batch, Connection, Pool, Statement, TransactionMode};
 
 use crate::harness::items::{Sums, check};
+use crate::shop;
 use crate::tables::{self, for_sqlite};
 use crate::work::{BATCH, BLOB, Driver, Sizes, Work, bulk_rows, id as row_id};
 
@@ -152,6 +153,13 @@ impl Driver for Ours<'_> {
                     assert_eq!(tx.execute(&statements.update, params).unwrap(), 1);
                 }
                 tx.commit().unwrap();
+            }
+            Work::Reads => shop::reads(self.pool.begin(TransactionMode::Deferred).unwrap(), number),
+            Work::Order => {
+                shop::order(self.pool.begin(TransactionMode::Immediate).unwrap(), number)
+            }
+            Work::Log => {
+                self.pool.exec(shop::LOG, shop::message(number)).unwrap();
             }
             Work::Batch => self.batch(number),
             Work::Bulk => self.bulk(),

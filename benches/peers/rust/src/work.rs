@@ -10,6 +10,10 @@ pub(crate) enum Work {
     Insert,
     /// Two updates, and the commit.
     Transaction,
+    /// The transactions of [`shop`](crate::shop).
+    Reads,
+    Order,
+    Log,
     /// [`BATCH`] lookups that are sent together.
     Batch,
     /// Many rows in one transaction, with one statement per row.
@@ -49,11 +53,14 @@ impl Sizes {
 }
 
 impl Work {
-    pub(crate) const ALL: [Work; 11] = [
+    pub(crate) const ALL: [Work; 14] = [
         Work::Point,
         Work::Held,
         Work::Insert,
         Work::Transaction,
+        Work::Reads,
+        Work::Order,
+        Work::Log,
         Work::Batch,
         Work::Bulk,
         Work::Columns,
@@ -69,6 +76,9 @@ impl Work {
             Work::Held => "point SELECT, a held connection, prepared",
             Work::Insert => "INSERT",
             Work::Transaction => "transaction of two UPDATEs",
+            Work::Reads => "50 reads in a transaction",
+            Work::Order => "an order of 26 statements",
+            Work::Log => "INSERT with its commit",
             Work::Batch => "batch of 100 point SELECTs, each",
             Work::Bulk => "bulk INSERT, a row",
             Work::Columns => "bulk INSERT of columns, COPY, a row",
