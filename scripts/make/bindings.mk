@@ -151,7 +151,7 @@ libraries-quick-python:
 		test_sqlalchemy.py -k 'not duckdb'
 
 # Real programs for sqlite3, judged by their own tests, and parameters beside psycopg: bindings/python/suites/README.md.
-.PHONY: suites suites-sqlite3 suite-cpython suite-psycopg
+.PHONY: suites suites-sqlite3 suite-cpython suite-psycopg bench-suites
 
 include bindings/python/suites/dialects/dialects.mk
 
@@ -168,6 +168,12 @@ suites-sqlite3:
 	@scripts/install-deps.sh suites
 	$(DEBUG_BUILD)
 	QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so target/suites-venv/bin/python bindings/python/suites/run.py $(PROGRAMS)
+
+# The time of some of them. ARGUMENTS are those of times.py.
+bench-suites: build
+	@scripts/install-deps.sh suites
+	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate \
+		target/suites-venv/bin/python bindings/python/suites/times.py $(ARGUMENTS)
 
 # python-test has the first seed.
 suite-psycopg: export QUORATE_PSYCOPG_SEEDS ?= 10

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import time
 from collections import Counter
 from pathlib import Path
 from xml.etree import ElementTree
@@ -22,6 +23,7 @@ from xml.etree import ElementTree
 from programs import CAUSES, PROGRAMS, Program
 
 HERE = Path(__file__).resolve().parent
+PACKAGE = HERE.parent / "src"
 WORK = HERE.parents[2] / "target/suites"
 # In seconds, for one test.
 TIMEOUT = 120
@@ -39,15 +41,14 @@ def archive_of(program: Program) -> Path:
 
 
 def results(program: Program, is_ours: bool) -> dict[str, str | None]:
-    """Run the tests in a new copy of the source. Return the failure of each, or None if it has passed."""
-    archive = archive_of(program)
-    report = archive.with_name("quorate.xml" if is_ours else "sqlite3.xml")
+    """Return the failure of each test, or None if it has passed."""
+    report = archive_of(program).with_name("quorate.xml" if is_ours else "sqlite3.xml")
     if is_ours or not report.exists():
-        report.unlink(missing_ok=True)
-        with tempfile.TemporaryDirectory(prefix="suite-") as top:
-            with tarfile.open(archive) as source:
-                source.extractall(top, filter="data")
-            run_tests(program, next(Path(top).iterdir()), report, is_ours)
+        run_in_copy(program, report, is_ours)
+    return faults_in(report)
+
+
+def faults_in(report: Path) -> dict[str, str | None]:
     found: dict[str, str | None] = {}
     for case in ElementTree.parse(report).iter("testcase"):
         name = f"{case.get('classname')}::{case.get('name')}"
@@ -56,10 +57,21 @@ def results(program: Program, is_ours: bool) -> dict[str, str | None]:
     return found
 
 
-def run_tests(program: Program, source: Path, report: Path, is_ours: bool) -> None:
+def run_in_copy(program: Program, report: Path, is_ours: bool, package: Path = PACKAGE) -> float:
+    """Run the tests in a new copy of the source. Return the seconds from the start of pytest to its end."""
+    report.unlink(missing_ok=True)
+    with tempfile.TemporaryDirectory(prefix="suite-") as top:
+        with tarfile.open(archive_of(program)) as source:
+            source.extractall(top, filter="data")
+        began = time.monotonic()
+        run_tests(program, next(Path(top).iterdir()), report, is_ours, package)
+        return time.monotonic() - began
+
+
+def run_tests(program: Program, source: Path, report: Path, is_ours: bool, package: Path) -> None:
     temporary = source.parent / "tmp"
     temporary.mkdir()
-    paths = [*[HERE / "swap"] * is_ours, HERE.parent / "src", source, source / "src", source / program.folder]
+    paths = [*[HERE / "swap"] * is_ours, package, source, source / "src", source / program.folder]
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, paths)), "TMPDIR": str(temporary), "PYTHONHASHSEED": "0"}
     # Hypothesis then has fixed examples, and no time limit.
     environment["CI"] = "1"
