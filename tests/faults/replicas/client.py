@@ -27,7 +27,7 @@ READ = """SELECT (SELECT coalesce(group_concat(value, ' '), '') FROM debit WHERE
     (SELECT coalesce(group_concat(value, ' '), '') FROM credit WHERE key = ?1)"""
 # A transaction reads the tables apart too, so that it needs pages of its snapshot that it has not cached.
 DEBITS, CREDITS = (f"SELECT value FROM {table} WHERE key = ?" for table in ("debit", "credit"))
-LARGE = f"{CREDITS} UNION ALL SELECT zeroblob(4000) FROM ballast"
+LARGE = f"{CREDITS} UNION ALL SELECT zeroblob(400000)"
 WRITE = "INSERT INTO debit VALUES (?, ?, zeroblob(200))"
 # In seconds, on average.
 PAUSES = {"write": 0.05, "read": 0.002, "stale": 0.002, "transact": 0.02}

@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-# In seconds: longer than a local query without functions may run.
+# In seconds: longer than a local query may run, and than a node polls for the answer of a function.
 DELAY = 0.015
 
 
@@ -123,6 +123,7 @@ class Actor:
 
         self.connection.create_function("plain", -1, lambda *values: called("plain", *values))
         self.connection.create_function("pure", 1, lambda value: called("pure", value), deterministic=True)
+        self.connection.create_function("padding", 1, lambda size: "x" * called("padding", size))
         self.connection.create_aggregate("summed", 1, Sum)
         self.connection.create_window_function("moving", 1, Sum)
         self.has_functions = True

@@ -30,13 +30,15 @@ LONGEST_PROGRAM = 300
 # In bytes.
 LARGE = 256 * 1024
 # The share of each kind of read that must be local. It is low, because a query that waits for a processor goes to the node.
+# The kinds with 0 are mostly or always left to the node.
 LEAST_LOCAL = {
     "outside of a transaction": 0.1,
     "in a transaction, before a write": 0.1,
     "in a transaction, after a write": 0,
-    "with a function": 0.1,
+    "with a function": 0,
     "with a function, beside a commit": 0,
-    "large": 0.1,
+    "large, one row": 0.1,
+    "large, several rows": 0,
 }
 
 
@@ -52,13 +54,16 @@ def kinds(step: Step, seen: Seen, actor: Actor) -> Iterator[str]:
         yield "with a function"
     if step.surprise and step.surprise.action == "commit" and step.surprise.call <= len(seen.calls):
         yield "with a function, beside a commit"
-    if seen.size > LARGE:
-        yield "large"
+    if seen.size > LARGE and not seen.calls and not actor.has_written:
+        yield f"large, {'one row' if len(seen.result[0]) == 1 else 'several rows'}"
 
 
 def cast(module: Any, path: Path, stack: ExitStack) -> list[Actor]:
+    # For a cached statement that no longer compiles, sqlite3 would report a lock before the error in its SQL.
+    options = {"cached_statements": 0} if module is sqlite3 else {}
+
     def connect() -> Any:
-        connection = stack.enter_context(closing(module.connect(path, isolation_level=None, timeout=0)))
+        connection = stack.enter_context(closing(module.connect(path, isolation_level=None, timeout=0, **options)))
         stack.callback(connection.rollback)
         return connection
 

@@ -21,6 +21,8 @@ class Script:
             self.reads: 24, self.large: 7, self.calls: 16, self.cursor: 5, self.write: 22, self.transaction: 14,
             self.savepoint: 7, self.schema: 3, self.reads_of_schema: 4, self.checkpoint: 0.7, self.private_state: 0.5,
         }  # fmt: skip
+        # SQLite 3.40 finds no table after a ROLLBACK TO if a connection has written before its first read.
+        yield from (Step(who, "read", sql.POINT) for who in range(len(self.actors)))
         for turn in self.random.choices(list(weights), list(weights.values()), k=turns):
             who = self.random.randrange(len(self.actors))
             for step in turn(who):

@@ -48,6 +48,10 @@ READS = (
 READS_OF_CHANGING_SCHEMA = ("SELECT * FROM extra ORDER BY rowid", "SELECT * FROM chosen ORDER BY 1")
 LARGE_READS = (
     "SELECT content FROM file WHERE id = :key % 2",
+    "SELECT sum(balance), zeroblob(262100 + :key * :key * 80) FROM account",
+    "SELECT content, balance FROM file, account WHERE file.id = 0 AND account.id = :key",
+    "SELECT balance, zeroblob((id >= :key) * 300000) FROM account WHERE id <= :key + :key % 2 ORDER BY id",
+    f"SELECT zeroblob(300000), CASE WHEN id > :key THEN {OVERFLOW} END FROM account WHERE id >= :key ORDER BY id",
     "SELECT content, id, content FROM file ORDER BY id",
     "SELECT id, balance, pad, pad, pad, pad, pad FROM account ORDER BY id",
     "SELECT id, balance, zeroblob(:key * 100) FROM account ORDER BY id",
@@ -70,7 +74,9 @@ CALLS = (
     f"SELECT plain(id), CASE WHEN id > 224 THEN (SELECT content FROM file WHERE id = 0) END {SOME} ORDER BY id",
     f"SELECT plain(balance), zeroblob(:key * 3000) {SOME} ORDER BY id",
     "SELECT plain(content) FROM file WHERE id = :key % 2",
-    # After some calls, each of these meets what would send a query without functions to the node.
+    # Arguments and answers of each size around that of the mailbox.
+    "SELECT plain(padding(16310 + id * 37 % 80)) FROM account WHERE id <= 80 ORDER BY id",
+    # A local reader would give these up after some calls, which the node must not repeat.
     *(
         f"SELECT plain(balance), CASE WHEN id > 224 THEN {obstacle} END {SOME} ORDER BY id"
         for obstacle in (OVERFLOW, "typeof(random())", "time(id, 'unixepoch', 'localtime')", "length(hex(zeroblob(id * 9000)))")
