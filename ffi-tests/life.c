@@ -227,7 +227,7 @@ static const struct event {
     {"stack", has_small_stack, NULL, false},
     {"descriptors", limits_descriptors, "ulimit -n", false},
     {"memfd", denies_memfd, "allow memfd_create", false},
-    {"aio", denies_aio, "allow io_setup", false},
+    {"aio", denies_aio, "allow io_setup", true},
 };
 
 static void finish(const char *words)

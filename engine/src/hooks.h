@@ -105,16 +105,18 @@ unsigned quorate_checksum(const void *data, size_t size, unsigned sum);
 /* contexts.c. The first destroys a context of AIO. Unless `last` is NULL, no request may be under way, and the second waits for the end. */
 int quorate_dispose(struct disposal **last, unsigned long context);
 void quorate_await_disposal(struct disposal **last);
+bool quorate_wants_aio(const char *address);
+/* Returns what AIO would. */
+int quorate_write_plainly(const struct iocb *request);
+/* In the place of the number of concurrent writes: one, without AIO. */
+#define PLAIN_WRITES 0
 
 /* marks.c. Marks the batch that lies from `start` to `end` in the blocks of a write. */
 void quorate_mark_batch(void *blocks, size_t start, size_t end, unsigned entries, bool continues_write);
 
-/* throwaway.c. The second returns a descriptor or -1, and the third what AIO would. */
+/* throwaway.c. The second returns a descriptor or -1. */
 bool quorate_is_throwaway(const char *directory);
 int quorate_create_sparse(const char *directory, const char *name, size_t size);
-int quorate_write_plainly(const struct iocb *request);
-/* In the place of the number of concurrent writes: one, without AIO. */
-#define PLAIN_WRITES 0
 
 /* prepare.c. Prepares the first statement of a request, and sets `is_prepared` and the status. Returns true if that happens later,
  * and calls `resume` on the loop then. */
@@ -300,6 +302,8 @@ bool quorate_note_received(void *payload, size_t size);
 void quorate_note_stored(void *payload, size_t size);
 /* Also frees any other block of raft's heap. */
 void quorate_free_payload(void *memory);
+/* For a new block of the heap, all of which is about to be written. */
+void quorate_expect_filling(void *block, size_t size);
 /* Gives back memory that is not read again before it is freed. */
 void quorate_discard(void *start, size_t size);
 

@@ -72,3 +72,10 @@ def test_any_other_directory_is_synced(folder: Path, has_copied_mark: bool) -> N
         with quorate.Pool(url) as pool:
             pool.exec("CREATE TABLE t (a)")
             assert any(is_synced for _, is_synced in open_segments(kept))
+
+
+def test_a_node_without_an_address_syncs_without_aio(folder: Path) -> None:
+    with quorate.Pool(f"dqlite://{folder}/kept/main?node_process=separate") as pool:
+        pool.exec("CREATE TABLE t (a)")
+        [node] = [node for node, is_synced in open_segments(folder) if is_synced]
+        assert "[aio]" not in Path(f"/proc/{node}/maps").read_text()

@@ -2,11 +2,9 @@
  * the directory after that removes it. So the page cache is enough. */
 #include "common.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <sys/stat.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "src/raft/uv_os.h"
@@ -39,12 +37,4 @@ int quorate_create_sparse(const char *directory, const char *name, size_t size)
 		return -1;
 	}
 	return file;
-}
-
-int quorate_write_plainly(const struct iocb *request)
-{
-	const struct iovec *parts = (const struct iovec *)(uintptr_t)request->aio_buf;
-	ssize_t count = pwritev((int)request->aio_fildes, parts, (int)request->aio_nbytes, request->aio_offset);
-	/* dqlite knows a full disk by a short write. */
-	return count >= 0 ? (int)count : errno == ENOSPC ? 0 : -errno;
 }
