@@ -15,13 +15,11 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
+use crate::node_store::durability::{THROWAWAY as MARK, is_throwaway};
 use crate::process::PerProcess;
 
 /// The beginning of the name of each directory.
 const PREFIX: &str = "quorate-throwaway-";
-/// The file that allows a directory to be removed. It contains the path, so that a copy elsewhere is kept, and is locked
-/// by the process that uses the directory.
-const MARK: &str = "quorate-throwaway";
 
 /// The directories that this process has open, by the names of their databases.
 type Open = HashMap<String, Weak<Throwaway>>;
@@ -32,6 +30,7 @@ static OPEN: PerProcess<Mutex<Option<Open>>> = PerProcess::new();
 /// A temporary directory, which is removed when this is dropped.
 pub(super) struct Throwaway {
     path: PathBuf,
+    /// Locked for as long as this process uses the directory.
     _mark: File,
 }
 
@@ -98,8 +97,7 @@ fn remove(directory: &Path) {
 
 /// Removes a directory that no process uses any more, if it is that of a throwaway database.
 pub(super) fn remove_if_throwaway(directory: &Path) {
-    let is_marked = |mark: Vec<u8>| mark == directory.as_os_str().as_bytes();
-    if fs::read(directory.join(MARK)).is_ok_and(is_marked) {
+    if is_throwaway(directory) {
         remove(directory);
     }
 }

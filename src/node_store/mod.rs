@@ -5,6 +5,7 @@
 //! [`MemoryNodeStore`] keeps it in memory. [`YamlNodeStore`] and, with the feature `sqlite-store`, `SqliteNodeStore`
 //! read and write the files of go-dqlite, so programs in both languages can share one.
 
+pub(crate) mod durability;
 #[cfg(feature = "sqlite-store")]
 pub(crate) mod sqlite;
 pub(crate) mod yaml;

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::node_store::durability::{sync_directory, sync_file};
 use crate::node_store::{NodeInfo, NodeRole, NodeStore, checked, unknown_role, without_duplicates};
 
 /// Far more than the list of any cluster, and small enough to read without concern.
@@ -163,14 +164,14 @@ pub(crate) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
         .open(&temporary)?;
     let renamed = file
         .write_all(content)
-        .and_then(|()| file.sync_all())
+        .and_then(|()| sync_file(&file, directory))
         .and_then(|()| fs::rename(&temporary, &path));
     if let Err(error) = renamed {
         // Ignored: the first error is the one to report, and a leftover file does no harm.
         let _ = fs::remove_file(&temporary);
         return Err(error);
     }
-    File::open(directory)?.sync_all()
+    sync_directory(directory)
 }
 
 /// Follows the symbolic links of `path`. Unlike `fs::canonicalize`, accepts a link to a file that does not exist.

@@ -6,10 +6,10 @@
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
-use crc::{Algorithm, Crc, Table};
 use lz4_flex::frame::FrameDecoder;
 
 use crate::dqlite::copies::pages::{read_text, read_word};
+use crate::embedded::node::storage::checksum;
 use crate::node_store::{NodeInfo, NodeRole};
 
 /// The number of the format, with which segments, metadata and uncompressed snapshots begin.
@@ -22,24 +22,6 @@ const CHANGE: u8 = 3;
 pub(super) const HEAD: usize = 16;
 /// The roles, by raft's numbers for them.
 const ROLES: [NodeRole; 3] = [NodeRole::StandBy, NodeRole::Voter, NodeRole::Spare];
-
-/// The polynomial of the checksum.
-pub(super) const POLYNOMIAL: u32 = 0x04c1_1db7;
-/// raft's checksum: the usual polynomial, but not reflected and not inverted.
-static CHECKSUM: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&Algorithm {
-    width: 32,
-    poly: POLYNOMIAL,
-    init: 0,
-    refin: false,
-    refout: false,
-    xorout: 0,
-    check: 0x89a1_897f,
-    residue: 0,
-});
-
-pub(crate) fn checksum(bytes: &[u8]) -> u32 {
-    CHECKSUM.checksum(bytes)
-}
 
 /// Batches that follow each other in a segment, all with right checksums.
 #[derive(Debug, Clone, Default)]
@@ -99,7 +81,7 @@ pub(super) fn take_header<'a>(rest: &mut &'a [u8]) -> Option<(&'a [[u8; HEAD]], 
     // The types come first, because this is tried at every place of a damaged part.
     if count == 0
         || !heads.iter().all(|head| (1..=CHANGE).contains(&head[8]))
-        || CHECKSUM.checksum(header.get(..8 + count * HEAD)?) != of_heads
+        || checksum::of(header.get(..8 + count * HEAD)?) != of_heads
     {
         return None;
     }
@@ -123,17 +105,17 @@ pub(crate) fn last_batch(segment: &[u8], start: usize) -> Option<(u64, u64)> {
 fn extend(run: &mut Run, segment: &[u8]) -> Option<()> {
     let mut rest = segment.get(run.bytes.end..)?;
     let (heads, of_data) = take_header(&mut rest)?;
-    let (mut digest, mut term, mut members) = (CHECKSUM.digest(), 0, None);
+    let (mut sum, mut term, mut members) = (0, 0, None);
     for head in heads {
         let size = take_u32(&mut &head[12..])? as usize;
         let data = take(&mut rest, size.checked_next_multiple_of(8)?)?;
-        digest.update(data.get(..size)?);
+        sum = checksum::extend(sum, data.get(..size)?);
         term = take_u64(&mut &head[..])?;
         if head[8] == CHANGE {
             members = Some(decode_members(data)?);
         }
     }
-    if digest.finalize() != of_data {
+    if sum != of_data {
         return None;
     }
     run.bytes.end = segment.len() - rest.len();
@@ -157,7 +139,7 @@ pub(crate) fn segment_of(term: u64, members: &[NodeInfo]) -> Vec<u8> {
     let size = (data.len() as u32).to_le_bytes();
     let (count, term) = (1u64.to_le_bytes(), term.to_le_bytes());
     let header = [&count[..], &term, &[CHANGE, 0, 0, 0], &size].concat();
-    let [of_heads, of_data] = [&header, &data].map(|part| CHECKSUM.checksum(part).to_le_bytes());
+    let [of_heads, of_data] = [&header, &data].map(|part| checksum::of(part).to_le_bytes());
     [&FORMAT[..], &of_heads, &of_data, &header, &data].concat()
 }
 
@@ -186,7 +168,7 @@ pub(crate) fn snapshot_members(meta: &[u8]) -> Option<Vec<NodeInfo>> {
     let _index = take_u64(&mut rest)?;
     let length = usize::try_from(take_u64(&mut rest)?).ok()?;
     let members = take(&mut rest, length)?;
-    (CHECKSUM.checksum(covered.get(..16 + length)?) == checksum).then(|| decode_members(members))?
+    (checksum::of(covered.get(..16 + length)?) == checksum).then(|| decode_members(members))?
 }
 
 /// Reports whether a snapshot is whole. One that is not compressed has no checksum, so only a cut is noticed. Fails if the

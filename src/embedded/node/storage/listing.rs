@@ -9,6 +9,7 @@ use crate::embedded::node::directory::files::{is_written_by_node, names, unreada
 use crate::embedded::node::storage::format;
 use crate::error::Result;
 use crate::node_store::NodeInfo;
+use crate::node_store::durability::sync_directory;
 
 /// The file with an index that the log has reached. Nothing else tells that the newest segment is missing.
 pub(crate) const END: &str = "quorate-log-end";
@@ -141,8 +142,11 @@ pub(crate) fn record_end(directory: &Path) {
         let Some(Closed { last, .. }) = listing.closed.last() else {
             return Ok(());
         };
+        if recorded_end(directory) == *last {
+            return Ok(());
+        }
         // A loss of power must not undo the renaming of a segment that the record counts on.
-        fs::File::open(directory)?.sync_all()?;
+        sync_directory(directory)?;
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         let mut file = options.open(directory.join(END))?;

@@ -5,6 +5,7 @@
 //!
 //! | module | purpose |
 //! | --- | --- |
+//! | `checksum` | raft's checksum |
 //! | `format` | the layout of the files, without I/O |
 //! | `listing` | the files of a directory, by their names |
 //! | `terms` | the terms that tell clusters apart |
@@ -14,6 +15,7 @@
 //! | `replay` | the pages of the databases that a log has |
 //! | `repair` | everything that changes the files |
 
+mod checksum;
 pub(crate) mod format;
 pub(super) mod listing;
 pub(super) mod progress;

@@ -10,7 +10,8 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::embedded::node::storage::format;
+use crate::embedded::node::storage::checksum;
+use crate::node_store::durability::is_throwaway;
 
 pub(crate) const PROGRESS: &str = "quorate-progress";
 
@@ -98,8 +99,11 @@ impl Recorder {
         // Without a record, a start after a loss of power takes no write for torn.
         let begin = |file: File| {
             file.write_all_at(&encode(recorder.origin, progress), 0)?;
-            file.sync_data()?;
-            File::open(directory)?.sync_all().map(|()| file)
+            if !is_throwaway(directory) {
+                file.sync_data()?;
+                File::open(directory)?.sync_all()?;
+            }
+            Ok(file)
         };
         match file.and_then(begin) {
             Ok(file) => recorder.file = Some(file),
@@ -155,7 +159,7 @@ fn encode([place, boot]: [u64; 2], progress: Progress) -> [u8; WORDS * 8] {
     ];
     let mut bytes = [0; WORDS * 8];
     bytes.copy_from_slice(words.map(u64::to_le_bytes).as_flattened());
-    let checksum = format::checksum(&bytes[16..]);
+    let checksum = checksum::of(&bytes[16..]);
     bytes[8..12].copy_from_slice(&checksum.to_le_bytes());
     bytes
 }

@@ -13,6 +13,7 @@ use crate::embedded::node::storage::progress::PROGRESS;
 use crate::embedded::node::storage::survey::Survey;
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
+use crate::node_store::durability::{sync_directory, sync_file};
 use crate::node_store::yaml::replace_file;
 
 /// Removes the segments, and the ends of open ones, that libdqlite must not see. Returns a message for each torn write, whose bytes are
@@ -177,7 +178,7 @@ pub(crate) fn remove(directory: &Path, name: &str) -> Result<()> {
     match fs::remove_file(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed
-            .and_then(|()| File::open(directory)?.sync_all())
+            .and_then(|()| sync_directory(directory))
             .map_err(unwritable(&path)),
     }
 }
@@ -187,7 +188,7 @@ pub(crate) fn sync_parents(directory: &Path) -> Result<()> {
     let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
     let parents = directory.ancestors().skip(1);
     for parent in parents.take_while(|parent| device(parent) == device(directory)) {
-        match File::open(parent).and_then(|folder| folder.sync_all()) {
+        match File::open(parent).and_then(|folder| sync_file(&folder, directory)) {
             // No node has created a folder that it cannot read, or one on a file system without this call.
             Err(error)
                 if matches!(

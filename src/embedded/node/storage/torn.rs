@@ -25,7 +25,8 @@
 
 use std::ops::Range;
 
-use crate::embedded::node::storage::format::{self, FORMAT, POLYNOMIAL};
+use crate::embedded::node::storage::checksum::{self, POLYNOMIAL};
+use crate::embedded::node::storage::format::{self, FORMAT};
 
 /// The least that a disk writes as a whole, in bytes.
 const SECTOR: usize = 512;
@@ -57,7 +58,7 @@ impl Batch {
         let [.., low, middle, high, _, _, _, _] = *heads.first()?;
         let mark = (u32::from_le_bytes([low, middle, high, 0]) ^ of_data ^ SALT) & 0xff_ffff;
         Some(Batch {
-            difference: format::checksum(data) ^ of_data,
+            difference: checksum::of(data) ^ of_data,
             marked: mark as usize >> 1,
             blank: blank_sectors(segment, bytes.clone()).count(),
             continues_write: mark & 1 != 0,

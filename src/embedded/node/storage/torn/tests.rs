@@ -13,7 +13,7 @@ fn append(segment: &mut Vec<u8>, random: &mut Rng, continues_write: Option<bool>
             _ => {}
         }
     }
-    let (start, of_data) = (segment.len(), format::checksum(&data));
+    let (start, of_data) = (segment.len(), checksum::of(&data));
     segment.extend([[0xff; 4], of_data.to_le_bytes()].as_flattened());
     let head = [1, 7, 1 | ((data.len() as u64) << 32)];
     segment.extend(head.map(u64::to_le_bytes).as_flattened());
@@ -23,7 +23,7 @@ fn append(segment: &mut Vec<u8>, random: &mut Rng, continues_write: Option<bool>
         let mark = (blank * 2 + u32::from(continues_write)) ^ of_data ^ SALT;
         segment[start + 25..start + 28].copy_from_slice(&mark.to_le_bytes()[..3]);
     }
-    let of_heads = format::checksum(&segment[start + 8..start + 32]);
+    let of_heads = checksum::of(&segment[start + 8..start + 32]);
     segment[start..start + 4].copy_from_slice(&of_heads.to_le_bytes());
 }
 
