@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustix::net::{Shutdown, shutdown};
 
 use crate::config::Config;
+use crate::embedded::host::bell;
 use crate::embedded::host::message::{Message, Settings, receive, send};
 use crate::embedded::linux;
 use crate::embedded::node::dial_shared;
@@ -56,6 +57,7 @@ pub(crate) fn join(
     config: &Config,
     call: &Call<'_>,
 ) -> Result<Option<(Link, Welcome)>> {
+    bell::ring(directory);
     let socket = match dial_shared(directory) {
         Ok(socket) => socket,
         Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {

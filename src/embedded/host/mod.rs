@@ -10,10 +10,12 @@
 //! | --- | --- |
 //! | `message` | what users and hosts tell each other |
 //! | `launch` | finds the program, and starts it |
+//! | `bell` | wakes a host whose node lingers |
 //! | `link` | a user's connection to the host, which lasts as long as its use |
 //! | `start` | the host, until its node runs |
 //! | `serve` | the host, from then on |
 
+mod bell;
 mod launch;
 mod link;
 mod message;

@@ -14,11 +14,12 @@ use rustix::io::{Errno, ioctl_fionbio};
 use rustix::net::{RecvFlags, Shutdown, recv, shutdown};
 
 use crate::embedded::app::App;
+use crate::embedded::host::bell;
 use crate::embedded::host::message::{MAGIC, Message, NO_SOCKET, Settings, receive, send};
 use crate::embedded::linux;
 use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::lifecycle::daemon;
-use crate::embedded::node::{Carrier, SOCKET, is_socket, listen_in, name_after};
+use crate::embedded::node::{Carrier, PRIVATE, SOCKET, is_socket, listen_in, name_after};
 use crate::embedded::private::{Anchor, is_private, stop};
 use crate::embedded::throwaway::remove_if_throwaway;
 use crate::error::{Error, ErrorKind, Result};
@@ -27,6 +28,7 @@ use crate::logging::LogLevel;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::Raw;
+use crate::node_store::durability::is_throwaway;
 use crate::thread;
 
 /// The interval between two checks that the directory is still there.
@@ -102,6 +104,8 @@ struct Linger {
     until: Instant,
     /// The files as the last user has left them.
     files: Files,
+    /// `None` once it was rung, or the host listens again.
+    bell: Option<OwnedFd>,
 }
 
 pub(super) struct Host {
@@ -179,6 +183,11 @@ impl Host {
     fn step(&mut self) {
         let ready = self.wait();
         let is_ready = |fd: &dyn AsFd| ready.contains(&fd.as_fd().as_raw_fd());
+        if let Some(linger) = &mut self.linger
+            && let Some(_answered_when_dropped) = linger.bell.take_if(|bell| is_ready(bell))
+        {
+            return self.linger_on();
+        }
         self.relayed.retain(|client| !is_ready(client));
         let mut leaving = Vec::new();
         for mut user in std::mem::take(&mut self.users) {
@@ -210,7 +219,8 @@ impl Host {
         let readable = |fd| PollFd::from_borrowed_fd(fd, PollFlags::IN);
         // poll(2) reports a hang-up without being asked.
         let closed = |fd| PollFd::from_borrowed_fd(fd, PollFlags::empty());
-        let sockets = self.listener.iter().chain(&self.newcomers);
+        let bell = self.linger.iter().flat_map(|linger| &linger.bell);
+        let sockets = self.listener.iter().chain(bell).chain(&self.newcomers);
         let mut all: Vec<_> = sockets.map(AsFd::as_fd).map(readable).collect();
         all.extend(self.relayed.iter().map(AsFd::as_fd).map(closed));
         for user in &self.users {
@@ -336,7 +346,9 @@ impl Host {
             let _ = send(&user.socket, &Message::Left(false), None, &soon());
             return;
         }
-        let answer = match self.anchor.is_in_place().then(|| stop(&self.app)) {
+        // A stop would only tidy files that are about to be removed.
+        let is_spent = is_throwaway(&self.directory) && self.app.address().starts_with(PRIVATE);
+        let answer = match (!is_spent && self.anchor.is_in_place()).then(|| stop(&self.app)) {
             Some(Err(error)) => Message::of_error(&error),
             _ => Message::Left(true),
         };
@@ -365,7 +377,8 @@ impl Host {
             let files = files(&self.directory);
             let now = daemon::work_of_other_threads();
             if now.is_some() && now == before {
-                let linger = |(until, files)| Linger { until, files };
+                let bell = bell::install(&self.directory);
+                let linger = |(until, files)| Linger { until, files, bell };
                 self.linger = Instant::now().checked_add(time).zip(files.ok()).map(linger);
                 return self.linger.is_some();
             }
@@ -398,7 +411,7 @@ impl Host {
         }
         linger.until = linger.until.max(Instant::now() + PEER_TIMEOUT);
         match listen(&self.directory) {
-            Ok(listener) => self.listener = Some(listener),
+            Ok(listener) => (self.listener, linger.bell) = (Some(listener), None),
             // The next host reports the error.
             Err(_) => daemon::exit(),
         }

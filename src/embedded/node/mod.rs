@@ -120,7 +120,9 @@ pub(crate) use crate::embedded::node::transport::address::{
 };
 pub(crate) use crate::embedded::node::transport::origin::name_after;
 pub(crate) use crate::embedded::node::transport::relay::Carrier;
-pub(crate) use crate::embedded::node::transport::socket::{SOCKET, dial_shared, listen_in};
+pub(crate) use crate::embedded::node::transport::socket::{
+    SOCKET, dial_shared, listen_in, name_prefix,
+};
 
 use crate::embedded::node::engine::library::Library;
 use crate::embedded::node::lifecycle::running::Running;

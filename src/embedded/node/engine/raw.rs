@@ -519,8 +519,9 @@ fn close_abandoned(address: &Bindable) {
 /// libdqlite does not do this itself when it is stopped: it continues with rows that it has just closed, which
 /// crashes 1.11.1, or waits for them forever (1.18.6). It does handle a client that disconnects.
 fn disconnect(address: &Bindable, limit: Duration) {
-    /// The interval between two checks of the sockets.
-    const PAUSE: Duration = Duration::from_millis(2);
+    /// The first pause between two checks of the sockets, and the longest.
+    const PAUSE: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(2));
+    let mut pause = PAUSE.0;
     let deadline = Deadline::after(limit);
     let mut first = None;
     loop {
@@ -538,7 +539,8 @@ fn disconnect(address: &Bindable, limit: Duration) {
         if !first.iter().any(|socket| open.contains(socket)) || deadline.has_passed() {
             return;
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(pause);
+        pause = (pause * 2).min(PAUSE.1);
     }
 }
 

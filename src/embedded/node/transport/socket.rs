@@ -89,7 +89,7 @@ pub(crate) fn dial_shared(path: &Path) -> io::Result<OwnedFd> {
 }
 
 /// Returns how the name of an abstract socket begins. A copy of the directory must not lead to the node of the original.
-fn name_prefix(path: &Path) -> io::Result<String> {
+pub(crate) fn name_prefix(path: &Path) -> io::Result<String> {
     let directory = fs::metadata(path)?;
     Ok(format!(
         "quorate-{:x}-{:x}-",
