@@ -321,6 +321,10 @@ impl Backend for DqliteBackend {
         Ok(())
     }
 
+    fn refreshes(&self) -> bool {
+        self.refreshes
+    }
+
     fn close(&self, deadline: Deadline) -> Result<()> {
         let node = self.local_node.lock().take();
         node.map_or(Ok(()), |mut node| node.leave(deadline))

@@ -50,6 +50,11 @@ pub(crate) trait Backend: Send + Sync + 'static {
     /// Reads the topology again. Called on the worker thread. Blocks until `call` ends at the latest.
     fn refresh(&self, ask: AskIdle<'_>, call: &Call<'_>) -> Result<()>;
 
+    /// Returns false if [`refresh`](Backend::refresh) does nothing.
+    fn refreshes(&self) -> bool {
+        true
+    }
+
     /// Returns what is known of the texts that the pool has run, which its sessions share.
     fn texts(&self) -> &Arc<Texts>;
 

@@ -96,10 +96,17 @@ struct Open {
 impl Worker {
     /// Starts the worker, which ends when the pool closes.
     pub(crate) fn start(inner: Arc<PoolInner>, timer: Arc<Timer>) -> Result<Arc<Self>> {
+        // Created here, where the lack of a file descriptor can still be returned as an error.
+        let waker = Waker::for_thread()?;
+        let mut schedule = Schedule::new();
+        // A first round that asks no server is not worth a thread.
+        let is_idle = !inner.backend.refreshes() && inner.config.pool.min_conns == 0;
+        if is_idle {
+            schedule.run(&inner, &waker);
+        }
         let open = Open {
             inner,
-            // Created here, where the lack of a file descriptor can still be returned as an error.
-            waker: Waker::for_thread()?,
+            waker,
             timer,
         };
         let worker = Arc::new(Worker {
@@ -109,7 +116,10 @@ impl Worker {
             }),
             running: Arc::new(Queue::new(u32::MAX)),
         });
-        worker.resume(Schedule::new()).map_err(|error| {
+        if is_idle && worker.suspend(schedule) {
+            return Ok(worker);
+        }
+        worker.resume(schedule).map_err(|error| {
             Error::new(ErrorKind::Internal, "the pool's thread cannot be started")
                 .with_source(error)
         })?;

@@ -19,7 +19,8 @@ use crate::embedded::app::{App, first};
 use crate::embedded::node::directory::{promise, tls_record};
 use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{
-    Directory, Node, NodeBuilder, OptionValue, Peers, dial_local, interface_address, start_within,
+    Directory, Node, NodeBuilder, OptionValue, PRIVATE, Peers, dial_local, interface_address,
+    start_within,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
@@ -29,7 +30,7 @@ use crate::net::deadline::Deadline;
 use crate::net::dial::Shortcut;
 use crate::net::socket::Socket;
 use crate::net::tls::{TlsConfig, TlsMode};
-use crate::node_store::{NodeInfo, YamlNodeStore};
+use crate::node_store::{NodeInfo, NodeStore, YamlNodeStore};
 
 /// The port of a node without a given address.
 const DEFAULT_PORT: u16 = 9000;
@@ -362,7 +363,14 @@ impl AppBuilder {
                 self.cluster.join(",")
             ));
         }
-        client.set_store(YamlNodeStore::open(store_path(&path))?);
+        let store = YamlNodeStore::open(store_path(&path))?;
+        let alone = [NodeInfo::voter(identity.id, &identity.address)];
+        let is_settled = self.is_private
+            && identity.address.starts_with(PRIVATE)
+            && !identity.joins
+            && self.weight.is_none()
+            && store.get().is_ok_and(|nodes| nodes == alone);
+        client.set_store(store);
         if node.local_address() != node.address() {
             let local = node.local_address().to_owned();
             client.shortcut = Some(Shortcut {
@@ -404,6 +412,7 @@ impl AppBuilder {
             hook: self.roles_hook,
             // The weight has been the node's sign.
             weight: self.weight.or(place.map(|_| 0)),
+            is_settled,
         };
         Ok(App {
             bind_address,

@@ -62,6 +62,8 @@ pub(super) struct Task {
     pub(super) interval: Duration,
     pub(super) hook: Option<Arc<RolesHook>>,
     pub(super) weight: Option<u64>,
+    /// Whether the first steps would change nothing, and only compete with the first statements.
+    pub(super) is_settled: bool,
 }
 
 /// The progress of the thread.
@@ -274,8 +276,18 @@ impl Run {
         let _running = stop.enter();
         let waker = Waker::current();
         let mut stage = Stage::Start;
+        let mut pause = Duration::ZERO;
+        if self.task.is_settled {
+            self.progress.change(|state| state.is_ready = true);
+            (stage, pause) = (Stage::Keep, self.task.interval);
+        }
         loop {
-            let pause = match self.step(stage) {
+            let call = Call::within(Deadline::after(pause), Some(stop));
+            while call.wait(&waker).is_ok() {}
+            if stop.is_cancelled() {
+                return;
+            }
+            pause = match self.step(stage) {
                 Ok(()) if stage == Stage::Start => {
                     self.progress.change(|state| state.is_ready = true);
                     if self.task.early_standby {
@@ -301,15 +313,6 @@ impl Run {
                     self.joining.as_ref().map_or(RETRY_PAUSE, |_| JOIN_PAUSE)
                 }
             };
-            let call = Call {
-                deadline: Deadline::after(pause),
-                cancel: Some(stop),
-                closing: None,
-            };
-            while call.wait(&waker).is_ok() {}
-            if stop.is_cancelled() {
-                return;
-            }
         }
     }
 

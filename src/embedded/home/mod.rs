@@ -25,9 +25,9 @@ use crate::embedded::home::checks::{
 };
 use crate::embedded::home::members::Members;
 use crate::embedded::home::shared::Home;
-use crate::embedded::node::Directory;
 use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::reader::SharedPages;
+use crate::embedded::node::{Directory, PRIVATE};
 use crate::embedded::port;
 use crate::embedded::private::{Anchor, is_private, name_in_errors};
 use crate::embedded::runner::Runner;
@@ -189,6 +189,8 @@ impl DirectoryUser {
             return Err(closed());
         };
         if client.dqlite.store.is_none() {
+            // No other node can join this one, so there is nothing to learn.
+            client.dqlite.refresh &= !self.address.starts_with(PRIVATE);
             client.set_store(Members {
                 file: YamlNodeStore::open(store_path(&home.path))?,
                 own: Arc::clone(&self.address),
