@@ -12,7 +12,7 @@ from quorate._interrupt import run_in_thread
 from quorate._library import library, milliseconds
 from quorate._owner import ConnectionHandle, Owner, PoolHandle
 from quorate.pool import Pool
-from quorate.stats import read_stats
+from quorate.stats import read_stat
 
 
 class DirectoryPool(Pool):
@@ -70,7 +70,7 @@ class DirectoryPool(Pool):
                 return
             handle, self._opened = self._opened, None
         # Rows of the pool itself keep the library's pool until they are closed.
-        if handle is not None and read_stats(handle)["in_use"] == 0:
+        if handle is not None and read_stat(handle, "in_use") == 0:
             run_in_thread(lambda: invoke(library.quorate_pool_close, handle, milliseconds(None)))
 
     def _prepare_end(self) -> LastCall | None:

@@ -100,11 +100,14 @@ class EndpointStats:
 
 def read_stats(pool: c_void_p | None) -> Stats:
     """Return the statistics of a pool, by their names."""
-    value, figures = c_uint64(), {}
-    for name, number in _STATS.items():
-        invoke(library.quorate_pool_stat, pool, number, byref(value))
-        figures[name] = None if value.value == _NONE else value.value
-    return cast(Stats, figures)
+    return cast(Stats, {name: read_stat(pool, name) for name in _STATS})
+
+
+def read_stat(pool: c_void_p | None, name: str) -> int | None:
+    """Return one of them."""
+    value = c_uint64()
+    invoke(library.quorate_pool_stat, pool, _STATS[name], byref(value))
+    return None if value.value == _NONE else value.value
 
 
 def read_endpoints(pool: c_void_p | None) -> list[EndpointStats]:
