@@ -172,6 +172,38 @@ static void sets(void)
     OK(quorate_connection_exec(connection, TEXT("DROP TABLE pickled"), NULL, 0, DEFAULT, NULL, &error));
 }
 
+/* Runs `length` bytes of marshal, from memory of exactly that size. */
+static quorate_status run_marshal(const char *statement, uint32_t length)
+{
+    quorate_pickled_query asked = {.size = sizeof asked, .timeout_ms = -1, .max_rows = 1, .buffer = buffer, .buffer_len = SIZE};
+    quorate_rows *rows = NULL;
+    uint8_t *copy = malloc(length);
+    CHECK(copy != NULL);
+    memcpy(copy, statement, length);
+    quorate_status status = quorate_connection_query_marshal(connection, &asked, copy, length, &rows, NULL);
+    quorate_rows_free(rows);
+    free(copy);
+    return status;
+}
+
+#define WITH(parameters) "(\2\0\0\0u\x18\0\0\0SELECT CAST(? AS BIGINT)" parameters
+#define REFUSED(statement) CHECK(run_marshal(statement, sizeof statement - 1) == QUORATE_STATUS_MISUSE)
+
+static void marshalled(void)
+{
+    /* -2**63 */
+    static const char least[] = WITH("(\1\0\0\0l\xfb\xff\xff\xff\0\0\0\0\0\0\0\0\x08\0");
+    CHECK(run_marshal(least, sizeof least - 1) == QUORATE_STATUS_OK && HAS("](\x8a\x08\0\0\0\0\0\0\0\x80\x85"));
+    for (uint32_t length = 1; length < sizeof least - 1; length++) CHECK(run_marshal(least, length) == QUORATE_STATUS_MISUSE);
+    /* 2**63, too many digits, half of a surrogate pair, a list, too many items, and a byte after the end. */
+    REFUSED(WITH("(\1\0\0\0l\5\0\0\0\0\0\0\0\0\0\0\0\x08\0"));
+    REFUSED(WITH("(\1\0\0\0l\0\0\0\x80"));
+    REFUSED(WITH("(\1\0\0\0u\3\0\0\0\xed\xa0\x80"));
+    REFUSED(WITH("[\1\0\0\0N"));
+    REFUSED(WITH("(\xff\xff\xff\xffN"));
+    REFUSED(WITH("(\1\0\0\0NN"));
+}
+
 int main(void)
 {
     quorate_pool *pool = open_pool();
@@ -182,6 +214,7 @@ int main(void)
     again_in_bulk();
     again_after_close();
     sets();
+    marshalled();
     quorate_connection_free(connection);
     quorate_pool_free(pool);
     return 0;

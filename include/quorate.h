@@ -4023,6 +4023,22 @@ quorate_status quorate_connection_query_pickle(const struct quorate_connection *
                                                struct quorate_error **out_error);
 
 /**
+ * Like `quorate_connection_query_pickle`, but the SQL string and the parameters in `query` are ignored. They are in
+ * `statement` instead, which has `statement_len` bytes, and is what Python's `marshal.dumps((sql, parameters), 2)`
+ * returns. The parameters are a tuple of None, bool, int of up to 64 bits, float, str or bytes.
+ *
+ * Returns `QUORATE_STATUS_MISUSE` for any other bytes. In that case nothing was run.
+ *
+ * Since 0.4.0.
+ */
+quorate_status quorate_connection_query_marshal(const struct quorate_connection *connection,
+                                                const struct quorate_pickled_query *query,
+                                                const uint8_t *statement,
+                                                uint32_t statement_len,
+                                                struct quorate_rows **out_rows,
+                                                struct quorate_error **out_error);
+
+/**
  * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
  * The rows handle that it returned is invalidated.
  *

@@ -564,9 +564,10 @@ fn parking(session: &mut dyn Session) -> &mut dyn crate::pool::parking::Parking 
         .expect("BUG: a session with dqlite can park")
 }
 
-/// Parses bytes as Python's parameters for many runs of a statement.
+/// Parses bytes as Python's parameters for many runs of a statement, and for one.
 pub fn parameter_sets(data: &[u8]) {
     assert!(pickle::count_sets(data) <= data.len());
+    assert!(pickle::count_params(data) <= data.len());
 }
 
 #[cfg(test)]

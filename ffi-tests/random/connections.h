@@ -178,6 +178,22 @@ static void query_pickle(struct connection *connection)
     start_rows(rows, made, line, sql.length);
 }
 
+/* Runs ("SELECT 1", ()), as Python's marshal writes it. */
+static void query_marshal(struct connection *connection)
+{
+    static const uint8_t statement[] = "(\2\0\0\0u\10\0\0\0SELECT 1(\0\0\0\0";
+    uint8_t buffer[600];
+    quorate_rows *rest = NULL;
+    use(connection->line);
+    quorate_pickled_query asked = {.size = sizeof asked, .max_rows = 2, .buffer = buffer, .buffer_len = sizeof buffer};
+    asked.timeout_ms = timeout(), asked.cancel = cancel();
+    quorate_status status =
+        TRY(quorate_connection_query_marshal, connection->handle, &asked, statement, sizeof statement - 1, &rest);
+    used(connection->line, status, true);
+    DEMAND(status != QUORATE_STATUS_OK || (buffer[0] == 0x80 && buffer[1] == 4), "this is no pickle");
+    if (rest) FREE(quorate_rows_free, rest);
+}
+
 /* Writes up to three rows with one call: [(id,), …] as a pickle. */
 static void exec_pickle(struct connection *connection)
 {
@@ -380,6 +396,7 @@ static void use_connection(void)
         exec,           exec,         exec,        query,   query,           query,
         query_row,      query_pickle, exec_pickle, submit,  submit,          look_at_connection,
         cancel_reading, ping,         prepare,     prepare, free_connection, free_connection,
+        query_marshal,
     };
     struct connection *connection = &connections[below(CONNECTIONS)];
     if (!connection->handle) open_connection(connection);

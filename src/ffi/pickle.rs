@@ -34,6 +34,7 @@ use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::{quorate_connection, quorate_result};
 use crate::ffi::error::quorate_error;
 use crate::ffi::pickle::answer::Pickle;
+use crate::ffi::pickle::marshal::with_statement;
 use crate::ffi::pickle::sets::Sets;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::Inside;
@@ -41,8 +42,10 @@ use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::steps::quorate_many;
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::{slice, slice_mut, text};
+use crate::value::params::ParamsRef;
 
 mod answer;
+mod marshal;
 mod sets;
 
 /// A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
@@ -85,12 +88,7 @@ pub unsafe extern "C" fn quorate_connection_query_pickle(
 ) -> quorate_status {
     boundary(out_error, Out(out_rows, "out_rows"), || {
         let mut inside = borrow(connection, "connection")?.enter()?;
-        let query = borrow(query, "query")?;
-        if query.size < size_of::<quorate_pickled_query>() {
-            return Err(Failure::misuse(
-                "query->size is too small; set it to sizeof(quorate_pickled_query)",
-            ));
-        }
+        let query = whole(query)?;
         let sql = text(query.sql, query.sql_len, "sql")?;
         let buffer = slice_mut(query.buffer, query.buffer_len, "buffer")?;
         let pickle = Pickle::new(buffer)?;
@@ -100,6 +98,50 @@ pub unsafe extern "C" fn quorate_connection_query_pickle(
             first_rows(&mut inside, query.max_rows, pickle)
         })
     })
+}
+
+/// Like `quorate_connection_query_pickle`, but the SQL string and the parameters in `query` are ignored. They are in
+/// `statement` instead, which has `statement_len` bytes, and is what Python's `marshal.dumps((sql, parameters), 2)`
+/// returns. The parameters are a tuple of None, bool, int of up to 64 bits, float, str or bytes.
+///
+/// Returns `QUORATE_STATUS_MISUSE` for any other bytes. In that case nothing was run.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_query_marshal(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    statement: *const u8,
+    statement_len: u32,
+    out_rows: *mut *mut quorate_rows,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_rows, "out_rows"), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let query = whole(query)?;
+        let statement = slice(statement, statement_len as usize, "statement")?;
+        let pickle = Pickle::new(slice_mut(query.buffer, query.buffer_len, "buffer")?)?;
+        let bounds = bounds(query.timeout_ms, query.cancel)?;
+        with_statement(statement, |sql, params| {
+            let params = ParamsRef::Positional(params);
+            inside.begin(&bounds)?.start_query(sql, params)?;
+            first_rows(&mut inside, query.max_rows, pickle)
+        })
+    })
+}
+
+/// Returns a query that has all its members.
+///
+/// # Safety
+///
+/// As for [`borrow`].
+unsafe fn whole<'a>(query: *const quorate_pickled_query) -> FfiResult<&'a quorate_pickled_query> {
+    // SAFETY: guaranteed by the caller.
+    let query = unsafe { borrow(query, "query") }?;
+    if query.size < size_of::<quorate_pickled_query>() {
+        return Err(Failure::misuse(
+            "query->size is too small; set it to sizeof(quorate_pickled_query)",
+        ));
+    }
+    Ok(query)
 }
 
 /// Writes the rows that have arrived to the pickle, and returns the remaining ones.
@@ -274,4 +316,10 @@ pub unsafe extern "C" fn quorate_connection_copy_write_pickle(
 #[cfg(any(test, fuzzing))]
 pub(crate) fn count_sets(pickle: &[u8]) -> usize {
     Sets::read(pickle).map_or(0, |sets| sets.all().len())
+}
+
+/// Returns the number of parameters of a marshalled statement.
+#[cfg(any(test, fuzzing))]
+pub(crate) fn count_params(statement: &[u8]) -> usize {
+    with_statement(statement, |_, params| Ok(params.len())).unwrap_or(0)
 }
