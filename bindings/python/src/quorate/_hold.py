@@ -11,20 +11,22 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from itertools import compress, starmap
+from itertools import compress, repeat, starmap
 from operator import attrgetter, methodcaller
-from types import MethodType
+from types import SimpleNamespace
 from typing import Any
 
 Owners = dict[int, Any]
 """The thread that holds a lock, if there is one, with the lock."""
 
 _release = methodcaller("release")
+_NOT_HELD = SimpleNamespace(release=tuple)
 
 
-class _Hold(partial):  # type: ignore[type-arg]
-    """Calls a method that is bound to the function which releases the lock. The method's frame, which a traceback may keep,
-    does not refer to this object."""
+class Hold(partial):  # type: ignore[type-arg]
+    """An `__exit__` that releases a lock when it is dropped. No variable may refer to it, since a traceback would keep that.
+
+    It is made of a method that is bound to a `releaser`. The method's frame does not refer to this object."""
 
     __slots__ = ()
     __del__: Any = property(attrgetter("func.__self__"))
@@ -35,8 +37,12 @@ def acquire(owners: Owners, thread: int, lock: Any, *arguments: object) -> None:
     owners.update(compress(((thread, lock),), starmap(lock.acquire, (arguments,))))
 
 
-def until_dropped(owners: Owners, thread: int, leave: Callable[..., None]) -> Callable[..., None]:
-    """Return an `__exit__` that releases the thread's lock when it is dropped. It calls `leave` with a function that releases
-    the lock earlier, and its own arguments. No variable may refer to it, since a traceback would keep that."""
-    release = partial(next, map(_release, filter(None, map(owners.pop, (thread,), (None,)))), None)
-    return _Hold(MethodType(leave, release))
+def releaser(owners: Owners, thread: int) -> Callable[[], object]:
+    """Return a function that releases the lock whenever the thread holds it."""
+    return map(_release, map(owners.pop, repeat(thread), repeat(_NOT_HELD))).__next__
+
+
+def taker(owners: Owners, thread: int, lock: Any) -> Callable[[], object]:
+    """Return a function that does what `acquire` does, without waiting."""
+    entries: dict[bool, Owners] = {True: {thread: lock}, False: {}}
+    return map(owners.update, map(entries.__getitem__, map(lock.acquire, repeat(False)))).__next__

@@ -25,6 +25,7 @@ from collections.abc import Callable, Generator, Iterable
 from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from functools import partial
 from time import monotonic
+from types import MethodType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
@@ -56,7 +57,10 @@ def _check_signals() -> Generator[bool, object, None]:
     while True:
         try:
             while True:
-                yield answer or bool(_raised)
+                if answer := answer or bool(_raised):
+                    # The library is about to fire the handle of its call, which may be that of any connection.
+                    _retire_handles()
+                yield answer
                 answer = False
                 _run_errands()
         except GeneratorExit:
@@ -169,6 +173,13 @@ def _cancel_own_calls() -> bool:
     for lock in own:
         lock.cancel()
     return bool(own)
+
+
+def _retire_handles() -> None:
+    """Give the next call of each connection a new cancel handle."""
+    for reference in _locks.copy():
+        if (lock := reference()) is not None:
+            lock._handles = {}
 
 
 # Unlike a WeakSet, it can be copied while other threads change it.
@@ -286,7 +297,9 @@ class ConnectionLock:
         self._is_whole = True
         self._process = os.getpid()
         self.owners: _hold.Owners = {}
-        # Each asker of the main thread has a handle that asks. All other threads use one that does not.
+        self._new_user(get_ident())
+        # Each asker of the main thread has a handle that asks. All other threads use one that does not. A handle that was
+        # fired stays fired, so it is removed before that.
         self._handles: dict[_SignalCheck | None, CancelHandle] = {}
         self.handle: CancelHandle | None = None
         """The cancel handle for calls of the thread inside."""
@@ -295,6 +308,11 @@ class ConnectionLock:
         self._errands: deque[Callable[[], None]] | None = None
         self.watch: Callable[[], None] | None = None
         """Is run after the errands, each time that the library asks."""
+
+    def _new_user(self, thread: int) -> tuple[int, Callable[[], object], Callable[[], object]]:
+        """Return a thread, and the functions with which it takes and releases the lock. They are kept for its next call."""
+        self._user = user = thread, _hold.taker(self.owners, thread, self.busy), _hold.releaser(self.owners, thread)
+        return user
 
     def accept_errands(self) -> None:
         """Allow `post` and `ask_after`, from the next call on."""
@@ -339,7 +357,12 @@ class ConnectionLock:
         def __exit__(self) -> Callable[..., None]:
             # The statement fetches this before it calls `__enter__`. The result must get no name here.
             thread = get_ident()
-            return _stay if thread in self.owners else _hold.until_dropped(self.owners, thread, self._leave)
+            if thread in self.owners:
+                return _stay
+            user, _, release = self._user
+            if user != thread:
+                _, _, release = self._new_user(thread)
+            return _hold.Hold(MethodType(self._leave, release))
 
     def __enter__(self) -> None:
         thread, owners = get_ident(), self.owners
@@ -348,13 +371,15 @@ class ConnectionLock:
         if end.last_thread is not None:
             end.delay_thread()
         began = monotonic()
-        _hold.acquire(owners, thread, self.busy, False)
+        user, take_lock, _ = self._user
+        if user != thread:
+            _, take_lock, _ = self._new_user(thread)
+        take_lock()
         if thread not in owners:
             self._wait(thread)
         asker = _main.asker() if thread == _main.thread else None
         handle = self._handles.get(asker)
-        # A handle that was fired stays fired.
-        if handle is None or _is_fired(handle):
+        if handle is None:
             handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
         self.handle, self.began = handle, began
         if self._errands is not None:
@@ -419,7 +444,8 @@ class ConnectionLock:
         """End the call of the thread inside. Return false if there is none."""
         if not self.owners:
             return False
-        for handle in (self.handle, self.rows_handle):
+        handles, self._handles = (self.handle, self.rows_handle), {}
+        for handle in handles:
             if handle is not None:
                 invoke(library.quorate_cancel_fire, handle)
         return True
@@ -437,9 +463,8 @@ def _end_calls() -> None:
             for lock in used:
                 lock.cancel()
         time.sleep(0.005)
-    for lock in locks:
-        # Those of other threads are about to be revoked.
-        lock._handles = {}
+    # Those of other threads are about to be revoked.
+    _retire_handles()
 
 
 end.end_calls = _end_calls
