@@ -531,8 +531,16 @@ impl Params for OwnedParams {
     fn with_values<R>(&self, run: impl FnOnce(ParamsRef<'_>) -> Result<R>) -> Result<R> {
         match self {
             OwnedParams::Positional(values) => {
-                let all: Vec<_> = values.iter().map(Value::as_ref).collect();
-                run(ParamsRef::Positional(&all))
+                // A batch looks at each of its rows several times, so a short row needs no allocation.
+                let (mut few, mut many) = ([ValueRef::Null; 8], Vec::new());
+                let all = few.get_mut(..values.len()).unwrap_or_else(|| {
+                    many.resize(values.len(), ValueRef::Null);
+                    &mut many
+                });
+                for (place, value) in all.iter_mut().zip(values) {
+                    *place = value.as_ref();
+                }
+                run(ParamsRef::Positional(all))
             }
             OwnedParams::Named(values) => {
                 let all: Vec<_> = values

@@ -320,7 +320,9 @@ impl DqliteSession {
     /// failed but may succeed once the server has caught up.
     fn prepare_batch(&mut self, items: &[(&BatchItem, Kind)], call: &Call<'_>) -> Result<bool> {
         let mut missing: Vec<(&str, Kind)> = Vec::new();
-        for (item, kind) in items {
+        // Many batches repeat a single statement.
+        let equals = items.chunk_by(|(one, _), (next, _)| Arc::ptr_eq(&one.sql, &next.sql));
+        for (item, kind) in equals.filter_map(<[_]>::first) {
             let text = &*item.sql;
             if kind.is_preparable()
                 && self.statements.get(text).is_none()

@@ -6,9 +6,10 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from ctypes import byref
+from io import BytesIO
 from itertools import chain, islice
 from operator import itemgetter
-from pickle import dumps
+from pickle import Pickler
 from typing import Any, Union
 
 from quorate import _declarations as c
@@ -31,6 +32,10 @@ _PART_SIZE = 4 * 1024 * 1024
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 # The parameters that are sent at once, and what is sent.
 _Part = tuple[list[Parameters], Union[Batch, bytes]]
+
+
+class PlainPart(list[Parameters]):
+    """The sets of one round trip, at least one, of which the caller knows that they `are_plain`."""
 
 
 class Many:
@@ -61,8 +66,10 @@ class Many:
         """Run the statements, several hundred in one round trip."""
         connection, sets = self.connection, seq_of_parameters
         # No code of the program runs between the rows of a list.
-        is_list = type(sets) in (list, tuple)
+        is_list = type(sets) in (list, tuple, PlainPart)
         parts = self._parts(iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite))
+        if type(sets) is PlainPart and not self._answers_rows:
+            parts = iter([(sets, _dumps(list(sets)))])
         current = next(parts, None)
         if current is None:
             return
@@ -221,4 +228,12 @@ def _pickled(sets: list[Any]) -> bytes | None:
         if not kinds <= {tuple, list}:
             return None
         sets = list(map(tuple, sets))
-    return dumps(sets, 4) if _PLAIN.issuperset(map(type, chain.from_iterable(sets))) else None
+    return _dumps(sets) if _PLAIN.issuperset(map(type, chain.from_iterable(sets))) else None
+
+
+def _dumps(sets: list[Any]) -> bytes:
+    pickler = Pickler(written := BytesIO(), 4)
+    # Looking for objects that occur twice would take half of the time.
+    pickler.fast = True
+    pickler.dump(sets)
+    return written.getvalue()

@@ -17,7 +17,7 @@ from typing import Any
 
 from quorate._adapters import adapters
 from quorate._errors import Error, Outcome, mark_unknown
-from quorate._many import are_plain, take
+from quorate._many import PlainPart, are_plain, take
 from quorate._script import OF_A_ROW
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
@@ -34,7 +34,7 @@ _SCHEMA = " UNION ALL ".join(
     f"SELECT sql FROM {table} WHERE instr(lower(sql), 'rollback')" for table in ("sqlite_master", "sqlite_temp_master")
 )
 _ROLLBACK = re.compile(r"\brollback\b", re.IGNORECASE)
-_BUILT_IN = (type(None), bool, int, float, str, bytes)
+_BUILT_IN = frozenset((type(None), bool, int, float, str, bytes))
 
 
 class Many:
@@ -45,6 +45,8 @@ class Many:
         self._cursor, self._session, self._rows, self._has_run = cursor, session, 0, False
         self._schema_rolls_back: bool | None = None
         self._interrupted: list[Parameters] = []
+        # Whether all sets so far were tuples of built-in values.
+        self._are_plain = True
 
     def run(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, and give the cursor the number of all their rows."""
@@ -92,12 +94,17 @@ class Many:
         self._cursor._forget()
 
     def _prepared(self, sql: str, sets: Iterable[Parameters]) -> Iterator[Parameters]:
-        is_plain = frozenset(_BUILT_IN).issuperset
         for one in sets:
             # The iterator may register an adapter at any row.
-            if adapters or type(one) is not tuple or not is_plain(map(type, one)):
-                one = constant_set(self._cursor._adapted(self._check(one), sql), sql, True)
-            yield one
+            if type(one) is tuple and not adapters:
+                for value in one:
+                    if type(value) not in _BUILT_IN:
+                        break
+                else:
+                    yield one
+                    continue
+            self._are_plain = False
+            yield constant_set(self._cursor._adapted(self._check(one), sql), sql, True)
 
     def _run_part(self, sql: str, part: list[Parameters]) -> None:
         # The adapters have had the rows.
@@ -137,7 +144,7 @@ class Many:
         if in_transaction:
             connection._savepoint(f"SAVEPOINT {_SAVEPOINT}")
         try:
-            self._count(sql, self._cursor.executemany(sql, part))
+            self._count(sql, self._cursor.executemany(sql, PlainPart(part) if self._are_plain else part))
         except BaseException as error:
             # The exception of a signal handler replaces the driver's.
             failure = error if isinstance(error, Error) else error.__cause__
