@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import islice
 from typing import Any
 
@@ -20,6 +21,8 @@ from quorate.sqlite3._functions import Functions
 
 # SQLITE_LIMIT_COLUMN and SQLITE_LIMIT_VARIABLE_NUMBER, which sqlite3 has from Python 3.11 on.
 _COLUMNS, _PARAMETERS = 2, 9
+_NO_ROWS: Iterator[Row] = iter(())
+_NO_ROWID = RowId(None)
 
 
 class Connection(Functions):
@@ -48,7 +51,7 @@ class Connection(Functions):
     @property
     def inherited(self) -> bool:
         """Whether the connection belongs to the parent of this process."""
-        return self._session.native.inherited
+        return self._session.native.pool.inherited
 
     @property
     def in_transaction(self) -> bool:
@@ -75,7 +78,7 @@ class Connection(Functions):
         return FormatCursor(self._open_session(), self._callbacks, streams)
 
     def _open_session(self) -> Session:
-        if self.closed:
+        if self._session.native._handle is None:
             raise quorate.ProgrammingError("Cannot operate on a closed database.")
         return self._session
 
@@ -119,13 +122,13 @@ class Cursor:
 
     def __init__(self, session: Session, callbacks: Callbacks, streams: bool = False) -> None:
         self._session, self._streams, self._is_closed = session, streams, False
-        self._callbacks, self._rowid = callbacks, RowId(None)
+        self._callbacks, self._rowid = callbacks, _NO_ROWID
         self._forget()
 
     def _forget(self) -> None:
         self.rowcount = -1
         self._names: Sequence[str] = ()
-        self._rows: Iterator[Row] = iter(())
+        self._rows = _NO_ROWS
 
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
@@ -137,7 +140,7 @@ class Cursor:
         return self._rowid.value
 
     def _check(self) -> None:
-        if self._is_closed or self._session.native.closed:
+        if self._is_closed or self._session.native._handle is None:
             raise quorate.ProgrammingError(f"Cannot operate on a closed {'cursor' if self._is_closed else 'database'}.")
 
     def _run(self, request: Request) -> Cursor:
@@ -155,8 +158,12 @@ class Cursor:
         return self
 
     def execute(self, sql: str, parameters: Any = (), /) -> Cursor:
-        with translated:
+        try:
             return self._run(Request(sql, adapted(parameters)))
+        except quorate.Error:
+            # Around the statement, the block would cost two calls each time.
+            with translated:
+                raise
 
     def executemany(self, sql: str, sets: Iterable[Any], /) -> Cursor:
         with translated:
@@ -185,17 +192,23 @@ class Cursor:
         return self
 
     def __next__(self) -> Row:
-        with translated:
+        try:
             self._check()
             return next(self._rows)
+        except quorate.Error:
+            with translated:
+                raise
 
     def _fetch(self, size: int | None) -> list[Row]:
-        with translated:
+        try:
             self._check()
             return list(islice(self._rows, size))
+        except quorate.Error:
+            with translated:
+                raise
 
     def close(self) -> None:
-        self._rows, self._is_closed = iter(()), True
+        self._rows, self._is_closed = _NO_ROWS, True
 
     def setinputsizes(self, sizes: object, /) -> None:
         """Do nothing, as PEP 249 allows."""
@@ -210,12 +223,20 @@ class FormatCursor(Cursor):
     convert_query = SQLiteCursorWrapper.convert_query
 
     def _converted(self, sql: str, parameters: object) -> str:
+        if type(parameters) in (tuple, list) and type(sql) is str:
+            return _with_marks(sql)
         return str(self.convert_query(sql, param_names=list(parameters) if isinstance(parameters, Mapping) else None))
 
     def execute(self, sql: str, params: Any = None) -> Cursor:
-        return super().execute(sql) if params is None else super().execute(self._converted(sql, params), params)
+        return Cursor.execute(self, sql) if params is None else Cursor.execute(self, self._converted(sql, params), params)
 
     def executemany(self, sql: str, param_list: Iterable[Any]) -> Cursor:
         with translated:
             sets = list(map(adapted, param_list))
             return self._run(Request(self._converted(sql, sets and sets[0]), sets))
+
+
+@lru_cache(maxsize=256)
+def _with_marks(sql: str) -> str:
+    """Return a statement with `?` for `%s`. Later caches find the same object without hashing or comparing its text."""
+    return str(SQLiteCursorWrapper.convert_query(None, sql))

@@ -104,7 +104,8 @@ class Session:
         if types is None:
             can_ask = rows and read(sql, True).command == "SELECT"
             types = self._types.of(sql, names, self.native._plain_list) if can_ask else ()
-        return Result(names, types, rows, cursor.rowcount, RowId(cursor.lastrowid))
+        count = cursor.rowcount
+        return Result(names, types, rows, count, RowId(None if count < 0 else cursor.lastrowid))
 
     def stream(self, request: Request) -> tuple[Sequence[str], Sequence[str], Iterator[Row]] | None:
         """Run a query whose rows are received as they are read. Return None where `run` has to do it."""

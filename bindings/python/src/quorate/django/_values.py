@@ -18,6 +18,8 @@ _TYPE_IN_NAME = re.compile(r"(.*?) ?\[([^\[\]]*)\]", re.DOTALL)
 
 def adapted(parameters: Iterable[Any] | Mapping[str, Any]) -> Parameters:
     """Return a copy of the parameters that cannot change, and that has only values of SQLite."""
+    if type(parameters) is tuple and _PLAIN.issuperset(map(type, parameters)):
+        return parameters
     if isinstance(parameters, Mapping):
         return {name: _adapted(value) for name, value in parameters.items()}
     return tuple([value if type(value) in _PLAIN else _adapted(value) for value in parameters])
@@ -54,6 +56,8 @@ def bare_name(name: str) -> str:
 def converter(names: Sequence[str], types: Sequence[str]) -> Callable[[Row], Row] | None:
     """Return the function that converts a row, if any column has a converter."""
     registered = sqlite3.converters
+    if registered.keys().isdisjoint(types) and "[" not in "".join(names):
+        return None
     chosen = {index: registered[kind] for index, kind in enumerate(types) if kind in registered}
     for index, name in enumerate(names):
         if "[" in name and (found := _TYPE_IN_NAME.match(name)) and found[2].upper() in registered:
