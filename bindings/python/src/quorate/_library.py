@@ -18,6 +18,9 @@ from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERS
 NAME = "libquorate.so"
 INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
 
+# Checking the arguments would take longer than these calls. They get only handles, `byref`, bytes and integers of 32 bits.
+_UNCHECKED = ("quorate_connection_query_marshal", "quorate_connection_in_transaction")
+
 
 def _path() -> str:
     named = os.environ.get("QUORATE_LIBRARY")
@@ -49,7 +52,7 @@ def _load(path: str) -> Any:
         except AttributeError:
             raise ImportError(f"{path} has no {name}: it is older than this package") from None
         function.restype = answer
-        function.argtypes = arguments
+        function.argtypes = None if name in _UNCHECKED else arguments
     version = library.quorate_version()
     # A newer library with the same soname has everything that an older one had.
     if version // 1_000_000 != VERSION_MAJOR or version // 1_000 % 1_000 < VERSION_MINOR:

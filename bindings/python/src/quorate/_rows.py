@@ -7,6 +7,7 @@ from collections import deque
 from contextlib import suppress
 from ctypes import byref, c_bool, c_void_p
 from pickle import loads
+from typing import Any
 
 from quorate import _declarations as c
 from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of, runs
@@ -31,7 +32,6 @@ class Reader:
     """Reads the result of a statement. It owns the library's handle for the remaining rows, and frees it after the
     last one was read."""
 
-    # The defaults are right for most results, whose rows all arrive at once.
     _count = 0
     """The number of rows that have arrived."""
     _first_count = 0
@@ -267,7 +267,7 @@ class Reader:
             self.done, self.total = self._held is None, self._count
             if self._handle is not None:
                 self.free()
-        elif needed:
+        elif needed > self._buffer.size:
             self._buffer.resize(needed)
         elif self._buffer.size < Buffer.USUAL and found:
             # There are more than a few rows.
@@ -314,3 +314,26 @@ class Reader:
         handle, self._handle = self._handle, None
         if handle is not None:
             handle.free()
+
+
+def whole_result(buffer: Buffer) -> Reader | None:
+    """Return the reader of a result whose rows are all in the buffer, as those of most statements are. Return None if there
+    is more to do, which the constructor of Reader does."""
+    reader: Reader = _Whole()
+    try:
+        pickled, rows, _, _, reader.rows_affected, reader.last_insert_id = loads(buffer.memory)
+        if not pickled:
+            return None
+        reader._columns = columns = columns_of(pickled)
+        reader.first = adapt(rows, columns.readers) if columns.readers else rows
+    except UNFIT:
+        return None
+    reader.columns, reader.names = columns.count, columns.names
+    reader.total = reader._count = reader._first_count = len(rows)
+    reader.done = reader.is_whole = True
+    return reader
+
+
+class _Whole(Reader):
+    __init__: Any = object.__init__
+    _handle = None

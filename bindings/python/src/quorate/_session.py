@@ -24,7 +24,6 @@ from quorate._settings import Settings, number_of
 from quorate._source import Source
 from quorate._statements import Statement, read
 from quorate._unread import UnreadRows
-from quorate._values import Slots
 from quorate.notifications import Notifications
 from quorate.rows import RowFactory, tuple_row
 
@@ -71,8 +70,6 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._until: float | None = None
         self._autocommit = autocommit or not pool.has_transactions
         self._query = Query()
-        # By their number. A statement takes its own out, because it fills them before its turn.
-        self._slots: dict[int, Slots] = {}
         self._turn = ConnectionLock(self._limit, self._repair)
         # Whether a statement of the open transaction may have written something, as far as its text tells.
         self._may_write = False
@@ -107,7 +104,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
     def in_transaction(self) -> bool:
         """Whether a transaction is open, or was lost and has yet to be rolled back."""
         self._check()
-        with self._inside():
+        with self._turn:
             return self._has_transaction()
 
     def begin(self, mode: str | None = None) -> None:

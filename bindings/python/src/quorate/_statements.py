@@ -28,6 +28,7 @@ class Statement:
         "only_reads",
         "rules_transaction",
         "sets_foreign_keys",
+        "wants_transaction",
         "writes",
     )
 
@@ -46,12 +47,9 @@ class Statement:
         self.may_end_transaction: bool = found.may_end_transaction
         self.sets_foreign_keys = self.command == "PRAGMA" and "foreign_keys" in operation.lower()
         """Whether it may have switched SQLite's foreign keys on or off."""
-
-    @property
-    def wants_transaction(self) -> bool:
+        self.wants_transaction = self.writes or self.command == "SAVEPOINT"
         """Whether Python's sqlite3 begins a transaction before it. Without that, a savepoint would begin one that
         only its release ends."""
-        return self.writes or self.command == "SAVEPOINT"
 
 
 @lru_cache(maxsize=256)

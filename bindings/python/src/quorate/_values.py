@@ -435,7 +435,15 @@ def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Ite
     """Yield each set of parameters with the values that it has when the program gives it. An iterator may go on to change
     the set, or an object in it, for the next one. What is wrong is left to `encode`."""
     for one in sets:
-        yield one if type(one) is tuple and _are_constant(map(type, one)) else constant_set(one, operation, is_dqlite)
+        if type(one) is tuple:
+            # For a row of a few values, this loop is faster than `_are_constant`.
+            for value in one:
+                if type(value) not in _CONSTANT:
+                    break
+            else:
+                yield one
+                continue
+        yield constant_set(one, operation, is_dqlite)
 
 
 def constant_set(one: Parameters, operation: str, is_dqlite: bool) -> Parameters:
@@ -498,10 +506,10 @@ def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) 
     return array
 
 
-def _fill(slots: Iterable[c.Value], parameters: Sequence[Any], is_dqlite: bool, start: int = 0) -> None:
+def _fill(slots: Iterable[c.Value], parameters: Sequence[Any], is_dqlite: bool) -> None:
     put, value = _PUT if is_dqlite else _PUT_ELSEWHERE, None
     try:
-        for slot, value in zip(slots, parameters[start:] if start else parameters):
+        for slot, value in zip(slots, parameters):
             # Most values are numbers, and a call costs more than these lines.
             kind = type(value)
             if kind is int and -(2**63) <= value < 2**63:
@@ -521,46 +529,6 @@ def _place_of(value: Any, parameters: Sequence[Any]) -> int | None:
     """Return the number of a parameter that cannot be sent, or None if the sequence makes its elements when asked, as
     numpy's arrays do. Counting from the beginning would take time in every call."""
     return next((number for number, one in enumerate(parameters, 1) if one is value), None)
-
-
-# Texts and bytes that are longer are not kept after their statement.
-_LARGE = 1 << 12
-MOST_SLOTS = 32
-"""A connection keeps memory for each number of parameters up to this."""
-
-
-class Slots:
-    """The memory for a number of parameters, which successive statements use, one at a time."""
-
-    def __init__(self, count: int) -> None:
-        self.array = (c.Value * count)()
-        self._slots = list(self.array)
-
-    def fill(self, parameters: tuple[Any, ...], is_dqlite: bool) -> bool:
-        """Store as many values as there are slots. Return whether they are small enough to stay."""
-        slots = self._slots
-        for at, value in enumerate(parameters):
-            # Most values are of these kinds, which cannot fail. A call costs more than their lines.
-            kind, slot = type(value), slots[at]
-            if kind is int and -(2**63) <= value < 2**63:
-                slot.kind, slot.integer = c.TYPE_INT64, value
-            elif kind is str and value.isascii() and len(value) <= _LARGE:
-                slot.kind, slot.pointer, slot.length = c.TYPE_TEXT, value.encode(), len(value)
-            elif kind is float:
-                slot.kind, slot.real = c.TYPE_DOUBLE, value
-            elif value is None:
-                slot.kind = c.TYPE_NULL
-            else:
-                return self._fill_rest(parameters, at, is_dqlite)
-        return True
-
-    def _fill_rest(self, parameters: tuple[Any, ...], start: int, is_dqlite: bool) -> bool:
-        _fill(self._slots[start:], parameters, is_dqlite, start)
-        for value in parameters[start:]:
-            kind = type(value)
-            if len(value) > _LARGE if kind is str or kind is bytes else kind not in _CONSTANT or kind is _Converted:
-                return False
-        return True
 
 
 # Exceptions that a value of a class of the program, or of a library, may raise.

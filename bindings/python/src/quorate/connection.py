@@ -147,7 +147,6 @@ class Connection(SqliteMethods):
             status = library.quorate_connection_close(handle, byref(error))
             self._free_transaction()
             self._query.free()
-            self._slots.clear()
             handle.free()
         try:
             if not self.inherited:

@@ -17,11 +17,11 @@ from quorate._library import shown
 from quorate._many import BATCH as _BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
-from quorate._query import FIRST_ROWS
+from quorate._query import FIRST_ROWS, marshalled
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate._settings import Refused
 from quorate._statements import read
-from quorate._values import MOST_SLOTS, Parameters, Slots, adapted, encode
+from quorate._values import Parameters, adapted, encode
 from quorate.arrow import ArrowRows
 from quorate.copying import Copying
 from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
@@ -67,6 +67,12 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """The declared types of the columns, if converters need them."""
     _trace: Callable[[Parameters], None] | None = None
     """Is told the parameters of a statement that is about to be sent, after the adapters."""
+    _operation = ""
+    _lastrowid: int | None = None
+    _rowcount = -1
+    """The number for a statement without rows."""
+    _step = FIRST_ROWS
+    _description: tuple[Description, ...] | None = None
 
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
         self.connection = connection
@@ -75,16 +81,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._make: RowMaker | None = None
         if (factory := row_factory or connection.row_factory) is not tuple_row or type(self) is not Cursor:
             self.row_factory = factory
-        self._lastrowid: int | None = None
         self._closed = False
-        self._operation = ""
-        # The number for a statement without rows.
-        self._rowcount = -1
         self._reader: Reader | None = None
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
-        self._step = FIRST_ROWS
-        self._description: tuple[Description, ...] | None = None
 
     @property
     def row_factory(self) -> RowFactory:
@@ -147,7 +147,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return self._description
 
     def _names(self) -> tuple[str, ...]:
-        names, converters = self._reader.names if self._reader else (), self._session._converters
+        names, converters = () if self._reader is None else self._reader.names, self._session._converters
         return names if converters is None or not converters.detect_types else converters.names(names)
 
     def _type_names(self) -> Sequence[str] | None:
@@ -183,18 +183,15 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if connection._notify_handlers:
             connection._raise_missed()
-        pool, converters = connection.pool, None if self._is_plain else connection._converters
+        converters = connection._converters
         if converters is not None:
-            parameters = adapted(parameters, operation, pool._is_dqlite, SQLITE_ADAPTERS)
             self._make = None
-        elif (adapters or pool._adapters) and not self._is_plain:
-            parameters = adapted(parameters, operation, pool._is_dqlite, pool._adapters)
-        kept, alone = None, False
-        if type(parameters) is tuple and type(operation) is str and len(parameters) <= MOST_SLOTS:
-            slots = connection._slots.pop(len(parameters), None) or Slots(len(parameters))
-            values, kept = slots.array, slots if slots.fill(parameters, pool._is_dqlite) else None
-        else:
-            values = encode(parameters, operation, pool._is_dqlite)
+        # Only an adapter of the program can apply to a value that marshal takes.
+        values, alone = None if adapters else marshalled(operation, parameters), False
+        if values is None:
+            if not self._is_plain:
+                parameters = self._adapted(parameters, operation)
+            values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._is_dqlite)
         if self._trace is not None:
             self._trace(parameters)
         try:
@@ -204,12 +201,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     connection._keep_open_rows()
                 if not connection._autocommit:
                     alone = connection._prepare(operation)
-                if converters is not None and converters.detect_types:
+                if converters is not None and converters.detect_types and not self._is_plain:
                     self._run_converting(converters, operation, values, alone)
                 else:
                     self._run(operation, values, alone)
-                if kept is None:
-                    connection._query.forget_values()
         except BaseException as error:
             connection._note_failure(error)
             if not isinstance(error, Error):
@@ -221,9 +216,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
             with connection._inside():
                 self._run(operation, values, not outside and connection._prepare(operation))
-                connection._query.forget_values()
-        if kept is not None:
-            connection._slots[len(values)] = kept
         if connection._notify_handlers:
             connection._call_notify_handlers()
         return self
@@ -362,14 +354,14 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return bool(found)
 
     def _maker(self) -> RowMaker:
-        if self._make is None:
+        """Choose the function that makes the rows of this result, at the first of them."""
+        converters = self._session._converters
+        make = tuple if self._row_factory is tuple_row else maker_of(self.row_factory, self._names(), self)
+        if converters is not None and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
             assert self._reader is not None
-            factory, converters = self._row_factory, self._session._converters
-            make = tuple if factory is tuple_row else maker_of(self.row_factory, self._names(), self)
-            if converters and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
-                make = converters.before(make, self._reader.names, self._declared)
-            self._make = make
-        return self._make
+            make = converters.before(make, self._reader.names, self._declared)
+        self._make = make
+        return make
 
     def fetchone(self) -> Any:
         """Return the next row, or None if there are no more.

@@ -21,7 +21,7 @@ from quorate._standard import sqlite3
 from quorate._values import Parameters
 from quorate.sqlite3._blob import Blob, open_blob
 from quorate.sqlite3._callbacks import Callbacks
-from quorate.sqlite3._cursor import Cursor
+from quorate.sqlite3._cursor import Cursor, execute_on_new_cursor
 from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._place import Database, place_of
 from quorate.sqlite3._progress import Progress
@@ -162,7 +162,7 @@ class Connection(Session):
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement on a new cursor, and return the cursor."""
-        return Connection.cursor(self).execute(sql, parameters)
+        return execute_on_new_cursor(self, sql, parameters)
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run one statement with each set of parameters on a new cursor, and return the cursor."""

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from quorate.sqlite3._connection import Connection
 
 _NO_MAKER: tuple[object, RowMaker] = None, tuple
+_new = object.__new__
 
 
 class Cursor:
@@ -30,15 +31,15 @@ class Cursor:
 
     arraysize = 1
     _native: quorate.Cursor | None = None
+    _column_names: tuple[str, ...] = ()
+    _lastrowid: int | None = None
+    _maker = _NO_MAKER
 
     def __init__(self, connection: Connection, /) -> None:
         if not isinstance(connection, Session) or connection._native is None:
             raise TypeError(f"a cursor needs a connection of quorate.sqlite3, not {shown(connection)}")
-        self._connection = connection
-        self._native = quorate.Cursor(connection._open())
-        self._description: tuple[tuple[Any, ...], ...] | None = None
-        self._lastrowid: int | None = None
-        self._maker = _NO_MAKER
+        self._native, self._connection = quorate.Cursor(connection._open()), connection
+        self._column_names, self._lastrowid = (), None
         self.row_factory: Callable[[Any, Any], Any] | None = None
 
     @property
@@ -49,7 +50,7 @@ class Cursor:
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
         """A 7-item tuple for each column, with its name and six Nones. None if the last statement returns no rows."""
-        return self._description
+        return _described(self._column_names)
 
     @property
     def lastrowid(self) -> int | None:
@@ -62,23 +63,27 @@ class Cursor:
         return -1 if self._native is None else self._native.rowcount
 
     def _open(self) -> quorate.Cursor:
-        if self._native is None:
+        native = self._native
+        if native is None:
             raise ProgrammingError("Base Cursor.__init__ not called.")
         self._connection._open()
-        if self._native._closed:
+        if native._closed:
             raise ProgrammingError("Cannot operate on a closed cursor.")
-        return self._native
+        return native
 
     def _prepare(self, native: quorate.Cursor, sql: str) -> Text:
         text = known_text(sql) if type(sql) is str else checked_text(sql)
         native._trace = self._connection._trace and partial(self._connection._tell, sql)
-        self._description, self._maker = None, _NO_MAKER
+        self._column_names, self._maker = (), _NO_MAKER
         return text
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
-        native, connection = self._open(), self._connection
-        text = self._prepare(native, sql)
+        native = self._open()
+        return self._run_text(native, self._prepare(native, sql), sql, parameters)
+
+    def _run_text(self, native: quorate.Cursor, text: Text, sql: str, parameters: Parameters) -> Cursor:
+        connection = self._connection
         try:
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
@@ -92,7 +97,7 @@ class Cursor:
         except ProgrammingError as error:
             explain(error, sql, parameters)
             raise
-        self._lastrowid, self._description = connection._last_rowid, _described(native._names())
+        self._lastrowid, self._column_names = connection._last_rowid, native._names()
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
@@ -115,7 +120,7 @@ class Cursor:
         """Run several statements, and return the cursor. Unless `autocommit` is set, an open transaction is committed
         first."""
         native, script = self._open(), _script.encode(sql_script)
-        self._description, native._trace = None, None
+        self._column_names, native._trace = (), None
         self._connection._run_script(native, script)
         return self
 
@@ -127,7 +132,11 @@ class Cursor:
 
     def fetchone(self) -> Any:
         """Return the next row, or None if there are no more."""
-        return next(self, None)
+        try:
+            # `next` would enter the interpreter once more.
+            return self.__next__()
+        except StopIteration:
+            return None
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
         """Return the next `size` rows (default `arraysize`), or fewer if there are no more."""
@@ -140,7 +149,7 @@ class Cursor:
 
     def _fetch(self, size: int | None) -> list[Any]:
         native = self._open()
-        if self._description is None:
+        if not self._column_names:
             return []
         rows = self._connection._receive(native._operation, native._fetch, size)
         return rows if self.row_factory is None else list(map(self._make(native), rows))
@@ -150,12 +159,14 @@ class Cursor:
 
     def __next__(self) -> Any:
         native = self._open()
-        if self._description is None:
+        if not self._column_names:
             raise StopIteration
         rows, at = native._rows, native._next
         if at >= len(rows):
+            if native._reader is not None and native._reader.is_whole:
+                raise StopIteration
             row = self._connection._receive(native._operation, native.__next__)
-        elif (native._make or native._maker()) is tuple and native._session._handle is not None:
+        elif (native._make or native._maker()) is tuple:
             row, native._next = rows[at], at + 1
         else:
             with translated:
@@ -173,6 +184,14 @@ class Cursor:
 
     def setoutputsize(self, size: object, column: object = None, /) -> None:
         """Do nothing, as PEP 249 allows."""
+
+
+def execute_on_new_cursor(connection: Connection, sql: str, parameters: Parameters) -> Cursor:
+    """Do the same as `connection.cursor().execute`, with one check of the connection instead of three."""
+    cursor = _new(Cursor)
+    cursor._native = native = quorate.Cursor(connection._open())
+    cursor._connection, cursor.row_factory = connection, connection.row_factory
+    return cursor._run_text(native, cursor._prepare(native, sql), sql, parameters)
 
 
 @lru_cache(maxsize=256)
