@@ -289,7 +289,7 @@ impl Session for DqliteSession {
         if self.reading.is_open() || has_steps || self.stop.is_asked() {
             return Idle::UnexpectedData;
         }
-        self.channel.idle()
+        self.idle_channel()
     }
 
     fn is_silent(&self) -> bool {

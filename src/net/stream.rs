@@ -93,6 +93,10 @@ pub(crate) struct Stream {
     part_reads: u32,
     /// Whether nothing was received since the connection was last found to be idle.
     is_silent: bool,
+    /// Whether a response was [supplied](Stream::supply) since the last write.
+    was_supplied: bool,
+    /// Whether the socket has to be found idle before the next write.
+    owes_check: bool,
     /// The number of reads that have received something.
     reads: u64,
     /// The error of a read in [`submit`](Stream::submit), which the next read returns.
@@ -128,6 +132,8 @@ impl Stream {
             answers: ResponsePattern::One,
             part_reads: 0,
             is_silent: false,
+            was_supplied: false,
+            owes_check: false,
             reads: 0,
             early_error: None,
             next_ask: next_ask(),
@@ -243,6 +249,10 @@ impl Stream {
     /// Sends what the socket accepts without waiting. Returns true if nothing is left to send.
     pub(crate) fn flush_some(&mut self) -> Result<bool> {
         while self.written < self.output.len() {
+            if self.owes_check && self.socket.idle() != Idle::Ready {
+                return Err(self.ended(&io::ErrorKind::BrokenPipe.into()));
+            }
+            (self.owes_check, self.was_supplied) = (false, false);
             match self.socket.try_write(&self.output[self.written..]) {
                 Ok(written) => {
                     self.written += written;
@@ -289,6 +299,7 @@ impl Stream {
         self.make_room(self.end - self.start + bytes.len());
         self.input[self.end..][..bytes.len()].copy_from_slice(bytes);
         self.end += bytes.len();
+        self.was_supplied = true;
     }
 
     /// Returns the last `len` bytes that were consumed.
@@ -488,6 +499,17 @@ impl Stream {
         }
         self.taken();
         self.socket.idle()
+    }
+
+    /// Leaves the check of [`idle`](Stream::idle) to the next write, if the last response has needed no socket. The next one
+    /// may need none either, and the system call would be a quarter of its time. Returns false if the check is due now.
+    pub(crate) fn defer_idle_check(&mut self) -> bool {
+        let defers = self.was_supplied && self.start == self.end && self.output.is_empty();
+        if defers {
+            self.owes_check = true;
+            self.taken();
+        }
+        defers
     }
 }
 

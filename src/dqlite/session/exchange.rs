@@ -178,6 +178,14 @@ impl DqliteSession {
         now.since(self.used) >= UNUSED && self.channel.idle() == Idle::Closed
     }
 
+    /// Checks the connection for the pool. After a local read, the check of its socket waits for the next request.
+    pub(super) fn idle_channel(&mut self) -> Idle {
+        match !self.channel.is_broken() && self.channel.stream.defer_idle_check() {
+            true => Idle::Ready,
+            false => self.channel.idle(),
+        }
+    }
+
     /// Reports whether no request is in progress and nothing has arrived unasked.
     pub(super) fn is_idle(&self) -> bool {
         let is_reading = self.reading.is_open() || !self.steps.is_empty();

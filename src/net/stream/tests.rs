@@ -236,3 +236,27 @@ mod linux_calls {
         assert!(late < 80, "{late} of {responses} responses were late");
     }
 }
+
+#[test]
+fn a_deferred_check_keeps_a_request_from_a_closed_connection() {
+    let (mut stream, peer) = pair();
+    let answer_locally = |stream: &mut Stream| {
+        assert!(!stream.defer_idle_check());
+        stream.supply(b"rows");
+        assert!(!stream.defer_idle_check());
+        stream.consume(4);
+        assert!(stream.defer_idle_check());
+    };
+    answer_locally(&mut stream);
+    stream.output().extend(b"one");
+    assert!(stream.flush_some().unwrap());
+
+    // As over TCP, a write would still succeed.
+    peer.shutdown(std::net::Shutdown::Write).unwrap();
+    answer_locally(&mut stream);
+    stream.output().extend(b"two");
+    for _ in 0..2 {
+        let error = stream.flush_some().unwrap_err();
+        assert_eq!((error.kind(), stream.sent()), (ErrorKind::Disconnected, 3));
+    }
+}
