@@ -171,11 +171,6 @@ impl Channel {
         watch.explain(error, &statement, call)
     }
 
-    /// Reports whether the node is that of a directory, and its bytes can be seen in the socket without being taken.
-    pub(super) fn has_local_node(&mut self) -> bool {
-        self.watch.is_some() && !self.stream.socket().is_encrypted()
-    }
-
     pub(crate) fn is_broken(&self) -> bool {
         self.broken
     }

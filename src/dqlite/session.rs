@@ -31,7 +31,6 @@ mod own;
 mod parking;
 mod pending;
 mod pipeline;
-mod polling;
 mod pragmas;
 mod rows;
 mod run;
@@ -79,7 +78,6 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::net::replica::Attempts;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::{Pipeline, SingleWriter};
@@ -118,7 +116,6 @@ pub(crate) struct DqliteSession {
     local: Option<Box<Local>>,
     tables: Tables,
     stop: Stop,
-    polling: Attempts,
     transaction: Transaction,
     schema: SchemaChanges,
     savepoints: Savepoints,
@@ -210,7 +207,6 @@ impl DqliteSession {
             setup: Setup::default(),
             tables: Tables::default(),
             stop: Stop::default(),
-            polling: Attempts::default(),
             transaction: Transaction::default(),
             schema: SchemaChanges::default(),
             savepoints: Savepoints::default(),

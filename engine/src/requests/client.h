@@ -5,7 +5,6 @@
 #include "common.h"
 #include "requests/mailbox.h"
 #include "requests/parked.h"
-#include "requests/polling.h"
 #include "requests/sessions.h"
 #include "requests/writers.h"
 
@@ -113,7 +112,6 @@ struct client {
 	struct run *pipeline;
 	bool has_sent_rows;
 	struct unsent *unsent;
-	struct polling polling;
 	/* turns.c: when the turn began, and at how many ticks of the clock its current request was seen running. */
 	struct turn {
 		uint64_t began, last_tick, ticks;

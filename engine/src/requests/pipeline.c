@@ -200,29 +200,15 @@ static bool has_request(struct run *run, struct message *header)
 	return message__decode(&input, header) == 0 && header->words > 0 && header->words <= input.cap / 8;
 }
 
-static bool is_readable(void *socket)
-{
-	return poll(socket, 1, 0) > 0;
-}
-
-static bool await_input(struct run *run)
-{
-	struct client *client = run->client;
-	struct pollfd socket = { .fd = run->socket, .events = POLLIN };
-	if (run->is_withheld || !quorate_threads_linger(client)) {
-		return is_readable(&socket);
-	}
-	/* All other writers wait for the owner of the lock, and a database has only one. */
-	return (client->has_lock && quorate_poll_briefly(&client->polling, is_readable, &socket)) || poll(&socket, 1, LINGER) > 0;
-}
-
 static bool await_request(struct run *run, struct message *header)
 {
 	if (has_request(run, header)) {
 		return true;
 	}
 	settle(run);
-	if (run->is_congested || run->client->is_gone || (run->next == run->end && !await_input(run))) {
+	struct pollfd socket = { .fd = run->socket, .events = POLLIN };
+	if (run->is_congested || run->client->is_gone ||
+	    (run->next == run->end && poll(&socket, 1, !run->is_withheld && quorate_threads_linger(run->client) ? LINGER : 0) <= 0)) {
 		return false;
 	}
 	ssize_t count = recv(run->socket, run->input, INPUT_SIZE, MSG_PEEK | MSG_DONTWAIT);
