@@ -188,6 +188,10 @@ impl Logger {
         }
     }
 
+    pub(crate) fn has_events(&self) -> bool {
+        self.event.is_some()
+    }
+
     /// Returns the same logger without its events.
     pub(crate) fn without_events(&self) -> Logger {
         Logger {

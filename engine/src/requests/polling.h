@@ -1,4 +1,4 @@
-/* Decides when a thread polls for a moment before it sleeps. Waking it would take longer than a short call or statement.
+/* Decides when a thread polls for a moment before it sleeps. Waking it would take longer than a short call.
  *
  * Polling is in vain if the other side is slow, or has no processor of its own. So each failure in a row doubles the number of waits
  * without it. */

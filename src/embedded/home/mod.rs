@@ -189,8 +189,9 @@ impl DirectoryUser {
             return Err(closed());
         };
         if client.dqlite.store.is_none() {
-            // No other node can join this one, so there is nothing to learn.
-            client.dqlite.refresh &= !self.address.starts_with(PRIVATE);
+            // No other node can join this one, so there is nothing to learn. But a program may wait for the first events.
+            client.dqlite.refresh &=
+                !self.address.starts_with(PRIVATE) || client.logger.has_events();
             client.set_store(Members {
                 file: YamlNodeStore::open(store_path(&home.path))?,
                 own: Arc::clone(&self.address),
