@@ -27,6 +27,7 @@ from quorate.sqlite3._place import Database, place_of
 from quorate.sqlite3._progress import Progress
 from quorate.sqlite3._session import LEGACY_TRANSACTION_CONTROL as LEGACY_TRANSACTION_CONTROL
 from quorate.sqlite3._session import Session
+from quorate.stats import read_stat
 
 C = TypeVar("C", bound=Cursor)
 Made = TypeVar("Made", bound="Connection")
@@ -87,9 +88,12 @@ class Connection(Session):
         with translated:
             native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
-            with closing(native.cursor()) as first:
-                [(self._changes_before,)] = first.execute("SELECT total_changes()")
-                self._converters.learn(first._type_names())
+            self._changes_before = 0
+            # The first session of a pool has changed nothing, unless by `on_connect`.
+            if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:
+                with closing(native.cursor()) as first:
+                    [(self._changes_before,)] = first.execute("SELECT total_changes()")
+                    self._converters.learn(first._type_names())
             native._converters = self._converters
             self._native = native
             self._keep_open()
