@@ -379,7 +379,8 @@ class ConnectionLock:
             self._wait(thread)
         asker = _main.asker() if thread == _main.thread else None
         handle = self._handles.get(asker)
-        if handle is None:
+        # gevent also fires the handle of rows that are read outside of the lock.
+        if handle is None or (_gevent.gevent and _is_fired(handle)):
             handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
         self.handle, self.began = handle, began
         if self._errands is not None:
