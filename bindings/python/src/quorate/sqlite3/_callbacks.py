@@ -151,12 +151,15 @@ class Callbacks:
         if not self.are_defined:
             return execute(*arguments)
         native._calls_back = True
-        with native._inside():
-            self.caller, self._context = threading.get_ident(), copy_context()
+        with native._turn:
+            self.caller = threading.get_ident()
+            if _gevent.gevent:
+                self._context = copy_context()
             try:
                 if self.is_cut_off:
                     self.restore(native, sql)
-                native._keep_open_rows()
+                if native._open is not None:
+                    native._keep_open_rows()
                 self._was_called, self._raised = False, None
                 result = execute(*arguments)
                 if native._open is not None and (self._was_called or self._is_named_in(sql)):
