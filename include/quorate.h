@@ -154,6 +154,11 @@ struct ArrowArrayStream {
 
 
 /**
+ * The bytes of a mailbox.
+ */
+#define QUORATE_MAILBOX_SIZE 16376
+
+/**
  * The timeout that the pool is configured with: the option `timeout`, 30 seconds unless set.
  */
 #define QUORATE_TIMEOUT_DEFAULT -1
@@ -930,6 +935,11 @@ typedef struct quorate_endpoints quorate_endpoints;
  * An error: what went wrong, what became of the statement, and which server reported it.
  */
 typedef struct quorate_error quorate_error;
+
+/**
+ * The program's side of a mailbox.
+ */
+typedef struct quorate_mailbox quorate_mailbox;
 
 /**
  * A running node.
@@ -2180,7 +2190,7 @@ quorate_status quorate_config_new(const char *url,
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
- * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name
+ * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name.
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
  * - `address`: `host:port` at which other nodes reach the node of an embedded database; it is saved in the data directory
@@ -4481,6 +4491,56 @@ quorate_status quorate_pending_finish(const struct quorate_pending *pending,
  * Since 0.3.0.
  */
 void quorate_pending_free(struct quorate_pending *pending);
+
+/* =========
+ * Mailboxes
+ * =========
+ *
+ * These functions are for the Python package. The node of an embedded database calls its user-defined functions over a
+ * socket, and those that follow each other quickly through a mailbox in shared memory. One thread at a time may use a
+ * mailbox.
+ */
+
+/**
+ * Maps the file that a node has sent, which the caller closes. Returns NULL if that is not possible within the
+ * timeout. All calls then take the socket.
+ *
+ * Since 0.4.0.
+ */
+struct quorate_mailbox *quorate_mailbox_open(int32_t descriptor,
+                                             int64_t timeout_ms);
+
+/**
+ * Returns the bytes that have each call, and get its answer. They belong to the mailbox. Returns NULL for NULL.
+ *
+ * Since 0.4.0.
+ */
+void *quorate_mailbox_bytes(const struct quorate_mailbox *mailbox);
+
+/**
+ * Must precede each answer by the socket, which `quorate_mailbox_next` must follow. `cancel` is the handle of the
+ * statement, and may be NULL. Does nothing for NULL.
+ *
+ * Since 0.4.0.
+ */
+void quorate_mailbox_listen(const struct quorate_mailbox *mailbox,
+                            const struct quorate_cancel *cancel);
+
+/**
+ * Hands over the answer to the last call of the mailbox, and waits up to 2 ms for another. Returns 1 if the bytes have
+ * one, and 0 if the next will take the socket. Returns -1 for NULL, and if the statement is cancelled: nothing was
+ * handed over then, and the caller must close the socket.
+ *
+ * Since 0.4.0.
+ */
+int32_t quorate_mailbox_next(const struct quorate_mailbox *mailbox);
+
+/**
+ * Frees a mailbox. NULL is allowed.
+ *
+ * Since 0.4.0.
+ */
+void quorate_mailbox_free(struct quorate_mailbox *mailbox);
 
 /* ====
  * COPY

@@ -10,8 +10,8 @@ from typing import Any
 VERSION_MAJOR = 0
 VERSION_MINOR = 4
 VERSION_PATCH = 0
-TIMEOUT_DEFAULT = -1
 MAILBOX_SIZE = 16376
+TIMEOUT_DEFAULT = -1
 TIMEOUT_NONE = 2**63 - 1
 NUL_TERMINATED = 2 ** (8 * ctypes.sizeof(c_size_t)) - 1
 
@@ -635,11 +635,12 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_pool_queue": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_bool, c_int64, c_void_p, c_uint64, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_pending_ended": (c_int32, [c_void_p, POINTER(c_uint64), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_pending_finish": (c_int32, [c_void_p, c_uint64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_pending_free": (None, [c_void_p]),
     "quorate_mailbox_open": (c_void_p, [c_int32, c_int64]),
     "quorate_mailbox_bytes": (c_void_p, [c_void_p]),
     "quorate_mailbox_listen": (None, [c_void_p, c_void_p]),
+    "quorate_mailbox_next": (c_int32, [c_void_p]),
     "quorate_mailbox_free": (None, [c_void_p]),
-    "quorate_pending_free": (None, [c_void_p]),
     "quorate_connection_copy": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_int64, c_void_p, POINTER(c_bool), POINTER(c_bool), POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_copy_rows": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_copy_column_type": (c_uint32, [c_void_p, c_size_t]),
