@@ -39,7 +39,8 @@ def acquire(owners: Owners, thread: int, lock: Any, *arguments: object) -> None:
 
 def releaser(owners: Owners, thread: int) -> Callable[[], object]:
     """Return a function that releases the lock whenever the thread holds it."""
-    return map(_release, map(owners.pop, repeat(thread), repeat(_NOT_HELD))).__next__
+    # Both calls are equally deep, so no RecursionError falls between them.
+    return map(_release, map(methodcaller("pop", thread, _NOT_HELD), repeat(owners))).__next__
 
 
 def taker(owners: Owners, thread: int, lock: Any) -> Callable[[], object]:

@@ -57,10 +57,7 @@ def _check_signals() -> Generator[bool, object, None]:
     while True:
         try:
             while True:
-                if answer := answer or bool(_raised):
-                    # The library is about to fire the handle of its call, which may be that of any connection.
-                    _retire_handles()
-                yield answer
+                yield answer or bool(_raised)
                 answer = False
                 _run_errands()
         except GeneratorExit:
@@ -173,13 +170,6 @@ def _cancel_own_calls() -> bool:
     for lock in own:
         lock.cancel()
     return bool(own)
-
-
-def _retire_handles() -> None:
-    """Give the next call of each connection a new cancel handle."""
-    for reference in _locks.copy():
-        if (lock := reference()) is not None:
-            lock._handles = {}
 
 
 # Unlike a WeakSet, it can be copied while other threads change it.
@@ -298,8 +288,7 @@ class ConnectionLock:
         self._process = os.getpid()
         self.owners: _hold.Owners = {}
         self._new_user(get_ident())
-        # Each asker of the main thread has a handle that asks. All other threads use one that does not. A handle that was
-        # fired stays fired, so it is removed before that.
+        # Each asker of the main thread has a handle that asks. All other threads use one that does not.
         self._handles: dict[_SignalCheck | None, CancelHandle] = {}
         self.handle: CancelHandle | None = None
         """The cancel handle for calls of the thread inside."""
@@ -379,8 +368,8 @@ class ConnectionLock:
             self._wait(thread)
         asker = _main.asker() if thread == _main.thread else None
         handle = self._handles.get(asker)
-        # gevent also fires the handle of rows that are read outside of the lock.
-        if handle is None or (_gevent.gevent and _is_fired(handle)):
+        # A handle that was fired stays fired.
+        if handle is None or _is_fired(handle):
             handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
         self.handle, self.began = handle, began
         if self._errands is not None:
@@ -445,8 +434,7 @@ class ConnectionLock:
         """End the call of the thread inside. Return false if there is none."""
         if not self.owners:
             return False
-        handles, self._handles = (self.handle, self.rows_handle), {}
-        for handle in handles:
+        for handle in (self.handle, self.rows_handle):
             if handle is not None:
                 invoke(library.quorate_cancel_fire, handle)
         return True
@@ -464,8 +452,9 @@ def _end_calls() -> None:
             for lock in used:
                 lock.cancel()
         time.sleep(0.005)
-    # Those of other threads are about to be revoked.
-    _retire_handles()
+    for lock in locks:
+        # Those of other threads are about to be revoked.
+        lock._handles = {}
 
 
 end.end_calls = _end_calls
