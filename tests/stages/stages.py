@@ -88,7 +88,6 @@ TEST = [
     test("bystanders", "python3 tests/bystanders/run.py"),
     test("surface", "python3 tests/surface/run.py"),
     test("sessions", "python3 tests/sessions/run.py"),
-    test("interleaved", "python3 tests/sessions/interleaved/run.py"),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
     *rust_alone(reversed(FIRST_RUST)),
 ]
@@ -115,6 +114,7 @@ REST = [
     *rust_stages(LATER_RUST),
     test("rust-later", rust(",".join(ALL_RUST), only("later"), without("alone")), "test-programs"),
     test("equivalence", f"{MAKE} equivalence-quick"),
+    test("interleaved", "python3 tests/sessions/interleaved/run.py"),
     test("packages", f"{RELEASE} {MAKE} package-test", "release"),
     test("c-threads", f"{RELEASE} {MAKE} ffi-threads", "release", "thread-sanitizer"),
     test("go-libraries", f"{MAKE} libraries-quick-go", "go-compile"),
