@@ -95,13 +95,14 @@ test-power: engine faults-judge
 	$(POWER) --seed $(SEED) --file-system xfs --cuts 30
 	$(POWER) --seed $(SEED) --file-system btrfs --cuts 30
 	$(POWER) --lives alone --operations write --no-sync '*/open-*'
+	$(POWER) --lives embedded --operations write --no-sync '*/open-*'
 	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
 
 # The lives mostly wait, so they run at the same time.
 test-power-quick: faults-judge
 	@scripts/install-deps.sh power
 	$(DEBUG_BUILD)
-	printf '%s\n' cluster alone 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
+	printf '%s\n' cluster 'alone embedded' 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
 
 # Continuous backup and point-in-time recovery: tests/archive/README.md.
 .PHONY: test-archive test-archive-quick

@@ -127,8 +127,8 @@ def flip_last_bit(log: bytes) -> tuple[int, bytes]:
     return len(log) - 1, bytes([log[-1] ^ 1])
 
 
-def alone(life: Life) -> None:
-    life.begin("create", nodes=[options(0)])
+def alone(life: Life, address: str = "") -> None:
+    life.begin("create", nodes=[options(0, address=address)])
     life.start(0)
     life.begin("write")
     life.write(3)
@@ -268,6 +268,8 @@ def migrate(archive: Path, folders: list[str], life: Life) -> None:
 # The number of disks of each life, and its operations.
 LIVES: dict[str, tuple[int, Callable[[Life], None]]] = {
     "alone": (1, alone),
+    # A node with such an address writes its log without the kernel's AIO.
+    "embedded": (1, partial(alone, address="@quorate-power")),
     "cluster": (3, cluster),
     "crowd": (3, crowd),
     "rot": (3, rot),

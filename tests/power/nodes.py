@@ -52,7 +52,9 @@ class Nodes:
             self.end(number, signal.SIGKILL)
 
     def launch(self, number: int, options: Sequence[str]) -> None:
-        self.addresses[number] = options[options.index("--address") + 1]
+        address, directory = (options[options.index(name) + 1] for name in ("--address", "--dir"))
+        # Other processes reach a node without a port through its directory.
+        self.addresses[number] = f"./{directory}" if address.startswith("@") else address
         with open(f"output{number}", "wb") as output:
             self.processes[number] = subprocess.Popen([PROGRAM, "node", *options], stdout=output, stderr=output)
 
