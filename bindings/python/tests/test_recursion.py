@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 PROGRAM = """
-import signal, sys
+import ctypes, signal, sys
 from contextlib import suppress
 import quorate
 
@@ -17,8 +17,10 @@ def at(depth):
 # A signal makes the library call back.
 signal.signal(signal.SIGALRM, {}.get)
 signal.setitimer(signal.ITIMER_REAL, 0.002, 0.002)
-for depth in range(sys.getrecursionlimit() - 25, sys.getrecursionlimit()):
-    with suppress(RecursionError, quorate.Error):
+for depth in range(sys.getrecursionlimit(), sys.getrecursionlimit() - 25, -1):
+    with suppress(RecursionError):
+        db.execute("SELECT 1")
+    with suppress(RecursionError, ctypes.ArgumentError, quorate.Error):
         at(depth)
     if db._turn.busy.locked():
         print("locked at", depth, flush=True)
