@@ -17,6 +17,9 @@ enum read_result {
 };
 
 #define KNOWN_LEAVES 256
+/* A strip is a part of a leaf. Together they cover 16 MiB of pages. */
+#define KNOWN_STRIPS 64
+#define STRIP_SIZE 64
 
 /* A database in the shared file of a node, as one reader sees it. */
 struct replica {
@@ -33,6 +36,12 @@ struct replica {
 	struct known_leaf {
 		uint32_t index, slot;
 	} leaves[KNOWN_LEAVES];
+	/* They save one of a page's two system calls, for as long as the node's sequence is theirs. With a database, that is never 0. */
+	struct known_strip {
+		uint64_t sequence;
+		uint32_t index;
+		struct shared_page pages[STRIP_SIZE];
+	} strips[KNOWN_STRIPS];
 };
 
 /* state.c. Brings `told_state` up to date, and reports whether it has changed. */

@@ -156,23 +156,39 @@ bool quorate_replica_take_snapshot(struct replica *replica, uint64_t version)
 	return !quorate_replica_is_gone(replica);
 }
 
+/* Returns the entry that the page has had at `sequence`, or NULL. */
+static const struct shared_page *find_page(struct replica *replica, uint32_t index, uint64_t sequence)
+{
+	struct known_strip *strip = &replica->strips[index / STRIP_SIZE % KNOWN_STRIPS];
+	if (strip->sequence != sequence || strip->index != index / STRIP_SIZE) {
+		uint32_t leaf = index / LEAF_SIZE;
+		struct known_leaf *known = &replica->leaves[leaf % KNOWN_LEAVES];
+		struct known_leaf found = known->index == leaf ? *known : (struct known_leaf){ .index = leaf };
+		strip->sequence = 0;
+		if (leaf / BRANCH_SIZE >= MOST_BRANCHES ||
+		    (found.slot == 0 && !read_slot(replica, replica->database->branches[leaf / BRANCH_SIZE],
+						   leaf % BRANCH_SIZE * sizeof found.slot, &found.slot, sizeof found.slot)) ||
+		    !read_slot(replica, found.slot, index % LEAF_SIZE / STRIP_SIZE * sizeof strip->pages, strip->pages, sizeof strip->pages) ||
+		    !was_whole(replica, sequence)) {
+			return NULL;
+		}
+		/* A leaf never moves. */
+		*known = found;
+		strip->index = index / STRIP_SIZE;
+		strip->sequence = sequence;
+	}
+	return &strip->pages[index % STRIP_SIZE];
+}
+
 /* Returns false unless the page is still that of the snapshot. */
 static bool read_page(struct replica *replica, uint32_t index, size_t offset, void *bytes, size_t size)
 {
-	uint32_t leaf = index / LEAF_SIZE;
-	struct known_leaf *known = &replica->leaves[leaf % KNOWN_LEAVES];
 	uint64_t sequence;
-	for (int attempt = 0; attempt < YIELDS && leaf / BRANCH_SIZE < MOST_BRANCHES && begin_reading(replica, &sequence); attempt++) {
-		struct known_leaf found = known->index == leaf ? *known : (struct known_leaf){ .index = leaf };
-		struct shared_page page;
-		bool is_read = (found.slot != 0 || read_slot(replica, replica->database->branches[leaf / BRANCH_SIZE],
-							     leaf % BRANCH_SIZE * sizeof found.slot, &found.slot, sizeof found.slot)) &&
-			       read_slot(replica, found.slot, index % LEAF_SIZE * sizeof page, &page, sizeof page) &&
-			       page.commit <= replica->commit && read_slot(replica, page.slot, offset, bytes, size) &&
+	for (int attempt = 0; attempt < YIELDS && begin_reading(replica, &sequence); attempt++) {
+		const struct shared_page *page = find_page(replica, index, sequence);
+		bool is_read = page != NULL && page->commit <= replica->commit && read_slot(replica, page->slot, offset, bytes, size) &&
 			       !quorate_replica_is_gone(replica);
 		if (was_whole(replica, sequence)) {
-			/* A leaf never moves. */
-			*known = is_read ? found : *known;
 			return is_read;
 		}
 	}
