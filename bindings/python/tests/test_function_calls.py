@@ -9,7 +9,6 @@ import time
 from contextlib import closing
 
 import pytest
-
 import quorate.sqlite3
 from quorate import _declarations as c
 from quorate.sqlite3 import _callbacks

@@ -4,7 +4,6 @@ import os
 from contextlib import closing
 
 import pytest
-
 import quorate
 
 pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
