@@ -6,6 +6,7 @@ use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use crate::embedded::node::engine::crash;
 use crate::embedded::node::engine::exit::Uv;
@@ -161,8 +162,12 @@ impl Library {
         }
         // SAFETY: as in `load`.
         let library = unsafe { libloading::Library::new(&name) }.ok()?;
-        let library: &'static libloading::Library = Box::leak(Box::new(library));
-        hold_locks_at_forks(Box::leak(Box::new(Sqlite::look_up(library)?)));
+        // A leak checker in the program finds what statics keep.
+        static LIBRARY: OnceLock<libloading::Library> = OnceLock::new();
+        static SQLITE: OnceLock<Sqlite> = OnceLock::new();
+        let library = LIBRARY.get_or_init(|| library);
+        let sqlite = Sqlite::look_up(library)?;
+        hold_locks_at_forks(SQLITE.get_or_init(|| sqlite));
         Some(library)
     }
 
