@@ -324,6 +324,36 @@ fn a_large_value_is_read_locally_in_the_last_row() {
 }
 
 #[test]
+fn a_value_past_the_limit_is_left_to_the_node_however_it_grows() {
+    let directory = TempDir::new();
+    let Some(pool) = with_table(&url(&directory, "")) else {
+        return;
+    };
+    pool.exec(
+        format!("{NUMBERS} INSERT INTO t SELECT i FROM n LIMIT 10"),
+        (),
+    )
+    .unwrap();
+    let mut connection = warm(&pool);
+    for value in [
+        "zeroblob(?1) || ''",
+        "printf('%.*c', ?1, 'x')",
+        "(SELECT group_concat(printf('%.*c', ?1 / 10, 'x')) FROM t)",
+        "replace('aaaaaaaaaa', 'a', printf('%.*c', ?1 / 10, 'x'))",
+    ] {
+        // The limit of time can hide that of size, so there are many tries. A text that has fallen back would be skipped.
+        let mut tries = 0;
+        let mut is_local = |bytes: i64| {
+            tries += 1;
+            let sql = format!("SELECT typeof({value}), {tries}");
+            compare(&pool, &mut connection, &sql, &[bytes.into()])
+        };
+        wait_for("a local read", DEADLINE, || is_local(1000).then_some(()));
+        assert!(!(0..20).any(|_| is_local(4_300_000)), "{value}");
+    }
+}
+
+#[test]
 fn what_depends_on_the_node_or_its_connection_runs_there() {
     let directory = TempDir::new();
     let Some(pool) = with_table(&url(&directory, "")) else {
@@ -364,7 +394,6 @@ fn what_depends_on_the_node_or_its_connection_runs_there() {
         ("", "SELECT digest FROM sums"),
         ("", "SELECT fts3_tokenizer('simple')"),
         ("", "SELECT abs(-9223372036854775807 - 1)"),
-        ("", "SELECT length(printf('%.*c', 5000000, 'x'))"),
         ("", &large),
         ("", &slow),
     ] {

@@ -87,10 +87,11 @@ bool quorate_reader_must_stop(struct client *client)
 	return client->is_gone;
 }
 
-bool quorate_reader_may_take(struct client *client, int64_t more)
+/* A block is to grow by `more` bytes, to `size`. */
+bool quorate_reader_may_take(struct client *client, int size, int64_t more)
 {
 	int64_t held = quorate_memory_held(client) + more;
-	client->is_gone |= more > LARGEST_BLOCK || held > FOR_CONNECTION || held - client->memory.before_statement > FOR_STATEMENT ||
+	client->is_gone |= size > LARGEST_BLOCK || held > FOR_CONNECTION || held - client->memory.before_statement > FOR_STATEMENT ||
 			   client->memory.stack - (uintptr_t)__builtin_frame_address(0) > STACK_LIMIT;
 	return !quorate_reader_must_stop(client);
 }

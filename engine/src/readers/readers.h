@@ -80,6 +80,6 @@ int quorate_replica_connect(sqlite3 **db);
 
 /* reader.c */
 bool quorate_reader_must_stop(struct client *client);
-bool quorate_reader_may_take(struct client *client, int64_t more);
+bool quorate_reader_may_take(struct client *client, int size, int64_t more);
 
 #endif

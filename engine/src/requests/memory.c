@@ -47,13 +47,14 @@ static bool deny(struct client *client, const char *reason)
 	return false;
 }
 
-static bool may_take(struct client *client, int64_t more)
+static bool may_take(struct client *client, int size, int old_size)
 {
+	int64_t more = size - old_size;
 	if (client == NULL || more <= 0) {
 		return true;
 	}
 	if (client->replica != NULL) {
-		return quorate_reader_may_take(client, more);
+		return quorate_reader_may_take(client, size, more);
 	}
 	/* SQLite rolls back the whole transaction of a query that lacks memory, also of the one by which it reads the schema. */
 	if (client->statement == NULL && sqlite3_get_autocommit(client->db) ? quorate_must_stop(client) : quorate_must_abort(client)) {
@@ -113,7 +114,7 @@ static bool fits(int size)
 static void *allocate(int size)
 {
 	struct client *client = quorate_running;
-	return fits(size) && may_take(client, size) ? assign(malloc((size_t)size + sizeof(struct account *)), client) : NULL;
+	return fits(size) && may_take(client, size, 0) ? assign(malloc((size_t)size + sizeof(struct account *)), client) : NULL;
 }
 
 static void *resize(void *old, int size)
@@ -121,7 +122,7 @@ static void *resize(void *old, int size)
 	struct client *client = quorate_running;
 	int old_size = size_of(old);
 	struct account *account = account_of(old, old_size);
-	if (!fits(size) || !may_take(client, size - old_size)) {
+	if (!fits(size) || !may_take(client, size, old_size)) {
 		return NULL;
 	}
 	void *block = assign(realloc(old, (size_t)size + sizeof account), client);
