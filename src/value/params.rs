@@ -527,21 +527,26 @@ impl OwnedParams {
     }
 }
 
+/// Passes `count` NULLs to `fill`, without an allocation if they are few.
+#[inline]
+pub(crate) fn with_places<'a, R>(count: usize, fill: impl FnOnce(&mut [ValueRef<'a>]) -> R) -> R {
+    let (mut few, mut many) = ([ValueRef::Null; 8], Vec::new());
+    fill(few.get_mut(..count).unwrap_or_else(|| {
+        many.resize(count, ValueRef::Null);
+        &mut many
+    }))
+}
+
 impl Params for OwnedParams {
     fn with_values<R>(&self, run: impl FnOnce(ParamsRef<'_>) -> Result<R>) -> Result<R> {
         match self {
-            OwnedParams::Positional(values) => {
-                // A batch looks at each of its rows several times, so a short row needs no allocation.
-                let (mut few, mut many) = ([ValueRef::Null; 8], Vec::new());
-                let all = few.get_mut(..values.len()).unwrap_or_else(|| {
-                    many.resize(values.len(), ValueRef::Null);
-                    &mut many
-                });
+            // A batch looks at each of its rows several times.
+            OwnedParams::Positional(values) => with_places(values.len(), |all| {
                 for (place, value) in all.iter_mut().zip(values) {
                     *place = value.as_ref();
                 }
                 run(ParamsRef::Positional(all))
-            }
+            }),
             OwnedParams::Named(values) => {
                 let all: Vec<_> = values
                     .iter()

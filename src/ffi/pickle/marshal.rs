@@ -5,9 +5,7 @@
 use crate::ffi::status::{Failure, FfiResult};
 use crate::ffi::view::is_ascii;
 use crate::value::ValueRef;
-
-/// The number of parameters up to which no memory is allocated.
-const FEW: usize = 8;
+use crate::value::params::with_places;
 
 /// A large integer has digits of 15 bits, so five hold any of 64 bits.
 const DIGIT_BITS: u32 = 15;
@@ -24,18 +22,15 @@ pub(super) fn with_statement<R>(
     else {
         return Err(unexpected());
     };
-    let (mut few, mut many) = ([ValueRef::Null; FEW], Vec::new());
-    let params = few.get_mut(..count).unwrap_or_else(|| {
-        many.resize(count, ValueRef::Null);
-        &mut many
-    });
-    for param in &mut *params {
-        *param = reader.value().ok_or_else(unexpected)?;
-    }
-    if !reader.0.is_empty() {
-        return Err(unexpected());
-    }
-    run(sql, params)
+    with_places(count, |params| {
+        for param in &mut *params {
+            *param = reader.value().ok_or_else(unexpected)?;
+        }
+        if !reader.0.is_empty() {
+            return Err(unexpected());
+        }
+        run(sql, params)
+    })
 }
 
 /// The bytes that are left.
