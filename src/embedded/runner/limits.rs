@@ -67,15 +67,23 @@ fn obstacles() -> impl Iterator<Item = String> {
              or systemd's LimitFSIZE"
         )
     });
-    let denied = |call: &str, answer: Option<Errno>| {
+    let denied = |node: &str, call: &str, answer: Option<Errno>| {
         matches!(answer, Some(Errno::PERM | Errno::ACCESS | Errno::NOSYS)).then(|| {
             format!(
-                "a node needs a system call that this process is denied: allow {call} in the seccomp profile or in systemd's \
+                "{node} needs a system call that this process is denied: allow {call} in the seccomp profile or in systemd's \
                  SystemCallFilter, or use a kernel that has it"
             )
         })
     };
-    let memory = denied("memfd_create", linux::file_in_memory("quorate").err());
-    let aio = denied("io_setup (kernel AIO)", linux::try_aio());
+    let memory = denied(
+        "a node",
+        "memfd_create",
+        linux::file_in_memory("quorate").err(),
+    );
+    let aio = denied(
+        "a node with an address, or without the engine,",
+        "io_setup (kernel AIO)",
+        linux::try_aio(),
+    );
     [descriptors, size, memory, aio].into_iter().flatten()
 }
