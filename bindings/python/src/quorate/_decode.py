@@ -14,7 +14,7 @@ import pickle
 import re
 import uuid
 from collections.abc import Callable, Iterator
-from ctypes import addressof, c_char, c_void_p
+from ctypes import c_char
 from functools import lru_cache
 from typing import Any, NamedTuple, Union
 
@@ -71,9 +71,12 @@ class Buffer:
 
     def resize(self, size: int) -> None:
         """Replace the memory with a new buffer of `size` bytes."""
-        self.size = size
+        # It is the only state: a signal handler may raise between two assignments, and leave an address of freed memory.
         self.memory: Any = (c_char * size)()
-        self.address = c_void_p(addressof(self.memory))
+
+    @property
+    def size(self) -> int:
+        return len(self.memory)
 
 
 def first_word(declared: str) -> str:

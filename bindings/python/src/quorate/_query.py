@@ -7,7 +7,7 @@ that gets its reply at once, creating them would cost more than the call.
 from __future__ import annotations
 
 import weakref
-from ctypes import byref, c_void_p, sizeof
+from ctypes import addressof, byref, c_void_p, sizeof
 from marshal import dumps
 from typing import Any
 
@@ -93,7 +93,7 @@ class Query:
             if buffer.size > Buffer.LARGEST:
                 buffer.resize(Buffer.USUAL)
             # The library keeps a copy of the first rows, so a large one is left to a fetch.
-            asked.buffer, asked.buffer_len = buffer.address, min(buffer.size, Buffer.USUAL)
+            asked.buffer, asked.buffer_len = addressof(buffer.memory), min(buffer.size, Buffer.USUAL)
             self._memory = buffer.memory
         rest, query, out_rows, out_error = self._rest
         if rest:

@@ -242,8 +242,8 @@ class Reader:
 
     def _fill(self, rows: int) -> tuple[int, c_void_p]:
         """Have the library put rows into the buffer."""
-        error, buffer = c_void_p(), self._buffer
-        status = library.quorate_rows_fetch_pickle(self._handle, rows, buffer.address, buffer.size, byref(error))
+        error, memory = c_void_p(), self._buffer.memory
+        status = library.quorate_rows_fetch_pickle(self._handle, rows, memory, len(memory), byref(error))
         return status, error
 
     def _take_in(self, filled_by: ConnectionHandle | None = None) -> list[Row]:

@@ -269,8 +269,9 @@ class Callbacks:
     def _answer(self, turn: ConnectionLock, link: socket.socket, call: _Call) -> bytes | None:
         """Make a call of the socket. Return its answer if that is yet to be sent."""
         self._was_called = True
-        mailbox, outer = self._mailbox, _serving.set((*serving(), self))
+        mailbox, outer = self._mailbox, serving()
         try:
+            _serving.set((*outer, self))
             answer = self._call(*call)
             if mailbox is None or turn.is_cancelled:
                 return answer
@@ -282,7 +283,7 @@ class Callbacks:
             self._hang_up()
             raise
         finally:
-            _serving.reset(outer)
+            _serving.set(outer)
 
     def _call(self, method: int, number: int, run: int, values: bytes) -> bytes:
         name, problem = None, "raised error"

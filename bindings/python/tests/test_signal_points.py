@@ -1,0 +1,88 @@
+"""The exception of a signal handler leaves a connection usable, at each place where Python runs handlers.
+
+Random signals (test_signals.py) seldom meet a rare path. Here a trace function raises instead: on entering a function, after a
+call, and in a loop.
+"""
+
+import os
+
+import pytest
+
+import programs
+
+pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+
+PROGRAM = """
+import dis, os, sys, quorate
+from contextlib import suppress
+from quorate import _decode, sqlite3
+
+# Small results are to take the way of large ones.
+_decode.Buffer.LARGEST = _decode.Buffer.USUAL
+db = sqlite3.connect(":memory:", isolation_level=None)
+db.executescript("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) SELECT i FROM n")
+{setup}
+
+def work():
+    return {work}
+
+class Stop(BaseException):
+    pass
+
+package, places = os.path.dirname(quorate.__file__), []
+def stop_once(frame):
+    place = frame.f_code.co_filename, frame.f_lineno, frame.f_lasti, frame.f_back.f_code.co_name
+    if place not in seen:
+        seen.add(place)
+        places.append(place)
+        raise Stop
+
+def enter(frame, *_):
+    if not frame.f_code.co_filename.startswith(package):
+        return None
+    stop_once(frame)
+    frame.f_trace_opcodes, frame.f_trace_lines, last = True, False, ""
+    def step(frame, event, _):
+        nonlocal last
+        before, last = last, dis.opname[frame.f_code.co_code[frame.f_lasti]] * (event == "opcode")
+        if last and (before.startswith("CALL") or last == "JUMP_BACKWARD"):
+            stop_once(frame)
+        return step
+    return step
+
+# Python reports and drops an exception that a handler raises in a finalizer.
+sys.unraisablehook = id
+seen, expected, count = set(), work(), None
+while count != len(places):
+    count, found = len(places), expected
+    with suppress(Stop):
+        try:
+            sys.settrace(enter)
+            found = work()
+        finally:
+            sys.settrace(None)
+    try:
+        db.rollback()
+        assert found == expected == work()
+    except BaseException:
+        print(places[-1], file=sys.stderr)
+        raise
+print(count)
+"""
+FUNCTION = "db.create_function('same', 1, lambda value: value)"
+WORKS = {
+    "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone()"),
+    "loop": ("", "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))"),
+    "large": ("", "db.execute('SELECT zeroblob(300000)').fetchall()"),
+    "transaction": ("", "[db.execute(sql).fetchall() for sql in ('BEGIN', 'SELECT 1', 'UPDATE t SET i = i', 'COMMIT')]"),
+    "many": ("", "db.executemany('UPDATE t SET i = i WHERE i = ?', zip(range(5))).rowcount"),
+    "function": (FUNCTION, "db.execute('SELECT sum(same(i)) FROM t WHERE i < 6').fetchall()"),
+    "large function": (FUNCTION, "db.execute('SELECT length(same(zeroblob(i % 2 * 100000))) FROM t LIMIT 3').fetchall()"),
+    "collation": ("db.create_collation('c', str.__gt__)", "db.execute('SELECT max(hex(i) COLLATE c) FROM t WHERE i < 4').fetchall()"),
+}
+
+
+@pytest.mark.parametrize("name", WORKS)
+def test_the_same_work_succeeds_afterwards(name):
+    setup, work = WORKS[name]
+    assert int(programs.run(PROGRAM.format(setup=setup, work=work), timeout=300)) > 50
