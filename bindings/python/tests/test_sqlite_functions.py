@@ -164,6 +164,27 @@ def test_a_write_whose_collation_has_failed_is_never_committed(db: ours.Connecti
     assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
+@pytest.mark.parametrize("rows", [2, 300])
+@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
+@pytest.mark.parametrize("sql", ["SELECT s FROM t ORDER BY s COLLATE c", "DELETE FROM t WHERE s >= 'a' COLLATE c"])
+def test_a_failing_collation_is_named_and_keeps_the_session(db: ours.Connection, rows: int, begin: str, sql: str) -> None:
+    db.isolation_level = None
+    db.create_collation("c", lambda *_: 1 // 0)
+    db.executescript("CREATE TABLE t (s); CREATE TEMP TABLE own AS SELECT 7")
+    db.executemany("INSERT INTO t VALUES (hex(?))", zip(range(rows)))
+    db.execute(begin)
+    db.execute("INSERT INTO t VALUES ('last')")
+    with pytest.raises(ours.OperationalError, match="user-defined collation raised") as caught:
+        db.execute(sql).fetchall()
+    assert isinstance(caught.value.__cause__, ZeroDivisionError)
+    # SQLite rolls back the transaction of an interrupted write.
+    is_undone = begin == "BEGIN" and sql.startswith("DELETE")
+    with pytest.raises(ours.DatabaseError) if is_undone else suppress():
+        db.commit()
+    db.rollback()
+    assert db.execute("SELECT count(*), own.* FROM t, own").fetchall() == [(rows + (not is_undone), 7)]
+
+
 def test_an_interrupt_ends_the_wait_and_the_functions_come_back(db: ours.Connection, tmp_path: Path) -> None:
     db.execute("CREATE TABLE t (n)")
     db.create_function("abs", 1, str)

@@ -72,6 +72,10 @@ int __wrap_sqlite3_extended_errcode(sqlite3 *db)
 	if (client != NULL && IN(client->denial, TRANSACTION_ENDED, BUSY_AMID_TEXT)) {
 		return client->denial;
 	}
+	/* A driver takes SQLITE_INTERRUPT for the loss of the leadership. */
+	if (client != NULL && client->report.has_failed_collation) {
+		return SQLITE_ERROR;
+	}
 	/* At this code, each driver connects anew. */
 	if (client != NULL && has_former_encoding(db)) {
 		return SQLITE_IOERR_NOT_LEADER;
@@ -94,6 +98,9 @@ const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 	}
 	if (client->denial == TRANSACTION_ENDED) {
 		return "an earlier error has rolled back the transaction, so this statement was not run";
+	}
+	if (client->report.has_failed_collation) {
+		return "user-defined collation raised exception";
 	}
 	if (has_former_encoding(db)) {
 		return "the database was created with another text encoding than this connection has: connect again";

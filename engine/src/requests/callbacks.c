@@ -235,10 +235,11 @@ static int on_compare(void *function, int first_size, const void *first, int sec
 	put_bytes(message, SQLITE_TEXT, second, second_size);
 	struct datum answer;
 	char *bytes;
-	bool is_answered = ask(message, &answer, &bytes) && answer.type == SQLITE_INTEGER;
+	bool has_replied = ask(message, &answer, &bytes), is_answered = has_replied && answer.type == SQLITE_INTEGER;
 	sqlite3_free(bytes);
 	struct client *client = quorate_running;
 	if (!is_answered && client != NULL) {
+		client->report.has_failed_collation |= has_replied && client->is_native;
 		client->callbacks.refuses_commit |= !sqlite3_stmt_readonly(client->statement);
 		sqlite3_interrupt(sqlite3_db_handle(client->statement));
 	}

@@ -58,6 +58,8 @@ struct stop {
 
 /* What native.c tells of the current request. */
 struct report {
+	/* A collation of the program has raised, and has interrupted the statement. */
+	bool has_failed_collation;
 	bool needs_transaction, has_committed, has_kept_changes, has_row_id;
 	/* If the code is not 0, the error with which the request is answered once its changes are committed. */
 	int code;
