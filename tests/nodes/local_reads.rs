@@ -318,6 +318,13 @@ fn a_large_value_is_read_locally_in_the_last_row() {
         .unwrap();
     let mut connection = warm(&pool);
     assert!(!compare(&pool, &mut connection, "SELECT n FROM t", &[]));
+    let wide = format!("SELECT {}", ["?1"; 22].join(", "));
+    assert!(!compare(
+        &pool,
+        &mut connection,
+        &wide,
+        &["x".repeat(200_000).into()]
+    ));
     wait_for("a local read", DEADLINE, || {
         compare(&pool, &mut connection, "SELECT n FROM t LIMIT 2", &[]).then_some(())
     });

@@ -22,7 +22,6 @@
 #define PREPARE_TIME 100
 /* Bytes. The node streams a result that has more before its last row. */
 #define LARGEST_RESULT (256 << 10)
-#define LARGEST_BLOCK (4 << 20)
 #define FOR_STATEMENT (16 << 20)
 #define FOR_CONNECTION (64 << 20)
 /* Recursion that allocates ends at the first. The limits in `restrict_connection` keep any other within the rest of the second. */

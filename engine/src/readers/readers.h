@@ -78,7 +78,8 @@ bool quorate_replica_schema_version(struct replica *replica, uint32_t *version);
 /* Opens the replica of `quorate_running`. Returns a code of SQLite. */
 int quorate_replica_connect(sqlite3 **db);
 
-/* reader.c */
+/* reader.c. The most bytes of one allocation, and of an answer. */
+#define LARGEST_BLOCK (4 << 20)
 bool quorate_reader_must_stop(struct client *client);
 bool quorate_reader_may_take(struct client *client, int size, int64_t more);
 

@@ -1,4 +1,5 @@
 /* Lets a node send every row that SQLite returns, or say why it cannot. */
+#include "readers/readers.h"
 #include "requests/requests.h"
 
 #include <string.h>
@@ -60,7 +61,8 @@ const char *__wrap_sqlite3_column_name(sqlite3_stmt *statement, int column)
 
 bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size)
 {
-	if (buffer->offset + size > LARGEST_MESSAGE) {
+	/* A local reader shows no error, and asks the node. */
+	if (buffer->offset + size > (client->replica != NULL ? LARGEST_BLOCK : LARGEST_MESSAGE)) {
 		client->has_lost_row = true;
 		client->denial = OVER_LIMIT;
 		quorate_refuse(client, "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
