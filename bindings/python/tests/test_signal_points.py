@@ -13,7 +13,7 @@ import programs
 pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 PROGRAM = """
-import dis, os, sys, quorate
+import dis, inspect, os, sys, quorate
 from contextlib import suppress
 from quorate import _decode, sqlite3
 
@@ -40,14 +40,17 @@ def stop_once(frame):
 def enter(frame, *_):
     if not frame.f_code.co_filename.startswith(package):
         return None
-    stop_once(frame)
-    frame.f_trace_opcodes, frame.f_trace_lines, last = True, False, ""
+    # Before 3.11, this exception would pass a generator's `try`, unlike that of a handler.
+    if sys.version_info >= (3, 11) or not frame.f_code.co_flags & inspect.CO_GENERATOR:
+        stop_once(frame)
+    last = ""
     def step(frame, event, _):
         nonlocal last
         before, last = last, dis.opname[frame.f_code.co_code[frame.f_lasti]] * (event == "opcode")
         if last and (before.startswith("CALL") or last == "JUMP_BACKWARD"):
             stop_once(frame)
         return step
+    frame.f_trace, frame.f_trace_opcodes, frame.f_trace_lines = step, True, False
     return step
 
 # Python reports and drops an exception that a handler raises in a finalizer.
@@ -70,6 +73,7 @@ while count != len(places):
 print(count)
 """
 FUNCTION = "db.create_function('same', 1, lambda value: value)"
+COLLATION = "db.create_collation('c', str.__gt__)"
 WORKS = {
     "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone()"),
     "loop": ("", "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))"),
@@ -78,7 +82,7 @@ WORKS = {
     "many": ("", "db.executemany('UPDATE t SET i = i WHERE i = ?', zip(range(5))).rowcount"),
     "function": (FUNCTION, "db.execute('SELECT sum(same(i)) FROM t WHERE i < 6').fetchall()"),
     "large function": (FUNCTION, "db.execute('SELECT length(same(zeroblob(i % 2 * 100000))) FROM t LIMIT 3').fetchall()"),
-    "collation": ("db.create_collation('c', str.__gt__)", "db.execute('SELECT max(hex(i) COLLATE c) FROM t WHERE i < 4').fetchall()"),
+    "collation": (COLLATION, "db.execute('SELECT max(hex(i) COLLATE c) FROM t WHERE i < 4').fetchall()"),
 }
 
 

@@ -12,7 +12,7 @@ import threading
 import weakref
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
@@ -179,7 +179,7 @@ def test_a_failing_collation_is_named_and_keeps_the_session(db: ours.Connection,
     assert isinstance(caught.value.__cause__, ZeroDivisionError)
     # SQLite rolls back the transaction of an interrupted write.
     is_undone = begin == "BEGIN" and sql.startswith("DELETE")
-    with pytest.raises(ours.DatabaseError) if is_undone else suppress():
+    with pytest.raises(ours.DatabaseError) if is_undone else nullcontext():
         db.commit()
     db.rollback()
     assert db.execute("SELECT count(*), own.* FROM t, own").fetchall() == [(rows + (not is_undone), 7)]
