@@ -151,6 +151,15 @@ class Campaign:
                         print(f"not done: {name}: {error}")
         return faults
 
+    def stored(self) -> list[str]:
+        """End the clients that write, and return all values. The others keep the nodes running."""
+        for place in [place for place in self.clients if place[1] != "read"]:
+            client = self.clients.pop(place)
+            client.kill()
+            client.communicate()
+        with quorate.Pool(f"{self.url}&consistency=linearizable") as pool:
+            return [value for (value,) in pool.query("SELECT value FROM debit", timeout=30)]
+
     def end(self) -> None:
         for client in self.clients.values():
             client.kill()
@@ -159,7 +168,7 @@ class Campaign:
             self.signal_node(machine, signal.SIGKILL)
 
 
-def judge(folder: Path) -> Counter[str]:
+def judge(folder: Path, stored: Sequence[str]) -> Counter[str]:
     journal = [Call(*json.loads(line)) for line in (folder / "journal").read_text().splitlines()]
     # A write has a line before its call, and one after it.
     calls = [call for call in journal if call.kind != "write"]
@@ -174,6 +183,9 @@ def judge(folder: Path) -> Counter[str]:
     failures.update(f"too few calls of the kind {kind}" for kind, fewest in FEWEST.items() if kinds[kind] < fewest)
     # A transaction's first read stands for the others, which are equal to it and end later.
     current = [call for call in calls if not call.kind.startswith("stale") and call.form != "repeated"]
+    # Porcupine's program needs a last read, to know which writes with an unknown outcome have taken effect.
+    last_write = max(call.end for call in calls if call.kind == "write")
+    current += history.final_reads(calls, stored, last_write + 1, time.monotonic_ns())
     failures.update(f"Porcupine: {failure.kind}" for _, failure in history.judge(current, [], folder))
     return failures
 
@@ -188,9 +200,10 @@ def main() -> None:
     campaign = Campaign(Network(asked.machines), folder, asked.machines, asked.seed)
     try:
         print("faults:", dict(campaign.run(asked.seconds)))
+        stored = campaign.stored()
     finally:
         campaign.end()
-    if failures := judge(folder):
+    if failures := judge(folder, stored):
         raise SystemExit(f"FAILED: {dict(failures)}; the journal is in {folder}")
     shutil.rmtree(folder)
     print("no read was stale")
