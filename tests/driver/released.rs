@@ -323,15 +323,19 @@ fn assert_has_tables(pool: &Pool, day: &str) {
     assert_eq!(verdict, "ok");
 }
 
-/// Opens `alone` and a directory into which its backup is restored, and has `check` read `main` of each.
-fn assert_directory_and_backup_open(directory: &TempDir, check: fn(&Pool)) {
-    let url = |path: &str| format!("dqlite://{}/{path}", directory.path().display());
+fn restore(directory: &TempDir, from: &str, into: &str) {
     let restored = quorate()
-        .args(["restore", "backups", "./restored"])
+        .args(["restore", from, into])
         .current_dir(directory.path())
         .output()
         .unwrap();
     assert!(restored.status.success(), "{restored:?}");
+}
+
+/// Opens `alone` and a directory into which its backup is restored, and has `check` read `main` of each.
+fn assert_directory_and_backup_open(directory: &TempDir, check: fn(&Pool)) {
+    let url = |path: &str| format!("dqlite://{}/{path}", directory.path().display());
+    restore(directory, "backups", "./restored");
     for name in ["alone", "restored"] {
         let main = Pool::open(&url(&format!("{name}/main"))).unwrap();
         check(&main);
@@ -357,14 +361,31 @@ fn the_directories_of_the_first_engine_open_whole() {
     locked.close().unwrap();
 }
 
+/// Checks the tables that the samples have from format 5 on.
+fn assert_has_tables_and_filler(pool: &Pool, day: &str) {
+    assert_has_tables(pool, day);
+    let sql = "SELECT count(*), sum(a = zeroblob(20000000)) FROM filler";
+    assert_eq!(pool.query_row::<(i64, i64)>(sql, ()).unwrap(), (1, 1));
+}
+
 #[test]
 fn directories_whose_snapshots_follow_the_size_of_the_log_open_whole() {
-    fn check(pool: &Pool) {
-        assert_has_tables(pool, "2026-12-30");
-        let sql = "SELECT count(*), sum(a = zeroblob(20000000)) FROM filler";
-        assert_eq!(pool.query_row::<(i64, i64)>(sql, ()).unwrap(), (1, 1));
-    }
+    let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-30");
     let directory = directories("237977ac");
     assert_directory_and_backup_open(&directory, check);
     assert_cluster_opens(&directory, "127.9.8.4", check);
+}
+
+#[test]
+fn directories_with_the_times_of_commits_and_their_archive_open_whole() {
+    let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-31");
+    let directory = directories("413025cf");
+    assert_directory_and_backup_open(&directory, check);
+    assert_cluster_opens(&directory, "127.9.8.5", check);
+
+    restore(&directory, "archive", "./recovered");
+    let url = format!("dqlite://{}/recovered/main", directory.path().display());
+    let recovered = Pool::open(&url).unwrap();
+    check(&recovered);
+    recovered.close().unwrap();
 }
