@@ -8,8 +8,9 @@ FUZZ_SECONDS ?= 60
 # The fuzz targets to run; all unless set.
 FUZZ_TARGETS ?=
 
-# What the tests of the other languages need of Rust, with the options of `cargo test --all-features`, so that nothing is built twice.
-DEBUG_BUILD = $(ENGINE_BUILD) && cargo build --all-features --lib --bin quorate --example standin
+# What the demonstration and the tests of the other languages need. With an example, the dependencies have the features that they have in
+# `cargo test --all-features`, so nothing is built twice.
+DEBUG_BUILD = $(ENGINE_BUILD) cargo build --all-features --lib --bin quorate --example standin
 
 .DEFAULT_GOAL := build
 
@@ -21,11 +22,12 @@ help:
 	@echo "make engine        only the engine, into target/engine"
 	@echo "make demo          a cluster loses its leader; every write is accounted for"
 	@echo "make wheel         the Python package, into target/wheels"
+	@echo "make go-module     the Go packages with the library inside, into target/go-module"
 	@echo "make deb           a Debian package, into target/packages"
 	@echo "make packages      all that a release publishes, with checksums, into target/packages"
 	@echo "make test          real servers and all four languages"
 	@echo "make test-all      all that CI checks"
-	@echo "make test-nightly  the long campaigns, and the suites of other projects"
+	@echo "make release-check all other checks, in parts; make release-status lists them"
 	@echo "make check         formatting, lints and licences"
 	@echo "make docs          the manual as a site, in target/book"
 	@echo "make bench-peers   this driver beside others; QUICK=1 takes a rough look"
@@ -33,9 +35,10 @@ help:
 	@echo "CONTRIBUTING.md and tests/README.md list the targets for one language, one campaign or one benchmark."
 
 demo:
-	@$(ENGINE_BUILD)
+	@echo "compiling the engine and the CLI, which first takes about four minutes on two cores; make test uses the same build" >&2
+	@$(DEBUG_BUILD)
 	@scripts/install-deps.sh demo
-	@cargo run --bin quorate -- demo
+	@'$(or $(CARGO_TARGET_DIR),target)/debug/quorate' demo
 
 check: lint lint-c-and-shell check-workflows test-online
 
@@ -72,11 +75,11 @@ bench: engine
 
 bench-archive: build
 	@scripts/install-deps.sh backup
-	QUORATE_PROGRAM='$(CURDIR)/target/release/quorate' PYTHONPATH=tests/archive python3 benches/archive.py $(ARGUMENTS)
+	QUORATE_PROGRAM='$(CURDIR)/target/$(CARGO_PROFILE)/quorate' PYTHONPATH=tests/archive python3 benches/archive.py $(ARGUMENTS)
 
 bench-backup: build
 	@scripts/install-deps.sh backup
-	python3 benches/backup.py target/release/quorate $(BACKUP)
+	python3 benches/backup.py target/$(CARGO_PROFILE)/quorate $(BACKUP)
 
 bench-proofs: bindings-prefix
 	@scripts/install-deps.sh bench

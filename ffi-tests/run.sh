@@ -3,10 +3,17 @@
 # PostgreSQL servers that look like one of Picodata: plainly, under AddressSanitizer and UndefinedBehaviorSanitizer,
 # under valgrind, and, those with threads, under ThreadSanitizer.
 #
-#     run.sh [plain|asan|valgrind|threads|compile]...      all of them where none is named
+#     run.sh [--uninstalled] [plain|asan|valgrind|threads|compile]...      all of them where none is named
+#
+# With --uninstalled, the library is the one that pkg-config and the loader find already.
 set -eu
 
 cd "$(dirname "$0")/.."
+is_installed=true
+if [ "${1:-}" = --uninstalled ]; then
+    is_installed=false
+    shift
+fi
 modes=${*:-compile plain asan valgrind threads}
 # ThreadSanitizer wants the library built for it, which takes a nightly compiler and would starve the nodes below. (helgrind is no
 # way out: it does not know locks that are made of atomics and futexes, and calls every use of one a race.)
@@ -28,13 +35,15 @@ finish() {
 trap finish EXIT
 trap 'exit 1' INT TERM
 
-if [ -z "${QUORATE_PREFIX:-}" ]; then
-    cargo build --release --lib --bin quorate
-    PREFIX=$work/prefix sh scripts/install.sh
-    QUORATE_PREFIX=$work/prefix
+if $is_installed; then
+    if [ -z "${QUORATE_PREFIX:-}" ]; then
+        scripts/compile.sh "${CARGO_PROFILE:-release}"
+        PREFIX=$work/prefix sh scripts/install.sh
+        QUORATE_PREFIX=$work/prefix
+    fi
+    export PKG_CONFIG_PATH="$QUORATE_PREFIX/lib/pkgconfig" LD_LIBRARY_PATH="$QUORATE_PREFIX/lib"
+    sh scripts/check-symbols.sh "$QUORATE_PREFIX/lib"
 fi
-export PKG_CONFIG_PATH="$QUORATE_PREFIX/lib/pkgconfig" LD_LIBRARY_PATH="$QUORATE_PREFIX/lib"
-sh scripts/check-symbols.sh "$QUORATE_PREFIX/lib"
 cflags="$(pkg-config --cflags quorate) -Wall -Wextra -Wpedantic -Werror -g -O1 -Iffi-tests -I$work"
 libs="$(pkg-config --libs quorate) -lpthread -ldl"
 : "${CC:=cc}" "${CXX:=c++}"
@@ -43,7 +52,7 @@ libs="$(pkg-config --libs quorate) -lpthread -ldl"
 host=127.$((1 + $$ / 65536 % 250)).$(($$ / 256 % 256)).$((1 + $$ % 255 % 254))
 start_node() {
     : >"$work/node-$1.out"
-    "${QUORATE_PROGRAM:-target/release/quorate}" node --id "$1" --address "$host:$((9200 + $1))" --dir "$work/node-$1" \
+    "${QUORATE_PROGRAM:-target/${CARGO_PROFILE:-release}/quorate}" node --id "$1" --address "$host:$((9200 + $1))" --dir "$work/node-$1" \
         --network-latency 30 >"$work/node-$1.out" 2>"$work/node-$1.err" &
     nodes="$nodes $!"
     for _ in $(seq 200); do

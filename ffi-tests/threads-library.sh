@@ -13,7 +13,6 @@ flags="-Zsanitizer=thread -Cunsafe-allow-abi-mismatch=sanitizer"
 if [ ! -f "$runtime" ] || ! rustc +nightly $flags --print cfg >/dev/null 2>&1; then
     exit 0
 fi
-RUSTFLAGS="$flags --cfg thread_sanitizer" CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
-    CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=line-tables-only \
+RUSTFLAGS="$flags --cfg thread_sanitizer" CARGO_PROFILE_RELEASE_OPT_LEVEL=0 \
     cargo +nightly build --release --lib --no-default-features --target "$machine" --target-dir target/tsan
 echo "-Wl,--whole-archive $runtime -Wl,--no-whole-archive target/tsan/$machine/release/libquorate.a"

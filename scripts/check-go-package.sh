@@ -1,24 +1,27 @@
 #!/bin/sh
-# Packs the Go packages with this machine's static library, and runs a program that has them from there, with no pkg-config and
-# no Rust.
+# Runs programs on what `make go-module` has written, which is the content of the archive, with no pkg-config and no Rust.
 set -eu
 cd "$(dirname "$0")/.."
 root=$PWD
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-sh scripts/stage.sh
-architecture=$(go env GOARCH)
-mkdir "$work/libraries" "$work/program"
-cp target/release/stage/libquorate.a "$work/libraries/libquorate_${architecture}_gnu.a"
-[ ! -e target/engine ] || cp -R target/engine/licenses "$work/libraries"
-archive=$(sh scripts/go-package.sh "$work/libraries" "$work")
+packed=$root/target/go-module
 
-tar -C "$work" -xf "$archive"
+# The commands of the guide, of which make has run the first.
+mkdir "$work/guide" "$work/program"
+ln -s "$root" "$work/quorate"
+first_block() {
+    awk -v fence="\`\`\`$1" 'inside && /^```/ { exit } inside; $0 == fence { inside = 1 }' docs/go.md
+}
+first_block go >"$work/guide/main.go"
+[ "$(first_block sh | wc -l)" -le 4 ]
+first_block sh | sed '1{/^make -C ..\/quorate go-module/d}' | (cd "$work/guide" && PKG_CONFIG=/nonexistent sh -e) | grep -x connected
+
 cp examples/go/dqlite/main.go "$work/program"
 cd "$work/program"
 go mod init program 2>/dev/null
-go mod edit -replace "github.com/quorate/quorate/bindings/go=$(ls -d ../quorate-go-*/)"
+go mod edit -replace "github.com/quorate/quorate/bindings/go=$packed"
 go mod tidy 2>/dev/null
 PKG_CONFIG=/nonexistent CARGO=/nonexistent go build -o program .
 ./program "dqlite://$work/data/main"
@@ -28,7 +31,7 @@ if [ -e "$root/target/engine" ]; then
     cp "$root/bindings/go/testdata/sqlite_version.go" version
     PKG_CONFIG=/nonexistent go build -o sqlite-version ./version
     found=$(env -u QUORATE_LIBDQLITE ./sqlite-version "dqlite://$work/version/main?node_process=caller")
-    grep -q "^sqlite $found " ../quorate-go-*/LICENSE-ENGINE || {
+    grep -q "^sqlite $found " "$packed/LICENSE-ENGINE" || {
         echo "a program of the archive runs SQLite $found, which is not that of the engine" >&2
         exit 1
     }
@@ -49,7 +52,6 @@ mkdir "$work/mover"
 cp "$root/bindings/go/replace/go-dqlite/testdata/app/main.go" "$work/mover"
 cd "$work/mover"
 go mod init mover 2>/dev/null
-packed=$(cd ../quorate-go-*/ && pwd)
 move() {
     go mod tidy 2>tidy.log || { cat tidy.log >&2; exit 1; }
     PKG_CONFIG=/nonexistent go build -o mover .

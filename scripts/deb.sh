@@ -71,7 +71,7 @@ dpkg-deb --root-owner-group --build "$root" target/packages
 
 # gdb, addr2line and systemd-coredump find them by the build id.
 root=$work/symbols
-for file in "${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}"/release/stage/symbols/*.debug; do
+for file in "${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/${CARGO_PROFILE:-release}"/stage/symbols/*.debug; do
     # It complains that such a file has no interpreter.
     place=$(LC_ALL=C readelf --notes "$file" 2>/dev/null | sed -n 's|.*Build ID: \(..\)|\1/|p')
     [ -n "$place" ] || { echo "$file has no build id: link with --build-id" >&2; exit 1; }

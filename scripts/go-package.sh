@@ -29,6 +29,8 @@ fi
 
 capi=$work/$name/internal/capi
 platforms=
+# Go's cache does not look into a library, so a program would keep the earlier one.
+checksum=$(cat "$1"/libquorate_*.a | sha256sum | cut -c 1-64)
 # link SYSTEM ARCHITECTURE FLAGS
 link() {
     platforms="$platforms \&\& !($1 \&\& $2)"
@@ -38,6 +40,9 @@ package capi
 // #cgo CFLAGS: -I\${SRCDIR}
 // #cgo LDFLAGS:$3
 import "C"
+
+// Libraries is the SHA-256 of the static libraries.
+const Libraries = "$checksum"
 END
 }
 for architecture in amd64 arm64; do

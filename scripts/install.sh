@@ -9,7 +9,7 @@ prefix=${PREFIX:-/usr/local}
 libdir=${LIBDIR:-$prefix/lib}
 root=${DESTDIR:-}$prefix
 libraries=${DESTDIR:-}$libdir
-stage=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/release/stage
+stage=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/${CARGO_PROFILE:-release}/stage
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 major=${version%%.*}
 

@@ -24,8 +24,8 @@ trap 'rm -rf "$libraries"' EXIT
 sed 's/^quorate_\(.*\)/quorate_\1 quorate_musl_\1/' include/symbols.txt >"$libraries/musl"
 
 for_macos() {
-    built=target/$target/release
-    cargo zigbuild --release --lib --no-default-features --features sqlite-store --target "$target"
+    built=target/$target/dist
+    scripts/compile.sh dist "$target"
     cp "$built/libquorate.dylib" "$libraries"
     # No linker here joins objects of macOS into one, so the symbols that are not of the interface get names of their own.
     "$llvm/llvm-nm" --no-llvm-bc --defined-only --extern-only --just-symbol-name "$built/libquorate.a" 2>/dev/null |
@@ -33,7 +33,6 @@ for_macos() {
     "$llvm/llvm-objcopy" --strip-debug --redefine-syms="$libraries/private" "$built/libquorate.a" \
         "$libraries/libquorate_darwin_$architecture.a"
 
-    cargo zigbuild --release --bin quorate --target "$target"
     oldest=$("$llvm/llvm-objdump" --macho --private-headers "$built/quorate" | sed -n 's/^ *minos //p')
     [ "$architecture" = amd64 ] || machine=arm64
     sh bindings/python/tools/wheel.sh "$libraries/libquorate.dylib" "$built/quorate" "macosx-$oldest-$machine"
@@ -69,8 +68,8 @@ for target in "$@"; do
         engine/image.sh "$engine" "$image"
         [ -e "$libraries/licenses" ] || cp -R "$engine/licenses" "$libraries"
     fi
-    cargo zigbuild --release --lib --no-default-features --features sqlite-store --target "$zig_target"
-    built=target/$target/release
+    scripts/compile.sh dist "$zig_target"
+    built=target/$target/dist
 
     # As scripts/stage.sh does it with the tools of the system, which know its own architecture alone.
     # shellcheck disable=SC2086 # a file, or none
@@ -83,7 +82,6 @@ for target in "$@"; do
     if [ "$libc" = gnu ]; then
         symbols=quorate-symbols-$version-linux-$machine
         sh scripts/split-symbols.sh "$built/libquorate.so" "$libraries/libquorate.so" "$libraries/$symbols"
-        cargo zigbuild --release --bin quorate --target "$zig_target"
         sh scripts/split-symbols.sh "$built/quorate" "$libraries/quorate" "$libraries/$symbols"
         cp "$engine/libdqlite.so.0.debug" "$libraries/$symbols"
         tar -C "$libraries" --owner=0 --group=0 --sort=name -cJf "target/packages/$symbols.tar.xz" "$symbols"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes what install.sh copies, of what cargo has built, in target/release/stage: both libraries without debug information,
+# Makes what install.sh copies, of what cargo has built, in target/$CARGO_PROFILE/stage: both libraries without debug information,
 # which goes to symbols/ there, and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
 # The engine, unless ENGINE=system has left it out, is copied there and also put inside the static library.
 #
@@ -7,7 +7,7 @@
 # symbols are local, so that a program may bring an SQLite, or another Rust library, of its own. cargo-c has no step for this.
 set -eu
 
-target=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/release
+target=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/${CARGO_PROFILE:-release}
 stage=$target/stage
 engine=${CARGO_TARGET_DIR:-target}/engine
 shared=libquorate.so

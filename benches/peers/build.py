@@ -39,7 +39,7 @@ def build_library():
     engine = RUST_TARGET / "release/engine"
     if not engine.is_symlink():
         engine.symlink_to(TARGET / "engine")
-    places = {"TARGET_DIR": str(RUST_TARGET), "PREFIX": str(PREFIX), "DESTDIR": ""}
+    places = {"TARGET_DIR": str(RUST_TARGET), "PREFIX": str(PREFIX), "DESTDIR": "", "CARGO_PROFILE": "release"}
     run("sh", "scripts/install.sh", cwd=ROOT, env={**os.environ, **places})
 
 

@@ -53,23 +53,29 @@ test-logins:
 	$(DEBUG_BUILD)
 	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_generated_logins.py
 
-python-bench: engine
+python-bench: build
 	@scripts/install-deps.sh python
-	cargo build --release --lib --bin quorate
-	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) bindings/python/bench/arrow.py
-	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) bindings/python/bench/calls.py
+	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(PYTHON) bindings/python/bench/arrow.py
+	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(PYTHON) bindings/python/bench/calls.py
 
 # What Python programs do, beside sqlite3. WORKLOADS has parts of the names to run.
-bench-workloads: engine
+bench-workloads: build
 	@scripts/install-deps.sh python
-	cargo build --release --lib --bin quorate
-	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(PYTHON) benches/workloads.py $(WORKLOADS)
+	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(PYTHON) benches/workloads.py $(WORKLOADS)
 
-wheel: engine
+wheel: wheel-tools build
+	sh bindings/python/tools/wheel.sh '$(STAGE)/libquorate.so' '$(STAGE)/quorate'
+
+# These two come before the build, so that nobody waits for it in vain.
+.PHONY: wheel-tools go-module-platform go-module
+wheel-tools:
 	@scripts/install-deps.sh wheel
-	cargo build --release --lib --bin quorate
-	sh scripts/stage.sh
-	sh bindings/python/tools/wheel.sh target/release/stage/libquorate.so target/release/stage/quorate
+
+go-module-platform:
+	@scripts/go-module.sh check
+
+go-module: go-module-platform build
+	@scripts/go-module.sh
 
 bench-wheel: wheel
 	python3 benches/wheels.py $(BESIDE) target/wheels/quorate-*.whl
@@ -80,9 +86,7 @@ bench-wheel: wheel
 BINDINGS_PREFIX := $(CURDIR)/target/prefix
 WITH_LIBRARY := PKG_CONFIG_PATH='$(BINDINGS_PREFIX)/lib/pkgconfig' LD_LIBRARY_PATH='$(BINDINGS_PREFIX)/lib'
 
-bindings-prefix: engine
-	@scripts/install-deps.sh install
-	cargo build --release --lib --bin quorate
+bindings-prefix: build
 	$(DEBUG_BUILD)
 	PREFIX='$(BINDINGS_PREFIX)' DESTDIR= sh scripts/install.sh
 
@@ -116,7 +120,7 @@ go-own: go-compile
 	$(WITH_DEBUG_LIBRARY) SKIP='$(GO_SKIP)' RUN='$(GO_RUN)' sh bindings/go/test.sh $(GO_FOLDERS)
 
 # With the static library, and the installed version of Go.
-go-package-test: bindings-prefix
+go-package-test: bindings-prefix go-module
 	@scripts/install-deps.sh go
 	cd bindings/go && $(WITH_LIBRARY) go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
 	sh scripts/check-go-package.sh
@@ -172,7 +176,7 @@ suites-sqlite3:
 # The time of some of them. ARGUMENTS are those of times.py.
 bench-suites: build
 	@scripts/install-deps.sh suites
-	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/release/quorate \
+	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate \
 		target/suites-venv/bin/python bindings/python/suites/times.py $(ARGUMENTS)
 
 # python-test has the first seed.

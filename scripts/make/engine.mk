@@ -16,11 +16,11 @@ endif
 # make puts the engine beside what cargo builds, so build.rs need not build one inside.
 export QUORATE_ENGINE := system
 
-# For the demonstration and the tests, which go on without the sources and say so.
+# For the demonstration and the tests, which go on without the sources and say so. A command may follow, to run meanwhile.
 ENGINE_BUILD := scripts/install-deps.sh engine && engine/place.sh wanted
 
 # -Werror, unless the engine is only built to be used: a newer compiler has new warnings.
-export ENGINE_WARNINGS ?= $(if $(filter-out build engine install demo wheel deb packages release,$(MAKECMDGOALS)),error,print)
+export ENGINE_WARNINGS ?= $(if $(filter-out build engine install demo wheel go-module deb packages release,$(MAKECMDGOALS)),error,print)
 
 # The git repository in which the sources are changed: engine/README.md.
 TREE ?= target/engine-tree

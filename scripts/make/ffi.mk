@@ -4,7 +4,14 @@ PREFIX ?= /usr/local
 LIBDIR ?= $(PREFIX)/lib
 DESTDIR ?=
 
-.PHONY: header build install uninstall ffi-test ffi-threads ffi-bench
+# The profile of Cargo.toml: `dist` is that of the packages. Only the command line sets it.
+export CARGO_PROFILE := release
+ifeq ($(filter release dist,$(CARGO_PROFILE)),)
+$(error CARGO_PROFILE is "$(CARGO_PROFILE)"; the values are "release" and "dist")
+endif
+STAGE := $(or $(CARGO_TARGET_DIR),target)/$(CARGO_PROFILE)/stage
+
+.PHONY: header build install uninstall ffi-test ffi-quick ffi-threads ffi-bench
 
 header:
 	QUORATE_UPDATE_HEADER=1 cargo test --quiet --all-features --test source header
@@ -12,14 +19,15 @@ header:
 	python3 bindings/python/tools/options.py
 
 # What install copies.
-build: engine
+build:
+	@scripts/install-deps.sh engine
 	@scripts/install-deps.sh install
-	cargo build --release --lib --bin quorate
+	@engine/place.sh required scripts/compile.sh $(CARGO_PROFILE)
 	sh scripts/stage.sh
 
 # Root compiles nothing in another user's directory, where `make` has to run first.
 FOREIGN := $(shell test "$$(id -u)" = 0 && test "$$(ls -nd . | awk '{ print $$3 }')" != 0 && echo yes)
-BUILT := $(wildcard $(or $(CARGO_TARGET_DIR),target)/release/stage/made-of)
+BUILT := $(wildcard $(STAGE)/made-of)
 
 install: $(if $(and $(FOREIGN),$(or $(BUILT),$(SUDO_UID))),,build)
 	PREFIX='$(PREFIX)' LIBDIR='$(LIBDIR)' DESTDIR='$(DESTDIR)' sh scripts/install.sh
@@ -32,6 +40,11 @@ ffi-test: engine
 	@scripts/install-deps.sh ffi
 	sh ffi-tests/run.sh $(FFI_MODES)
 	sh scripts/check-install.sh
+
+# On the unoptimised library, so without what needs an installation.
+ffi-quick: debug-library
+	@scripts/install-deps.sh ffi
+	$(WITH_DEBUG_LIBRARY) QUORATE_PROGRAM=target/debug/quorate sh ffi-tests/run.sh --uninstalled $(or $(FFI_MODES),plain asan)
 
 ffi-threads: engine
 	@scripts/install-deps.sh ffi

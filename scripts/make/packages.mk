@@ -17,5 +17,5 @@ release:
 	@test '$(TAG)' = "v$$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)" || \
 		{ echo 'TAG is "$(TAG)", and not v followed by the version in Cargo.toml' >&2; exit 2; }
 	rm -rf target/packages
-	$(MAKE) --no-print-directory deb
+	$(MAKE) --no-print-directory deb CARGO_PROFILE=dist
 	$(MAKE) --no-print-directory packages

@@ -54,9 +54,7 @@ def environment(sources, site, tmp_path):
         "CARGO_TARGET_DIR": str(ROOT / "target/installs"),
         "CARGO_PROFILE_DEV_DEBUG": "false",
         "CARGO_PROFILE_RELEASE_DEBUG": "false",
-        "CARGO_PROFILE_RELEASE_LTO": "off",
         "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
-        "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16",
     }
 
 

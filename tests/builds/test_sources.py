@@ -2,6 +2,7 @@
 
 import hashlib
 import itertools
+import os
 import re
 import shutil
 
@@ -122,6 +123,23 @@ def test_without_the_sources_only_the_demonstration_and_the_tests_go_on(checkout
     for done in (checkout.run("place.sh", "wanted"), checkout.run("place.sh", "required", ENGINE="system")):
         assert (done.returncode, stale.exists()) == (0, False)
         assert "NO ENGINE" in done.stderr
+
+
+@pytest.mark.parametrize("command", [0, 3])
+@pytest.mark.parametrize("engine", [0, 1])
+def test_a_command_runs_while_the_engine_is_built_and_either_can_fail(packed, engine, command):
+    # Neither side gets past the pipe without the other.
+    os.mkfifo(packed.root / "meeting")
+    (packed.root / "engine/build.sh").write_text(f"#!/bin/sh\ntimeout 60 cat meeting && exit {engine}")
+    done = packed.run("place.sh", "wanted", "timeout", "60", "sh", "-c", f"echo they met >meeting; exit {command}")
+    assert "they met" in done.stderr
+    assert done.returncode == (engine or command)
+
+
+@pytest.mark.parametrize(("need", "output"), [("wanted", "compiled\n"), ("required", "")])
+def test_without_the_sources_a_command_runs_only_if_that_is_of_use(checkout, need, output):
+    done = checkout.run("place.sh", need, "echo", "compiled")
+    assert (done.stdout, done.returncode == 0) == (output, bool(output))
 
 
 def test_a_damaged_library_in_the_cache_is_built_again(packed, sources, tmp_path):

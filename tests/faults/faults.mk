@@ -37,7 +37,7 @@ faults-liveness:
 bench-cluster: MEASURE ?= megabytes 2000
 bench-cluster: build
 	@scripts/install-deps.sh faults
-	QUORATE_PROGRAM=$(CURDIR)/target/release/quorate $(subst /debug/,/release/,$(LIVENESS))/figures.py $(MEASURE)
+	QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(subst /debug/,/$(CARGO_PROFILE)/,$(LIVENESS))/figures.py $(MEASURE)
 
 # For make test-all: short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'

@@ -24,7 +24,6 @@ deploy-django:
 	$(DEBUG_BUILD)
 	$(WITH_DJANGO) long-term deployments.py $(SERVERS)
 
-bench-django: engine
+bench-django: build
 	@scripts/install-deps.sh python
-	cargo build --release --lib --bin quorate
-	QUORATE_LIBRARY=$(CURDIR)/target/release/libquorate.so $(WITH_DJANGO) long-term load.py --write $(ARGUMENTS)
+	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so $(WITH_DJANGO) long-term load.py --write $(ARGUMENTS)
