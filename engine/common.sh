@@ -36,9 +36,10 @@ sums_in() {
     (cd "$1" && find . ! -type d -print0 | sort -z | xargs -0 -r sha256sum)
 }
 
+variant=
 user_cache=${XDG_CACHE_HOME:-${HOME:-/nonexistent}/.cache}/quorate/engine
 
-# Sets $cache, and keeps other builds out of it until this script ends.
+# Sets $cache, and keeps other builds out of it until this script ends. Each $variant has its own, so it holds up no other.
 open_cache() {
     cache=${QUORATE_ENGINE_CACHE:-$user_cache}
     if ! { mkdir -p "$cache" 2>/dev/null && [ -w "$cache" ]; }; then
@@ -46,7 +47,8 @@ open_cache() {
         cache=$here/../target/engine-cache
         mkdir -p "$cache"
     fi
-    cache=$(cd "$cache" && pwd)
+    cache=$(cd "$cache" && pwd)${variant:+/$variant}
+    mkdir -p "$cache"
     exec 9>"$cache/lock"
     flock 9
 }

@@ -214,7 +214,7 @@ for mode in $modes; do
         on_databases threads ", ThreadSanitizer" env TSAN_OPTIONS=suppressions=ffi-tests/tsan.supp \
             setarch -R "$work/threads-tsan" quick
         on_databases random ", ThreadSanitizer" env TSAN_OPTIONS=suppressions=ffi-tests/tsan.supp \
-            setarch -R "$work/random-tsan" 1 1000
+            setarch -R "$work/random-tsan" "${QUORATE_TEST_SEED:-1}" 1000
         ;;
     *)
         echo "there is no mode $mode" >&2

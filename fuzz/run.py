@@ -49,6 +49,8 @@ def fuzz(programs: Path, seconds: float, target: str) -> bool:
     artifacts.mkdir(parents=True, exist_ok=True)
     log = artifacts / "log"
     options = [f"-artifact_prefix={artifacts}/", f"-timeout={HANGS_AFTER}", "-print_final_stats=1"]
+    # With 0, libFuzzer draws one.
+    options.append(f"-seed={os.environ.get('QUORATE_TEST_SEED', 0)}")
     command = [programs / target, *options, corpus, FUZZ / "seeds" / target]
     # As `cargo fuzz run` does: the linker merges equal constants, which the sanitizer takes for one that is defined twice.
     environment = {"ASAN_OPTIONS": "detect_odr_violation=0", **os.environ}

@@ -218,7 +218,7 @@ make_python_environment() {
     cmp -s "$wanted" "$environment/installed.txt" && return
     echo "installing with pip, into target/$1: $(grep -v '^#' "$wanted" | tr '\n' ' ')"
     python3 -m venv "$environment"
-    "$environment/bin/pip" install --quiet --disable-pip-version-check --requirement "$wanted"
+    "$environment/bin/pip" install --quiet --disable-pip-version-check --no-compile --requirement "$wanted"
     QUORATE_LIBRARY=$root/target/debug/libquorate.so \
         "$environment/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-build-isolation \
         --editable "$root/bindings/python"
@@ -479,7 +479,8 @@ test)
     need_go
     need_test_servers
     ;;
-all)
+ci | all)
+    pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
     has patch || need patch patch
     has lz4 || need lz4 lz4
     need_engine
@@ -498,7 +499,7 @@ all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
     exit 2
     ;;
 esac
@@ -519,7 +520,7 @@ after_packages() {
         make_python_environment libraries-venv libraries/requirements.txt
         ;;
     suites) make_python_environment suites-venv suites/requirements.txt ;;
-    test)
+    test | ci)
         make_go
         make_promtool
         ;;

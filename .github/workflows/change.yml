@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      # Debian 12 has the old dqlite with which the tests compare. The fault campaign makes network namespaces.
+      # Debian 12 has the old dqlite with which the tests compare. Some tests mount a small disk.
       image: rust:1-bookworm
       options: --privileged --init
     env:
@@ -26,5 +26,4 @@ jobs:
           fetch-depth: 0
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make nightly-rust
-      - run: make test-all SKIPS=fail
+      - run: .ci/run

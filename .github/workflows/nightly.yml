@@ -9,17 +9,25 @@ permissions:
 env:
   CARGO_INCREMENTAL: 0
 jobs:
+  parts:
+    runs-on: ubuntu-latest
+    outputs:
+      targets: ${{ steps.list.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "targets=$(python3 tests/stages/release_check.py --list | jq -c 'map("release-check PARTS=" + .)')" >>"$GITHUB_OUTPUT"
   linux:
+    needs: parts
     strategy:
       fail-fast: false
       matrix:
+        runner: [ubuntu-latest]
+        target: ${{ fromJSON(needs.parts.outputs.targets) }}
         include:
-          - { runner: ubuntu-latest, target: test-nightly }
-          - { runner: ubuntu-latest, target: fuzz }
-          - { runner: ubuntu-latest, target: soak }
           - { runner: ubuntu-24.04-arm, target: test-all }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 350
+    timeout-minutes: 90
     container:
       image: rust:1-bookworm
       options: --privileged --init

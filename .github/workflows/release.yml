@@ -8,7 +8,7 @@ permissions:
 jobs:
   packages:
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 350
     container:
       image: rust:1-bookworm
       options: --privileged --init

@@ -2,7 +2,7 @@
 # Tests the Go packages against real servers. The library is found by pkg-config; the nodes of dqlite are run by
 # target/debug/quorate.
 #
-#     [SKIP=PATTERN] [RUN=PATTERN] test.sh [FOLDER]...    folders of packages, from the top of the repository
+#     [SKIP=PATTERN] [RUN=PATTERN] test.sh
 set -eu
 cd "$(dirname "$0")"
 
@@ -14,9 +14,11 @@ skip="^(TestReal.*${SKIP:+|$SKIP})\$"
 run() {
     go test -race -count=1 -timeout 300s -skip "$skip" ${RUN:+-run "^($RUN)\$"} "$@"
 }
-if [ $# != 0 ]; then
-    for folder in "$@"; do
-        (cd "../../$folder" && run -p 1 .)
+if [ -n "${RUN:-}" ]; then
+    # The other packages need not be linked.
+    files=$(grep -rlE --include='*_test.go' "^func ($RUN)\(" .) || { echo "no test is named $RUN" >&2; exit 1; }
+    for folder in $(echo "$files" | xargs dirname | sort -u); do
+        (cd "$folder" && run .)
     done
     exit
 fi

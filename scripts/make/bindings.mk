@@ -19,11 +19,11 @@ python-check:
 # Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
 python-test: python-check python-own python-suite libraries-quick-python django-quick
 
-# PYTEST has further arguments. `make test-picodata` runs the tests that need a real Picodata.
+# PYTEST has further arguments, and MARKED chooses by marks. `make test-picodata` runs the tests that need a real Picodata.
 python-own:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q --ignore=tests/test_package.py -m 'not real_picodata' $(PYTEST)
+	cd bindings/python && ../../$(PYTHON) -m pytest -q --ignore=tests/test_package.py -m 'not real_picodata$(if $(MARKED), and $(MARKED))' $(PYTEST)
 
 python-package-test: wheel
 	@scripts/install-deps.sh python
@@ -47,7 +47,7 @@ python-suite:
 	$(PYTHON) bindings/python/tests/sqlalchemy_suite/run.py
 
 # Generated chains of certificates and passfiles beside psql; python-test has the first 150 seeds.
-test-logins: export QUORATE_LOGIN_SEEDS ?= 0-5000
+test-logins: export QUORATE_LOGIN_SEEDS ?= $(SEED)-$(shell expr $(SEED) + 5000)
 test-logins:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
@@ -115,9 +115,9 @@ go-compile: debug-library
 
 go-test: go-own libraries-quick-go
 
-# GO_SKIP is a pattern for tests to leave out; GO_RUN one for those to run, in the packages GO_FOLDERS.
+# GO_SKIP is a pattern for tests to leave out; GO_RUN one for those to run.
 go-own: go-compile
-	$(WITH_DEBUG_LIBRARY) SKIP='$(GO_SKIP)' RUN='$(GO_RUN)' sh bindings/go/test.sh $(GO_FOLDERS)
+	$(WITH_DEBUG_LIBRARY) SKIP='$(GO_SKIP)' RUN='$(GO_RUN)' sh bindings/go/test.sh
 
 # With the static library, and the installed version of Go.
 go-package-test: bindings-prefix go-module
@@ -159,8 +159,7 @@ libraries-quick-python:
 
 include bindings/python/suites/dialects/dialects.mk
 
-suites: suites-sqlite3 suite-cpython suite-psycopg suite-sqlalchemy suite-orm-values
-	$(MAKE) --no-print-directory suite-django
+suites: suites-sqlite3 suite-cpython suite-psycopg suite-sqlalchemy suite-orm-values suite-django
 
 suite-cpython:
 	@scripts/install-deps.sh python

@@ -47,7 +47,7 @@ lint-c-and-shell:
 
 test-dqlite test-dqlite-upstream:
 	@scripts/install-deps.sh dqlite-suite
-	python3 tests/engine/suite.py $(if $(filter %-upstream,$@),--upstream) $(OPTIONS)
+	python3 tests/engine/suite.py $(if $(filter %-upstream,$@),--upstream) --seed $(SEED) $(OPTIONS)
 
 test-upstream:
 	@scripts/install-deps.sh engine-tree
@@ -60,4 +60,4 @@ engine-coverage: VARIANT = coverage
 test-asan test-tsan engine-coverage: engine
 	@scripts/install-deps.sh $(if $(filter coverage,$(VARIANT)),coverage,sanitizers)
 	$(DEBUG_BUILD)
-	python3 tests/engine/instrumented.py $(VARIANT) $(OPTIONS)
+	python3 tests/engine/instrumented.py $(VARIANT) --seed $(SEED) $(OPTIONS)

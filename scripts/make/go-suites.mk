@@ -6,7 +6,7 @@
 matrix-go: GO_SUITE = -tags libsqlite3 ./matrix -all
 suite-xorm: GO_SUITE = -tags xorm ./xorm
 # go-test has the first five programs.
-sessions-go: export QUORATE_PROGRAMS ?= 1-500
+sessions-go: export QUORATE_PROGRAMS ?= $(SEED)-$(shell expr $(SEED) + 499)
 sessions-go: GO_SUITE = -tags libsqlite3 ./sessions
 matrix-go sessions-go suite-xorm: debug-library
 	@scripts/install-deps.sh go

@@ -1,8 +1,9 @@
-# The tiers of tests (tests/README.md), and the targets of the tests in Rust. Included by the Makefile.
+# The two levels of checks (tests/README.md), and the targets of the tests in Rust. Included by the Makefile.
 #
 #     make test ONLY='rust-nodes rust-dqlite'    these stages of tests/stages/stages.py, after a run has built them
 #     make test JOBS=1                           one stage of tests at a time
 #     make test SKIPS=fail                       a test that cannot run is a failure
+#     make release-check PARTS='c asan' SEED=7   these parts of tests/stages/parts.py, with this seed
 
 # How many tests of Rust run at a time in the targets below.
 RUST_TEST_THREADS ?= $(shell nproc)
@@ -11,27 +12,22 @@ RUN_STAGES = python3 tests/stages/run.py --skips $(or $(SKIPS),print) --only '$(
 .PHONY: test test-all test-rest test-online test-nightly test-long quick rust-test c-test test-programs test-old-engine
 .PHONY: test-debian-13 test-engines package-test test-damage test-portable equivalence equivalence-quick test-sources test-installs
 
-test:
-	@scripts/install-deps.sh test
-	@$(RUN_STAGES) test
-
-test-all: install-deps
-	@$(RUN_STAGES) test rest online
-
-# The two parts of test-all that follow `make test` in CI.
-test-rest: install-deps
-	@$(RUN_STAGES) rest
+TIERS = test
+test-all: TIERS = test rest
+test-rest: TIERS = rest
+test test-all test-rest:
+	@scripts/install-deps.sh $(if $(filter rest,$(TIERS)),ci,test)
+	@$(RUN_STAGES) $(TIERS)
 
 test-online:
 	@$(RUN_STAGES) online
 
-# The long runs. Each is a target of its own, and a failure does not stop the others.
-NIGHTLY := test-installs test-long simulation simulation-raft faults faults-operator faults-liveness faults-replicas \
-	equivalence test-old-engine test-portable test-damage test-power test-archive \
-	test-logins libraries suites suite-xorm matrix-go sessions-go check-released test-released test-upgrades \
-	test-dqlite test-dqlite-upstream test-upstream test-asan test-tsan bystanders sessions
-test-nightly:
-	$(MAKE) --keep-going $(NIGHTLY)
+.PHONY: release-check release-status
+release-check test-nightly:
+	@python3 tests/stages/release_check.py $(PARTS) $(if $(filter-out file,$(origin SEED)),--seed='$(SEED)')
+
+release-status:
+	@python3 tests/stages/release_check.py --status
 
 test-programs:
 	$(DEBUG_BUILD)
@@ -86,14 +82,22 @@ test-damage: engine
 	cargo test --all-features --test nodes -- --nocapture damage::each_file
 
 # Power cuts at each flush: tests/power/README.md.
-.PHONY: test-power test-power-quick
+.PHONY: test-power test-power-quick power-programs test-power-single test-power-cluster test-power-xfs test-power-btrfs
 POWER := python3 tests/power/run.py
-test-power: engine faults-judge
+test-power: test-power-single test-power-cluster test-power-xfs test-power-btrfs
+
+power-programs: engine faults-judge
 	@scripts/install-deps.sh power-all
 	$(DEBUG_BUILD)
-	$(POWER) --seed $(SEED)
-	$(POWER) --seed $(SEED) --file-system xfs --cuts 30
-	$(POWER) --seed $(SEED) --file-system btrfs --cuts 30
+
+test-power-cluster: power-programs
+	$(POWER) --seed $(SEED) --lives cluster crowd rot
+
+test-power-xfs test-power-btrfs: power-programs
+	$(POWER) --seed $(SEED) --file-system $(@:test-power-%=%) --cuts 30
+
+test-power-single: power-programs
+	$(POWER) --seed $(SEED) --lives alone embedded restore
 	$(POWER) --lives alone --operations write --no-sync '*/open-*'
 	$(POWER) --lives embedded --operations write --no-sync '*/open-*'
 	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
@@ -107,6 +111,7 @@ test-power-quick: faults-judge
 # Continuous backup and point-in-time recovery: tests/archive/README.md.
 .PHONY: test-archive test-archive-quick
 test-archive: engine
+test-archive: CAMPAIGN ?= --seed $(SEED)
 test-archive-quick: CAMPAIGN = --rounds 1 --restores 10
 test-archive test-archive-quick:
 	@scripts/install-deps.sh python
@@ -126,7 +131,7 @@ test-engines: engine
 	scripts/test-on-debian-13.sh $(FIGURES)
 
 # Generated programs with a feature on and off: tests/equivalence/README.md.
-equivalence: EQUIVALENCE ?= --programs 3000 --scenes 1000
+equivalence: EQUIVALENCE ?= --programs 3000 --scenes 1000 --seed $(SEED)
 equivalence-quick: EQUIVALENCE = --programs 138 --scenes 69
 equivalence equivalence-quick:
 	@scripts/install-deps.sh equivalence
@@ -135,8 +140,8 @@ equivalence equivalence-quick:
 
 # Generated programs on sqlite3 and on quorate.sqlite3: tests/sessions/README.md.
 .PHONY: sessions
-sessions: SESSIONS ?= --programs 2000 --all-paths
-sessions: INTERLEAVED ?= --programs 500
+sessions: SESSIONS ?= --programs 2000 --all-paths --first $(SEED)
+sessions: INTERLEAVED ?= --programs 500 --first $(SEED)
 sessions:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
@@ -145,8 +150,8 @@ sessions:
 
 # Connections that wait while their database or cluster changes: tests/bystanders/README.md.
 .PHONY: bystanders soak
-bystanders: PROGRAM = run.py --all --seeds 3
-soak: PROGRAM = soak.py --minutes 45
+bystanders: PROGRAM = run.py --all --seeds 3 --seed $(SEED)
+soak: PROGRAM = soak.py --minutes $(or $(MINUTES),45) --seed $(SEED)
 bystanders soak: engine
 	@scripts/install-deps.sh equivalence
 	$(DEBUG_BUILD)
@@ -154,7 +159,7 @@ bystanders soak: engine
 
 c-test: ffi-test
 
-# Where the sources of the engine come from, and what is refused.
+# Where the sources of the engine come from, and the tools of the tests.
 test-sources:
 	@scripts/install-deps.sh python
 	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/builds/test_changes.py tests/stages

@@ -137,6 +137,12 @@ pub fn size<T>(short: T, long: T) -> T {
     }
 }
 
+/// Returns the seed for a generator: `own`, plus `QUORATE_TEST_SEED`, which `make release-check` draws.
+pub fn seed(own: u64) -> u64 {
+    let drawn = std::env::var("QUORATE_TEST_SEED");
+    own + drawn.map_or(0, |text| text.parse::<u64>().expect("a seed is a number"))
+}
+
 /// Compiles a file of `tests/data` into a shared library in `directory` and returns its path.
 pub fn c_library(source: &str, directory: &TempDir) -> PathBuf {
     let path = directory.path().join("library.so");

@@ -15,7 +15,7 @@ fn config(cluster: &Cluster) -> Config {
 }
 
 #[test]
-fn a_pool_works_after_a_panic_in_a_callback_on_its_worker() {
+fn timed_a_pool_works_after_a_panic_in_a_callback_on_its_worker() {
     let cluster = Cluster::start(1);
     let mut config = config(&cluster);
     config.set("refresh_interval", "50ms").unwrap();
@@ -40,7 +40,7 @@ fn a_pool_works_after_a_panic_in_a_callback_on_its_worker() {
 }
 
 #[test]
-fn a_callback_on_the_worker_may_close_the_pool() {
+fn timed_a_callback_on_the_worker_may_close_the_pool() {
     let cluster = Cluster::start(1);
     let mut config = config(&cluster);
     let shared: Arc<OnceLock<Pool>> = Arc::default();

@@ -367,12 +367,12 @@ impl Setup {
 }
 
 #[test]
-fn every_call_ends_at_its_deadline_when_the_leader_is_stopped() {
+fn timed_every_call_ends_at_its_deadline_when_the_leader_is_stopped() {
     every_call_ends_at_its_deadline(Hang::Stop);
 }
 
 #[test]
-fn every_call_ends_at_its_deadline_when_the_route_is_a_black_hole() {
+fn timed_every_call_ends_at_its_deadline_when_the_route_is_a_black_hole() {
     every_call_ends_at_its_deadline(Hang::BlackHole);
 }
 
@@ -482,7 +482,7 @@ fn cancelled<R>(
 }
 
 #[test]
-fn a_cancelled_call_returns_immediately() {
+fn timed_a_cancelled_call_returns_immediately() {
     let leader = FakeLeader::start();
     let pool = fake_pool(&leader);
     let insert = "INSERT INTO t VALUES (1)";

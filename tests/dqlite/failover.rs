@@ -187,7 +187,7 @@ fn fault(cluster: &mut Cluster, kill: bool, own: &mut Writer) -> Duration {
 }
 
 #[test]
-fn every_write_is_accounted_for_while_leaders_die_and_hang() {
+fn timed_every_write_is_accounted_for_while_leaders_die_and_hang() {
     let mut cluster = Cluster::start(3);
     let url = format!(
         "dqlite://{}/test?pool_max_conns=16",

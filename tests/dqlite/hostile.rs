@@ -91,7 +91,7 @@ fn damaged(answer: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_response_with_a_changed_byte_is_refused_or_valid() {
+fn timed_a_response_with_a_changed_byte_is_refused_or_valid() {
     let leader = FakeLeader::start();
     let pool = pool(&leader, "&statement_cache=0");
     for answer in damaged(&result(0, 1)) {
@@ -110,7 +110,7 @@ fn a_response_with_a_changed_byte_is_refused_or_valid() {
 }
 
 #[test]
-fn preparations_never_leave_an_outcome_unknown() {
+fn timed_preparations_never_leave_an_outcome_unknown() {
     let leader = FakeLeader::start();
     let words = |numbers: &[u64]| {
         let bytes: Vec<u8> = numbers
@@ -153,7 +153,7 @@ fn preparations_never_leave_an_outcome_unknown() {
 }
 
 #[test]
-fn an_early_response_is_not_that_of_the_statement() {
+fn timed_an_early_response_is_not_that_of_the_statement() {
     let leader = FakeLeader::start();
     let pool = pool(&leader, "");
     let prepared = frame(STMT, 1, &[0; 24]);
@@ -217,7 +217,7 @@ fn resident() -> u64 {
 }
 
 #[test]
-fn endless_responses_end_at_the_deadline_and_fill_no_memory() {
+fn timed_endless_responses_end_at_the_deadline_and_fill_no_memory() {
     let leader = FakeLeader::start();
     let pool = pool(&leader, "&statement_cache=0");
     let before = resident();
@@ -266,7 +266,7 @@ fn endless_responses_end_at_the_deadline_and_fill_no_memory() {
 }
 
 #[test]
-fn a_length_allocates_no_memory() {
+fn timed_a_length_allocates_no_memory() {
     let leader = FakeLeader::start();
     let pool = pool(&leader, "&statement_cache=0");
     let before = resident();
@@ -295,7 +295,7 @@ fn named(leader: &str) -> Error {
 }
 
 #[test]
-fn a_leader_that_cannot_be_one_is_an_error_that_names_both() {
+fn timed_a_leader_that_cannot_be_one_is_an_error_that_names_both() {
     let garbage = [
         "",
         " ",
@@ -328,7 +328,7 @@ fn a_leader_that_cannot_be_one_is_an_error_that_names_both() {
 }
 
 #[test]
-fn nodes_that_name_each_other_are_not_followed_in_a_circle() {
+fn timed_nodes_that_name_each_other_are_not_followed_in_a_circle() {
     let (one, other) = (FakeLeader::start(), FakeLeader::start());
     one.name(other.address());
     other.name(one.address());
@@ -387,7 +387,7 @@ fn a_list_of_nodes_that_is_garbage_does_not_cost_the_leader() {
 }
 
 #[test]
-fn a_broken_tls_handshake_is_refused() {
+fn timed_a_broken_tls_handshake_is_refused() {
     for answer in [
         &b"N"[..],
         b"",

@@ -160,7 +160,7 @@ fn nodes_are_learned_even_if_they_cannot_be_stored() {
 }
 
 #[test]
-fn one_live_seed_is_enough() {
+fn timed_one_live_seed_is_enough() {
     let cluster = Cluster::start(3);
     let (refusing, silent) = (refusing(), ScriptedServer::silent());
     let seed = cluster.address(followers(&cluster)[1]);
@@ -176,7 +176,7 @@ fn one_live_seed_is_enough() {
 }
 
 #[test]
-fn a_hanging_leader_is_not_waited_for_although_others_name_it() {
+fn timed_a_hanging_leader_is_not_waited_for_although_others_name_it() {
     let leader = FakeLeader::start();
     let (first, second) = (FakeLeader::start(), FakeLeader::start());
     first.name(leader.address());
@@ -203,7 +203,7 @@ fn a_hanging_leader_is_not_waited_for_although_others_name_it() {
 }
 
 #[test]
-fn without_a_leader_every_node_is_listed_with_its_own_cause() {
+fn timed_without_a_leader_every_node_is_listed_with_its_own_cause() {
     let refusing = refusing();
     let silent = ScriptedServer::silent();
     let closing = ScriptedServer::start(vec![vec![Step::Close]]);
@@ -655,7 +655,7 @@ fn serve_tls(
 }
 
 #[test]
-fn a_node_with_tls_accepts_only_trusted_clients() {
+fn timed_a_node_with_tls_accepts_only_trusted_clients() {
     let cluster = Cluster::start(1);
     let (authority, stranger) = (Authority::new(), Authority::new());
     let proxy = TlsProxy::start(

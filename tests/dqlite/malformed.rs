@@ -88,7 +88,7 @@ fn a_truncated_response_leaves_the_outcome_unknown() {
 }
 
 #[test]
-fn a_response_that_stops_ends_at_the_deadline() {
+fn timed_a_response_that_stops_ends_at_the_deadline() {
     let leader = FakeLeader::start();
     let pool = pool(&leader);
     let answer = result(7, 1);
@@ -406,7 +406,7 @@ fn noise(random: &mut Random) -> Vec<u8> {
 }
 
 #[test]
-fn no_response_makes_a_call_hang_or_panic() {
+fn timed_no_response_makes_a_call_hang_or_panic() {
     let leader = FakeLeader::start();
     let pool = pool(&leader);
     for seed in 0..500 {

@@ -117,7 +117,7 @@ fn a_query_that_is_ended_leaves_its_transaction() {
 }
 
 #[test]
-fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of_that() {
+fn timed_a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of_that() {
     let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
     let mut batch = Batch::new();
     batch.queue(&write, ()).unwrap();
@@ -147,7 +147,7 @@ fn a_write_that_is_ended_takes_its_transaction_along_and_nothing_runs_outside_of
 }
 
 #[test]
-fn with_receipts_a_stop_keeps_the_session_and_no_part_of_a_batch_follows_a_stop() {
+fn timed_with_receipts_a_stop_keeps_the_session_and_no_part_of_a_batch_follows_a_stop() {
     let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
     let mut batch = Batch::new();
     for sql in [&write, "SAVEPOINT a", "INSERT INTO t VALUES (-1)"] {
@@ -234,7 +234,7 @@ fn a_long_batch_is_stopped_and_no_request_runs_that_was_sent_in_part() {
 }
 
 #[test]
-fn a_cancelled_write_learns_that_it_was_not_applied() {
+fn timed_a_cancelled_write_learns_that_it_was_not_applied() {
     let write = format!("{NUMBERS} INSERT INTO t SELECT i FROM n WHERE i < 9");
     for options in ["busy_timeout=60s", "busy_timeout=60s&exactly_once=on"] {
         in_session_with(options, |connection, pool| {

@@ -48,7 +48,7 @@ fn assert_kind<T>(result: quorate::Result<T>, kind: ErrorKind) -> Error {
 }
 
 #[test]
-fn the_limit_of_connections_holds_and_callers_are_served_in_order() {
+fn timed_the_limit_of_connections_holds_and_callers_are_served_in_order() {
     let leader = FakeLeader::start();
     let pool = fake_pool(&leader, "pool_max_conns=2");
     let held = [pool.acquire().unwrap(), pool.acquire().unwrap()];
@@ -99,7 +99,7 @@ fn the_limit_of_connections_holds_and_callers_are_served_in_order() {
 }
 
 #[test]
-fn the_acquire_timeout_ends_a_wait_before_the_deadline() {
+fn timed_the_acquire_timeout_ends_a_wait_before_the_deadline() {
     let leader = FakeLeader::start();
     let pool = fake_pool(&leader, "pool_max_conns=1&acquire_timeout=150ms&timeout=0");
     let held = pool.acquire().unwrap();
@@ -120,7 +120,7 @@ fn the_acquire_timeout_ends_a_wait_before_the_deadline() {
 }
 
 #[test]
-fn a_close_fails_all_waiting_calls() {
+fn timed_a_close_fails_all_waiting_calls() {
     let leader = FakeLeader::start();
     let pool = fake_pool(&leader, "pool_max_conns=1");
     let held = pool.acquire().unwrap();
@@ -156,7 +156,7 @@ fn a_close_fails_all_waiting_calls() {
 }
 
 #[test]
-fn a_close_ends_lookups_and_dials() {
+fn timed_a_close_ends_lookups_and_dials() {
     for known in [true, false] {
         let leader = FakeLeader::start();
         if !known {
@@ -188,7 +188,7 @@ fn a_close_ends_lookups_and_dials() {
 }
 
 #[test]
-fn a_short_close_does_not_wait_for_a_long_one() {
+fn timed_a_short_close_does_not_wait_for_a_long_one() {
     let (sender, receiver) = mpsc::channel::<()>();
     let receiver = Mutex::new(receiver);
     let mut config = Config::parse("dqlite://127.0.0.1:1/test").unwrap();

@@ -131,7 +131,7 @@ fn the_node_shares_the_commits_of_every_kind_of_write_and_the_pool_counts_them()
 }
 
 #[test]
-fn the_waits_of_a_batch_together_end_before_its_deadline() {
+fn timed_the_waits_of_a_batch_together_end_before_its_deadline() {
     on_engine(|db| {
         let _holder = db.begin(TransactionMode::Immediate).unwrap();
         let within = db.within(Duration::from_secs(2));

@@ -1243,7 +1243,7 @@ mod linux_calls {
     use super::*;
 
     #[test]
-    fn an_eviction_waits_for_no_acknowledgement() {
+    fn timed_an_eviction_waits_for_no_acknowledgement() {
         let db = database();
         // Many more texts than the cache holds, directly over TCP, where a response that
         // waits for an acknowledgement waits 40 ms.

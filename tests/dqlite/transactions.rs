@@ -468,7 +468,7 @@ fn a_body_that_ends_the_transaction_itself_is_not_retried() {
 }
 
 #[test]
-fn a_statement_waits_for_the_lock_of_another_connection() {
+fn timed_a_statement_waits_for_the_lock_of_another_connection() {
     let db = database();
     let patient = db.pool_with("busy_timeout=10s");
     let hasty = db.pool_with("busy_timeout=0");

@@ -70,14 +70,14 @@ fn a_discarded_connection_lets_go_of_its_locks(url: &str, address: &str) {
 }
 
 #[test]
-fn a_child_holds_no_lock_of_dqlite() {
+fn timed_a_child_holds_no_lock_of_dqlite() {
     let cluster = Cluster::start(1);
     let address = cluster.address(0);
     a_discarded_connection_lets_go_of_its_locks(&format!("dqlite://{address}/test"), address);
 }
 
 #[test]
-fn a_child_holds_no_lock_of_postgresql() {
+fn timed_a_child_holds_no_lock_of_postgresql() {
     let server = PostgresCluster::start(&PostgresOptions::new());
     let address = server.address();
     let url = format!("postgres://postgres@{address}/postgres?placeholders=question");

@@ -63,7 +63,7 @@ fn relay(mut source: File, mut sink: File, pause: Duration) {
 }
 
 #[test]
-fn a_connection_that_comes_too_late_serves_a_later_call() {
+fn timed_a_connection_that_comes_too_late_serves_a_later_call() {
     const PAUSE: Duration = Duration::from_millis(700);
     const TIME: Duration = Duration::from_millis(400);
     let check = |url: &str, address: &str| {

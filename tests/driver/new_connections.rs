@@ -132,7 +132,7 @@ fn statements_run_on_each_new_connection() {
 }
 
 #[test]
-fn an_error_in_on_connect_is_a_configuration_error() {
+fn timed_an_error_in_on_connect_is_a_configuration_error() {
     let cluster = postgres();
     let database = TestDatabase::new("");
     let postgres = |query: &str| Pool::open(&url(&cluster, query)).unwrap();
@@ -187,7 +187,7 @@ fn a_connection_that_is_lost_in_on_connect_is_replaced() {
 }
 
 #[test]
-fn statements_of_on_connect_keep_the_deadline_of_the_call() {
+fn timed_statements_of_on_connect_keep_the_deadline_of_the_call() {
     let cluster = postgres();
     let pool = Pool::open(&url(
         &cluster,

@@ -141,7 +141,7 @@ fn what_a_customizer_sets_holds_at_each_checkout() {
 }
 
 #[test]
-fn a_connection_to_a_dead_server_is_replaced() {
+fn timed_a_connection_to_a_dead_server_is_replaced() {
     let mut cluster = PostgresCluster::start(&PostgresOptions::new());
     let url = format!("postgres://postgres@{}/postgres", cluster.address());
     let pool = pool_of(&url, 2);

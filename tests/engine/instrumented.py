@@ -42,9 +42,10 @@ def left_out(variant: str) -> list[str]:
     return [words[0] for words in lines if variant in words[1:]]
 
 
-def rust_programs() -> dict[str, str]:
+def rust_programs(built: Path | None) -> dict[str, str]:
     command = "cargo test --all-features --no-run --lib --test nodes --test dqlite --message-format json-render-diagnostics"
-    messages = map(json.loads, subprocess.check_output(command.split(), cwd=ROOT, text=True).splitlines())
+    text = built.read_text("utf-8") if built else subprocess.check_output(command.split(), cwd=ROOT, text=True)
+    messages = map(json.loads, text.splitlines())
     return {one["target"]["name"]: one["executable"] for one in messages if one.get("executable") and one["profile"]["test"]}
 
 
@@ -52,6 +53,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("variant", choices=["address", "thread", "coverage"])
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
+    parser.add_argument("--no-run", action="store_true", help="only build the engine")
+    parser.add_argument("--built", type=Path, help="cargo's messages about the test programs, so that it need not run")
+    parser.add_argument("--seed", default="1", help="that of tests/surface")
     parser.add_argument("--only", nargs="+", default=[], help="parts of the names of tests in nodes and dqlite")
     options = parser.parse_args()
     engine = ROOT / f"target/engine-{options.variant}"
@@ -66,15 +70,21 @@ def main() -> int:
     preload = variables.pop("LD_PRELOAD", "")
     if status := subprocess.run(["sh", ROOT / "engine/build.sh", engine, options.variant], env=variables).returncode:
         return status
-    programs = rust_programs()
+    if options.no_run:
+        return 0
+    programs = rust_programs(options.built)
     chosen = [*options.only, *(f"--skip={name}" for name in left_out(options.variant) if name not in PARTS)]
     commands = {
-        "nodes": [programs["nodes"], *chosen],
-        "dqlite": [programs["dqlite"], *chosen],
-        "raft": [programs["quorate"], "consensus::simulation"],
-        "surface": [sys.executable, "tests/surface/run.py"],
+        "nodes": ["nodes", *chosen],
+        "dqlite": ["dqlite", *chosen],
+        "raft": ["quorate", "consensus::simulation"],
+        "surface": [sys.executable, "tests/surface/run.py", "--seed", options.seed],
         "large": [sys.executable, "tests/surface/large.py", "--megabytes", "40", "--untimed"],
     }
+    commands = {part: [programs.get(first, first), *rest] for part, (first, *rest) in commands.items()}
+    lists = (subprocess.check_output([*commands[part], "--list"]) for part in {"nodes", "dqlite"} & set(options.parts))
+    if options.only and not any(b": test" in listed for listed in lists):
+        parser.error(f"no test has {' or '.join(options.only)} in its name")
     # The sanitizers' map of memory does not go with every layout that the kernel chooses.
     start = ["setarch", "--addr-no-randomize", "env", f"LD_PRELOAD={preload}"]
     parts = [part for part in options.parts if part not in left_out(options.variant)]

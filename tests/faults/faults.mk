@@ -39,7 +39,7 @@ bench-cluster: build
 	@scripts/install-deps.sh faults
 	QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(subst /debug/,/$(CARGO_PROFILE)/,$(LIVENESS))/figures.py $(MEASURE)
 
-# For make test-all: short runs, where this user may make a network. They mostly wait, so two run at a time.
+# Short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'
 # Clusters of one, two and three nodes. Only on the engine are the reads with the defaults current on a starved machine too.
 QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit,cut-amid-commits \

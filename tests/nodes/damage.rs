@@ -110,7 +110,7 @@ fn open_or_salvage(files: &Files, name: &str, what: &str) -> Option<i64> {
 fn damage_each_file(snapshot_threshold: u32) {
     let rounds = std::env::var("QUORATE_DAMAGE_ROUNDS").map_or(1, |text| text.parse().unwrap());
     let (_, whole) = directory_with_rows(snapshot_threshold);
-    let mut random = fastrand::Rng::with_seed(29);
+    let mut random = fastrand::Rng::with_seed(quorate_testing::seed(29));
     let mut results = Vec::new();
     for _ in 0..rounds {
         for (name, content) in whole.iter().filter(|(_, content)| !content.is_empty()) {

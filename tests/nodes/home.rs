@@ -339,7 +339,7 @@ fn two_databases_are_one_over_tls() {
 }
 
 #[test]
-fn a_directory_in_use_is_refused_and_the_process_named() {
+fn timed_a_directory_in_use_is_refused_and_the_process_named() {
     let directory = TempDir::new();
     let address = format!("{}:9001", loopback());
     let node = Node::builder(1, &address, directory.path().join("data"));

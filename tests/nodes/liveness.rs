@@ -199,7 +199,7 @@ fn a_node_that_has_missed_its_promotion_gives_its_vote() {
 }
 
 #[test]
-fn a_backlog_crosses_a_slow_link_at_most_twice() {
+fn timed_a_backlog_crosses_a_slow_link_at_most_twice() {
     const BACKLOG: u64 = 12_000_000;
     let Some(mut cluster) = start(
         1,
@@ -262,7 +262,7 @@ fn a_node_joins_a_large_cluster() {
 }
 
 #[test]
-fn a_snapshot_is_in_the_memory_of_neither_node_twice() {
+fn timed_a_snapshot_is_in_the_memory_of_neither_node_twice() {
     const DATA: u64 = 120_000_000;
     let options = [
         "--network-latency",

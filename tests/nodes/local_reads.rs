@@ -180,7 +180,7 @@ fn generated_queries_give_what_the_node_gives() {
         300
     };
     for (seed, process) in (1..).zip(PROCESSES) {
-        let (directory, mut chance) = (TempDir::new(), Rng::with_seed(seed));
+        let (directory, mut chance) = (TempDir::new(), Rng::with_seed(quorate_testing::seed(seed)));
         let Some(pool) = with_table(&url(&directory, process)) else {
             return;
         };
@@ -220,7 +220,7 @@ fn counted(
 #[test]
 fn a_transaction_reads_its_snapshot_locally_beside_other_commits() {
     for (seed, process) in (3..).zip(PROCESSES) {
-        let (directory, mut chance) = (TempDir::new(), Rng::with_seed(seed));
+        let (directory, mut chance) = (TempDir::new(), Rng::with_seed(quorate_testing::seed(seed)));
         let Some(pool) = with_table(&url(&directory, process)) else {
             return;
         };

@@ -56,7 +56,7 @@ fn generated_loads_leave_what_one_row_at_a_time_leaves_in_sqlite() {
         .execute_batch(&format!("PRAGMA foreign_keys = ON; {SCHEMA}"))
         .unwrap();
     for seed in 0..loads {
-        let mut chance = Rng::with_seed(seed);
+        let mut chance = Rng::with_seed(quorate_testing::seed(seed));
         let clauses = [
             "",
             "OR ABORT",

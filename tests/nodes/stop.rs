@@ -38,7 +38,7 @@ fn node(directory: &TempDir) -> NodeBuilder {
 }
 
 #[test]
-fn a_node_that_does_not_stop_is_abandoned_and_keeps_its_directory() {
+fn timed_a_node_that_does_not_stop_is_abandoned_and_keeps_its_directory() {
     for is_dropped in [false, true] {
         let directory = TempDir::new();
         let running = node(&directory).failure_domain(HANGS).start().unwrap();

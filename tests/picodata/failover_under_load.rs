@@ -221,7 +221,7 @@ fn hung(cluster: &mut PicoServers, pool: &Pool, first: i64) -> Vec<Made> {
 }
 
 #[test]
-fn calls_avoid_a_dead_or_hanging_instance_until_it_is_back() {
+fn timed_calls_avoid_a_dead_or_hanging_instance_until_it_is_back() {
     let mut cluster = pico_servers::start(3);
     cluster.sql_everywhere("CREATE TABLE entry (id bigint); GRANT ALL ON entry TO app");
     let before = counts();

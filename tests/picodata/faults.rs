@@ -189,7 +189,7 @@ impl Ends {
 }
 
 #[test]
-fn a_hanging_server_delays_no_call_past_its_deadline() {
+fn timed_a_hanging_server_delays_no_call_past_its_deadline() {
     on_both(|setup| {
         let phases = setup.phases();
         println!("bytes until connected, prepared, answered: {phases:?}");
@@ -218,7 +218,7 @@ fn a_hanging_server_delays_no_call_past_its_deadline() {
 }
 
 #[test]
-fn a_server_that_dies_anywhere_leaves_the_right_outcome() {
+fn timed_a_server_that_dies_anywhere_leaves_the_right_outcome() {
     on_both(|setup| {
         let phases = setup.phases();
         for point in points(phases) {
@@ -342,7 +342,7 @@ impl BlackHole {
 }
 
 #[test]
-fn an_unreachable_server_delays_no_call_past_its_deadline() {
+fn timed_an_unreachable_server_delays_no_call_past_its_deadline() {
     on_both(|setup| {
         let mut ends = Ends::new();
         let pool = setup.pool("");
@@ -493,7 +493,7 @@ fn message(tag: u8, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_malformed_response_is_a_protocol_error() {
+fn timed_a_malformed_response_is_a_protocol_error() {
     let malformed = [
         ("a length of 3", b"D\0\0\0\x03".to_vec()),
         ("a length of 0", b"D\0\0\0\0".to_vec()),
@@ -588,7 +588,7 @@ fn a_malformed_response_is_a_protocol_error() {
 }
 
 #[test]
-fn a_close_fails_waiting_calls_and_lets_running_ones_finish() {
+fn timed_a_close_fails_waiting_calls_and_lets_running_ones_finish() {
     on_both(|setup| {
         let pool = Arc::new(setup.pool("&pool_max_conns=2"));
         let mut held = [pool.acquire().unwrap(), pool.acquire().unwrap()];

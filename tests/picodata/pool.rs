@@ -196,7 +196,7 @@ fn each_cluster_gets_the_tls_that_it_requires() {
 
 /// Picodata blocks a user after five wrong passwords.
 #[test]
-fn a_wrong_password_is_tried_once() {
+fn timed_a_wrong_password_is_tried_once() {
     const THREADS: usize = 8;
     let cluster = PicodataCluster::start(3);
     let more = "pool_min_conns=2&topology_interval=100ms";
@@ -350,7 +350,7 @@ fn a_killed_instance_is_ejected_and_used_again() {
 }
 
 #[test]
-fn the_error_of_an_unreachable_cluster_names_every_instance() {
+fn timed_the_error_of_an_unreachable_cluster_names_every_instance() {
     let cluster = PicodataCluster::start(3);
     let pool = open(&cluster, "topology_interval=1h");
     pool.ping().unwrap();
@@ -405,7 +405,7 @@ fn calls_wait_for_a_cluster_that_restarts() {
 }
 
 #[test]
-fn what_does_not_pass_fails_at_once() {
+fn timed_what_does_not_pass_fails_at_once() {
     let cluster = PicodataCluster::start(1);
     let address = cluster.address(0);
     let other = PicodataCluster::start(1);
@@ -809,7 +809,7 @@ fn a_write_to_a_replicaset_that_is_not_ready_is_retryable() {
 /// The first two texts come from a cluster that was being configured, and from an
 /// instance that did not know a table yet.
 #[test]
-fn a_read_is_retried_after_a_transient_error() {
+fn timed_a_read_is_retried_after_a_transient_error() {
     let cluster = PicodataCluster::start(1);
     let pool = open(&cluster, "");
     create(&pool);

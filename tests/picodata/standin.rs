@@ -1071,7 +1071,7 @@ fn a_statement_is_refused_stalls_or_loses_its_connection() {
 }
 
 #[test]
-fn thousands_of_virtual_instances() {
+fn timed_thousands_of_virtual_instances() {
     let cluster = PicodataCluster::start(1);
     let answering = cluster.add_virtual(1000, Addresses::Answering);
     assert_eq!(answering, 1..1001);

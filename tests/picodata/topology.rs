@@ -212,7 +212,7 @@ fn the_topology_is_read_only_from_the_service_url() {
 /// Behaves like a real cluster (docs/picodata.md): the survivors name the dead leader and list it as Online for a
 /// while, and statements that need rows hang.
 #[test]
-fn calls_keep_their_deadlines_while_a_dead_leader_is_named() {
+fn timed_calls_keep_their_deadlines_while_a_dead_leader_is_named() {
     const TIMEOUT: Duration = Duration::from_millis(300);
     let cluster = PicodataCluster::start(3);
     let pool = open(&cluster, "&timeout=300ms");
@@ -281,7 +281,7 @@ fn calls_keep_their_deadlines_while_a_dead_leader_is_named() {
 }
 
 #[test]
-fn without_a_quorum_reads_go_on_and_the_last_topology_stays() {
+fn timed_without_a_quorum_reads_go_on_and_the_last_topology_stays() {
     let cluster = PicodataCluster::start(3);
     let pool = open(&cluster, "");
     goes_to(&pool, &cluster.addresses());

@@ -265,7 +265,7 @@ fn is_protocol(error: Option<Error>) {
 }
 
 #[test]
-fn a_truncated_response_is_refused() {
+fn timed_a_truncated_response_is_refused() {
     for case in cases() {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -278,7 +278,7 @@ fn a_truncated_response_is_refused() {
 }
 
 #[test]
-fn a_wrong_length_is_reported() {
+fn timed_a_wrong_length_is_reported() {
     for case in cases() {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -316,7 +316,7 @@ fn a_wrong_length_is_reported() {
 }
 
 #[test]
-fn a_message_of_another_type_is_a_protocol_error() {
+fn timed_a_message_of_another_type_is_a_protocol_error() {
     for case in cases() {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -340,7 +340,7 @@ fn a_message_of_another_type_is_a_protocol_error() {
 }
 
 #[test]
-fn a_missing_or_repeated_message_breaks_the_response() {
+fn timed_a_missing_or_repeated_message_breaks_the_response() {
     for case in cases() {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -442,7 +442,7 @@ fn a_repeated_response_is_not_that_of_the_next_statement() {
 }
 
 #[test]
-fn an_unknown_transaction_status_closes_the_connection() {
+fn timed_an_unknown_transaction_status_closes_the_connection() {
     for case in cases() {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -457,7 +457,7 @@ fn an_unknown_transaction_status_closes_the_connection() {
 }
 
 #[test]
-fn a_tag_that_cannot_be_read_counts_no_rows() {
+fn timed_a_tag_that_cannot_be_read_counts_no_rows() {
     let server = FakePostgres::start();
     let pool = open(server.address(), "");
     for tag in [
@@ -476,7 +476,7 @@ fn a_tag_that_cannot_be_read_counts_no_rows() {
 }
 
 #[test]
-fn rows_that_do_not_match_their_columns_are_refused() {
+fn timed_rows_that_do_not_match_their_columns_are_refused() {
     let server = FakePostgres::start();
     let pool = open(server.address(), "");
     let one: &[u8] = &1_i64.to_be_bytes();
@@ -559,7 +559,7 @@ fn rows_that_do_not_match_their_columns_are_refused() {
 }
 
 #[test]
-fn asynchronous_messages_may_arrive_anywhere() {
+fn timed_asynchronous_messages_may_arrive_anywhere() {
     let notice = failed(b'N', "NOTICE", b"\xff\xfe look");
     let notification = message(b'A', b"\0\0\0\x07channel\0payload\0");
     let status = message(b'S', b"TimeZone\0UTC\0");
@@ -587,7 +587,7 @@ fn asynchronous_messages_may_arrive_anywhere() {
 }
 
 #[test]
-fn an_unrequested_copy_is_a_protocol_error() {
+fn timed_an_unrequested_copy_is_a_protocol_error() {
     for case in cases().iter().skip(1) {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -613,7 +613,7 @@ fn an_unrequested_copy_is_a_protocol_error() {
 }
 
 #[test]
-fn errors_that_are_no_texts_are_errors_all_the_same() {
+fn timed_errors_that_are_no_texts_are_errors_all_the_same() {
     for case in cases() {
         let server = FakePostgres::start();
         let pool = open(server.address(), case.options);
@@ -656,7 +656,7 @@ fn resident() -> u64 {
 }
 
 #[test]
-fn endless_rows_end_at_the_deadline_and_fill_no_memory() {
+fn timed_endless_rows_end_at_the_deadline_and_fill_no_memory() {
     let floods = [
         failed(b'N', "NOTICE", &[b'x'; 1000]),
         message(b'A', b"\0\0\0\x07channel\0payload\0"),
@@ -725,7 +725,7 @@ fn endless_rows_end_at_the_deadline_and_fill_no_memory() {
 }
 
 #[test]
-fn a_flooded_idle_connection_is_closed() {
+fn timed_a_flooded_idle_connection_is_closed() {
     let server = FakePostgres::start();
     let pool = open(server.address(), "");
     let notice = failed(b'N', "NOTICE", &[b'x'; 1000]);
@@ -739,7 +739,7 @@ fn a_flooded_idle_connection_is_closed() {
 }
 
 #[test]
-fn a_server_that_floods_a_cancel_request_delays_no_call() {
+fn timed_a_server_that_floods_a_cancel_request_delays_no_call() {
     let server = FakePostgres::start();
     let pool = open(server.address(), "");
     assert_pool_works(&server, &pool);
@@ -845,7 +845,7 @@ fn an_endless_chain_of_types_is_read_as_text() {
 }
 
 #[test]
-fn a_malformed_scram_proof_is_refused() {
+fn timed_a_malformed_scram_proof_is_refused() {
     let server = FakePostgres::start();
     let pool = open(server.address(), "");
     let offered = authentication(10, b"SCRAM-SHA-256\0\0");
@@ -917,7 +917,7 @@ fn a_malformed_scram_proof_is_refused() {
 
 /// Tests servers that respond to a request for TLS with something other than TLS.
 #[test]
-fn a_server_without_tls_is_refused() {
+fn timed_a_server_without_tls_is_refused() {
     let hello = b"S\x15\x03\x03\0\x02\x02\x28";
     let stuffed = [b"S", &start()[..]].concat();
     let refusal = [b"E\0\0\0", &failed(b'E', "FATAL", b"no")[..]].concat();
@@ -1131,7 +1131,7 @@ fn without_sslmode_a_server_that_works_only_in_plain_text_is_used_with_a_warning
 
 /// Both attempts share the deadline of the call.
 #[test]
-fn an_alternative_shares_the_deadline() {
+fn timed_an_alternative_shares_the_deadline() {
     let refused = |answer: &[u8]| vec![Step::Startup, Step::Send(answer.to_vec()), Step::Close];
     let half = Duration::from_millis(200);
     let late = |answer: &[u8]| {

@@ -60,7 +60,7 @@ fn text(bytes: &[u8]) -> &str {
 }
 
 #[test]
-fn the_demonstration_accounts_for_every_write_and_cleans_up() {
+fn timed_the_demonstration_accounts_for_every_write_and_cleans_up() {
     let directory = TempDir::new();
     let begin = Instant::now();
     let output = demo(&directory).output().unwrap();

@@ -9,6 +9,7 @@ simulation=$(cd "$(dirname "$0")" && pwd)
 here=$simulation/../../engine
 . "$here/common.sh"
 sources=$(sh "$here/sources.sh")
+variant=${QUORATE_TEST_VARIANT:-}
 open_cache
 lay_out "$sources" "$1"
 # As one file, so that the cached objects of the engine stay valid.
@@ -17,4 +18,4 @@ for file in "$simulation"/*.h "$simulation"/*.c; do
     sed 's/^#include "world.h"$//' "$file"
 done >"$1/quorate/simulation.c"
 cd "$1"
-sh "$here/compile.sh" library "$cache/objects" "${QUORATE_TEST_VARIANT:-}"
+sh "$here/compile.sh" library "$cache/objects" "$variant"

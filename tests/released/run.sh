@@ -5,8 +5,8 @@
 #
 #     tests/released/run.sh [--quick] last|COMMIT [c|python|go|rust]...      all languages where none is named
 #
-# It uses what `make debug-library` has built. --quick leaves out the tests of slow.txt, and those of Python that assert an
-# upper bound of time. Nodes run on the engine, as they do after an upgrade, or on the file that QUORATE_LIBDQLITE names.
+# It uses what `make debug-library` has built. --quick leaves out the tests of slow.txt, and those of Python that are
+# marked as timed. Nodes run on the engine, as they do after an upgrade, or on the file that QUORATE_LIBDQLITE names.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -91,13 +91,13 @@ test_go() {
 test_python() {
     use_todays_build
     python=$root/target/python-venv/bin/python
-    chosen=
+    chosen='' marked='not real_picodata'
     if $is_quick; then
-        timed=$(cd tests/stages && "$python" -c 'import selection; print(selection.python_alone())')
-        chosen="not ($timed$(awk '/^test_/ { printf " or %s", $1 }' "$root/tests/released/slow.txt"))"
+        chosen=$(awk '/^test_/ { printf "%snot %s", seen++ ? " and " : "", $1 }' "$root/tests/released/slow.txt")
+        marked="$marked and not timed"
     fi
     cd bindings/python
-    PYTHONPATH=$PWD/src "$python" -m pytest -q -m 'not real_picodata' -k "$chosen"
+    PYTHONPATH=$PWD/src "$python" -m pytest -q -m "$marked" -k "$chosen"
 }
 
 [ $# != 0 ] || set -- c python go rust

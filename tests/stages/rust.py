@@ -1,36 +1,36 @@
-"""Runs test programs that cargo has built, without cargo, whose lock another stage may hold.
-
-    rust.py PROGRAM[,PROGRAM]... [ARGUMENT]...
-
-A program is `lib`, `bin`, or the name of a test target. `others` stands for those that have no stage of their own.
-"""
+"""Commands for the test programs that cargo has built. They run without cargo, whose lock another stage may hold."""
 
 from __future__ import annotations
 
+import itertools
 import json
+import shlex
 import subprocess
-import sys
+from collections.abc import Iterator
+from pathlib import Path
 
-from stages import ALL_RUST, BUILT
+from selection import Choice
 
 
-def programs() -> dict[str, str]:
+def programs(messages: Path) -> dict[str, str]:
+    """Return the file of each program in cargo's messages. A program is `lib`, `bin`, or the name of a test target."""
+    if not messages.exists():
+        raise SystemExit(f"the stage {messages.stem} has not run: add it to ONLY, or leave that out")
     found = {}
-    for message in map(json.loads, BUILT.read_text("utf-8").splitlines()):
+    for message in map(json.loads, messages.read_text("utf-8").splitlines()):
         if message.get("executable") and message["profile"]["test"]:
             kind, name = message["target"]["kind"][0], message["target"]["name"]
             found[{"test": name, "bin": "bin"}.get(kind, "lib")] = message["executable"]
     return found
 
 
-def main() -> int:
-    built, status = programs(), 0
-    for word in sys.argv[1].split(","):
-        for name in sorted(set(built) - set(ALL_RUST)) if word == "others" else [word]:
-            print(f"Running {name}", flush=True)
-            status |= subprocess.run([built[name], *sys.argv[2:]]).returncode != 0
-    return status
+def commands(program: str, is_chosen: Choice, threads: int) -> Iterator[str]:
+    """Yield a command for the chosen tests of each module. They stay in one process, where they can share a server."""
+    listed = subprocess.check_output([program, "--list", "--format", "terse"], text=True).splitlines()
+    tests = sorted(filter(is_chosen, (line.removesuffix(": test") for line in listed)), key=module)
+    for _, names in itertools.groupby(tests, key=module):
+        yield shlex.join([program, "--test-threads", str(threads), "--exact", *names])
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def module(test: str) -> str:
+    return test.partition("::")[0] if "::" in test else ""

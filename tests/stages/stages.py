@@ -1,40 +1,31 @@
-"""The stages of each tier. Those that take long, or that others wait for, come first."""
+"""The stages that check each change. Those that take long, or that others wait for, come first."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
+import rust
 import selection
 from scheduler import Kind, Stage
-from selection import ROOT
-from selection import rust_only as only
-from selection import rust_without as without
+from selection import ROOT, Choice
 
 LOGS = ROOT / "target/stages"
-# What cargo has said of the test programs.
-BUILT = LOGS / "programs.json"
-# The test programs of `make test`. `others` stands for all that have no stage of their own.
-FIRST_RUST = ("dqlite", "nodes", "lib", "picodata", "driver", "postgres")
-LATER_RUST = ("program", "others")
-ALL_RUST = (*FIRST_RUST, *LATER_RUST)
-# The modules of tests/dqlite whose results depend on the version of dqlite. The others mostly wait for elections, or talk to
-# servers that play a script.
-BY_VERSION = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "groups", "guarded_values"]
-BY_VERSION += ["hazards", "large_writes", "partial_writes", "statements", "transactions", "values", "writers"]
-# Those of the savepoint around a write, which neither the engine nor 1.11.1 needs.
-AROUND_WRITES = ["partial_writes", "ended_transactions"]
-# Where the library has other code for macOS.
-PORTABLE = ("platform", "process", "net")
+# The stages that build test programs, one after the other, so that the tests which wait longest run beside the compiler.
+# `others` stands for all programs that are not named here.
+PROGRAMS = {
+    "node-programs": ("nodes", "dqlite"),
+    "test-programs": ("picodata", "driver", "postgres"),
+    "unit-programs": ("lib",),
+    "later-programs": ("program", "others"),
+}
+BUILT_BY = {program: stage for stage, programs in PROGRAMS.items() for program in programs}
+FIRST_RUST = [program for program, stage in BUILT_BY.items() if stage != "later-programs"]
 
 # The stages `library` and `engine` have built what the targets would ask for.
 MAKE = "make --no-print-directory DEBUG_BUILD=true ENGINE_BUILD=true"
-# The tests do without the optimisations that take most of a release build.
-RELEASE = "CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "
-RELEASE += "CARGO_PROFILE_RELEASE_DEBUG=false"
-RUST = "python3 tests/stages/rust.py"
+GO = f"{MAKE} --assume-old=go-compile go-own"
+EXAMPLES = "--example standin --example conformance_runner"
 CONFORMANCE = "python3 tests/conformance/run.py"
-OLD = "export QUORATE_LIBDQLITE=libdqlite.so.0"
-AS_MACOS = "export QUORATE_PORTABLE=calls"
 
 
 def build(name: str, command: str, *needs: str) -> Stage:
@@ -49,117 +40,91 @@ def alone(name: str, command: str, *needs: str) -> Stage:
     return Stage(name, Kind.ALONE, command, ("engine", "library", *needs))
 
 
-def rust(programs: str, *arguments: str, threads: int = 2) -> str:
-    return f"{RUST} {programs} --test-threads {threads} {' '.join(arguments)}"
+def build_programs(name: str, *needs: str) -> Stage:
+    targets = ["--lib" if program == "lib" else f"--test {program}" for program in PROGRAMS[name]]
+    chosen = "" if "others" in PROGRAMS[name] else " ".join(targets)
+    command = f"cargo test --all-features --no-run {chosen} --message-format json-render-diagnostics >'{LOGS / name}.json'"
+    return build(name, command, "library", *needs)
 
 
-def modules(names: Iterable[str]) -> str:
-    return " ".join(f"{name}::" for name in names)
+def rust_tests(name: str, kind: Kind, programs: Iterable[str], is_chosen: Choice, variables: str = "") -> Stage:
+    """Return a stage for the chosen tests that are timed, if it runs alone, and otherwise for those that are not."""
+    builders, is_alone = {program: BUILT_BY[program] for program in programs}, kind == Kind.ALONE
 
+    def is_due(test: str) -> bool:
+        return is_chosen(test) and selection.is_timed(test) == is_alone
 
-def test_programs(targets: str) -> Stage:
-    command = f"cargo test --all-features --no-run {targets} --message-format json-render-diagnostics >'{BUILT}'"
-    return build("test-programs", command, "library")
+    def commands() -> Iterator[str]:
+        for program, builder in builders.items():
+            files = rust.programs(LOGS / f"{builder}.json")
+            for one in sorted(set(files) - set(BUILT_BY)) if program == "others" else [program]:
+                yield from (f"{variables} {command}" for command in rust.commands(files[one], is_due, 1 if is_alone else 2))
+
+    return Stage(name, kind, commands, ("engine", "library", *builders.values()))
 
 
 def rust_stages(programs: Iterable[str]) -> list[Stage]:
-    return [test(f"rust-{name}", rust(name, without("alone", "later")), "test-programs") for name in programs]
-
-
-def rust_alone(programs: Iterable[str]) -> list[Stage]:
-    chosen = f"{only('alone')} {without('later')}"
-    return [alone(f"rust-{name}-alone", rust(name, chosen, threads=1), "test-programs") for name in programs]
+    return [rust_tests(f"rust-{name}", Kind.TEST, [name], selection.is_first) for name in programs]
 
 
 BASE = [
-    build("library", "cargo build --all-features --lib --bin quorate --examples"),
+    build("library", f"cargo build --all-features --lib --bin quorate {EXAMPLES}; {MAKE} debug-library"),
     build("engine", "make --no-print-directory engine-if-possible"),
-    build("runners", f"{MAKE} conformance-runners", "library"),
 ]
+BUILDS = [
+    *BASE,
+    build_programs("node-programs"),
+    build("runners", f"{MAKE} conformance-runners", "library"),
+    build_programs("test-programs", "node-programs"),
+    build_programs("unit-programs", "test-programs"),
+]
+LATER_PROGRAMS = build_programs("later-programs", "unit-programs")
 
 TEST = [
-    *BASE,
-    test_programs(" ".join("--lib" if name == "lib" else f"--test {name}" for name in FIRST_RUST)),
+    *BUILDS,
     *(
         test(f"conformance-{database}", f"{CONFORMANCE} --timed no --database {database}", "runners")
         for database in ("postgres", "dqlite", "cluster", "picodata")
     ),
-    *rust_stages(FIRST_RUST),
     test("bystanders", "python3 tests/bystanders/run.py"),
     test("surface", "python3 tests/surface/run.py"),
     test("sessions", "python3 tests/sessions/run.py"),
+    *rust_stages(FIRST_RUST),
     alone("conformance-alone", f"{CONFORMANCE} --timed only", "runners"),
-    *rust_alone(reversed(FIRST_RUST)),
+    rust_tests("rust-alone", Kind.ALONE, FIRST_RUST, selection.is_first),
 ]
 
 REST = [
-    *BASE,
-    test_programs(""),
-    build("release", f"{RELEASE} make --no-print-directory build", "engine"),
+    *BUILDS,
+    LATER_PROGRAMS,
+    # It mostly waits for downloads.
+    Stage("python-tools", Kind.TEST, "scripts/install-deps.sh python"),
     build("go-compile", f"{MAKE} go-compile", "library"),
-    build("thread-sanitizer", "sh ffi-tests/threads-library.sh"),
-    build("lint", f"{MAKE} lint", "test-programs"),
+    build("sanitizer-engine", "python3 tests/engine/instrumented.py address --no-run", "engine"),
+    build("lint", f"{MAKE} lint", "later-programs"),
     build("c-and-shell-lint", f"{MAKE} lint-c-and-shell", "engine"),
-    build("python-check", f"{MAKE} python-check check-workflows"),
+    build("python-check", f"{MAKE} python-check check-workflows", "python-tools"),
     build("go-check", f"{MAKE} go-check", "go-compile"),
-    build("conformance-lint", f"{MAKE} conformance-lint", "runners", "go-check"),
-    test("python", f"{MAKE} python-own PYTEST=\"-k 'not ({selection.python_alone()})'\""),
-    test("faults", f"{MAKE} faults-quick"),
-    test("power", f"{MAKE} test-power-quick"),
-    test("archive", f"{MAKE} test-archive-quick"),
-    test("go", f"{MAKE} --assume-old=go-compile go-own GO_SKIP='{selection.go_alone()}'", "go-compile"),
-    test("c", f"{RELEASE} {MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
-    test("python-suites", f"{MAKE} python-suite libraries-quick-python django-quick"),
-    test("released", f"{MAKE} test-released-quick"),
-    *rust_stages(LATER_RUST),
-    test("rust-later", rust(",".join(ALL_RUST), only("later"), without("alone")), "test-programs"),
-    test("equivalence", f"{MAKE} equivalence-quick"),
-    test("interleaved", "python3 tests/sessions/interleaved/run.py"),
-    test("packages", f"{RELEASE} {MAKE} package-test", "release"),
-    test("c-threads", f"{RELEASE} {MAKE} ffi-threads", "release", "thread-sanitizer"),
-    test("go-libraries", f"{MAKE} libraries-quick-go", "go-compile"),
+    build("conformance-lint", f"{MAKE} conformance-lint", "runners", "go-check", "python-tools"),
+    test("python", f"{MAKE} python-own MARKED='not timed'", "python-tools"),
+    test("released", f"{MAKE} test-released-quick", "python-tools"),
+    test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile"),
+    test("c", f"{MAKE} ffi-quick"),
     test(
-        "unpatched-dqlite",
-        f"export QUORATE_PATCHES=off; {rust('dqlite', modules(AROUND_WRITES), without('alone'))}",
-        "test-programs",
+        "sanitized-writers",
+        f"python3 tests/engine/instrumented.py address --parts nodes --only writers:: --built '{LOGS}/node-programs.json'",
+        "sanitizer-engine",
+        "node-programs",
     ),
-    test(
-        "old-dqlite",
-        f"{OLD}; {rust('dqlite', modules(BY_VERSION), '--skip ed_transactions::', without('engine', 'alone'))}; "
-        + rust("program", "any_engine::"),
-        "test-programs",
-    ),
-    test(
-        "portable",
-        f"{AS_MACOS}; {CONFORMANCE} --timed no --language c --database postgres; "
-        + rust("lib", modules(PORTABLE), "--skip linux_calls::", without("alone")),
-        "runners",
-        "test-programs",
-    ),
+    *rust_stages(PROGRAMS["later-programs"]),
+    rust_tests("rust-later", Kind.TEST, BUILT_BY, selection.is_later),
     test("manual", f"{MAKE} manual-test picodata-recordings", "runners"),
-    test("builds", f"{MAKE} test-sources"),
+    test("builds", f"{MAKE} test-sources", "later-programs", "python-tools"),
     test("rust-documentation", "cargo test --all-features --doc", "lint"),
-    alone(
-        "go-alone",
-        f"{MAKE} --assume-old=go-compile go-own GO_RUN='{selection.go_alone()}' GO_FOLDERS='{selection.go_alone_folders()}'",
-        "go-compile",
-    ),
-    *rust_alone(LATER_RUST),
-    alone("large-work", "python3 tests/surface/large.py --megabytes 200"),
-    alone("rust-later-alone", rust(",".join(ALL_RUST), selection.rust_in_both("later", "alone"), threads=1), "test-programs"),
-    alone("python-alone", f"{MAKE} python-own PYTEST=\"-k '{selection.python_alone()}'\""),
-    alone(
-        "old-dqlite-alone",
-        f"{OLD}; {rust('dqlite', only('alone', [f'tests/dqlite/{name}.rs' for name in BY_VERSION]), threads=1)}",
-        "test-programs",
-    ),
-    alone(
-        "portable-alone",
-        f"{AS_MACOS}; {CONFORMANCE} --timed only --language c --database postgres; "
-        + rust("lib", only("alone", [f"src/{name}" for name in PORTABLE]), "--skip linux_calls::", threads=1),
-        "runners",
-        "test-programs",
-    ),
+    alone("go-alone", f"{GO} GO_RUN='TestTimed.*'", "go-compile"),
+    alone("python-alone", f"{MAKE} python-own MARKED=timed", "python-tools"),
+    rust_tests("rust-later-alone", Kind.ALONE, BUILT_BY, selection.is_later),
+    rust_tests("rust-others-alone", Kind.ALONE, PROGRAMS["later-programs"], selection.is_first),
 ]
 
 # These download from other hosts than the registries of packages.
@@ -168,4 +133,5 @@ ONLINE = [
     build("advisories", "scripts/install-deps.sh check; scripts/check-advisories.sh"),
 ]
 
-TIERS = {"test": TEST, "rest": REST, "online": ONLINE}
+# In one schedule, the long stages of `rest` begin first, and the short commands of `test` fill the gaps.
+TIERS = {"rest": REST, "test": TEST, "online": ONLINE}

@@ -1,4 +1,4 @@
-"""The order in which stages run, what a skip does, and which tests count as timed."""
+"""The order in which stages run, and what a skip does."""
 
 import os
 import subprocess
@@ -43,14 +43,24 @@ def test_a_skip_is_printed_and_can_fail_the_run(tmp_path, skips, status):
     assert "NOT RUN: a test: its reason" in done.stdout
 
 
-def test_a_test_is_timed_also_through_its_helpers():
-    text = (
-        "fn helper() {\n    assert!(\n        start.elapsed() < SOON\n    );\n}\n"
-        "fn outer() {\n    helper();\n}\n"
-        "#[test]\nfn through() {\n    outer();\n}\n"
-        "#[test]\nfn lower_bound() {\n    assert!(start.elapsed() >= SOON);\n}\n"
-    )
-    assert selection.timed_in(text, ".rs") == ["through"]
+def test_the_commands_of_a_stage_run_side_by_side_and_each_can_fail_it(tmp_path):
+    os.mkfifo(tmp_path / "meeting")
+    commands = ["echo broken; exit 1", f"timeout 60 cat {tmp_path}/meeting", f"timeout 60 sh -c 'echo met >{tmp_path}/meeting'"]
+    stages = [Stage("split", Kind.TEST, lambda: commands), Stage("never", Kind.TEST, "true", ("split",))]
+    (result,) = scheduler.run(stages, dict.fromkeys(Kind, 2), tmp_path)
+    assert (result.is_ok, result.failure) == (False, "broken\n")
+    assert (tmp_path / "split.log").read_text() == "broken\nmet\n"
+
+
+def test_a_stage_without_a_test_fails(tmp_path):
+    (result,) = scheduler.run([Stage("empty", Kind.TEST, list)], dict.fromkeys(Kind, 1), tmp_path)
+    assert not result.is_ok
+
+
+def test_a_long_stage_is_named_while_it_runs(tmp_path, monkeypatch, capfd):
+    monkeypatch.setattr(scheduler, "SILENCE", 0)
+    scheduler.run([Stage("slow", Kind.TEST, "sleep 1")], dict.fromkeys(Kind, 1), tmp_path)
+    assert "0 of 1 stages have ended; running: slow" in capfd.readouterr().out
 
 
 def test_tests_are_skipped_only_by_the_functions_that_report_it():

@@ -96,7 +96,7 @@ func TestADriverOverEachKindOfStore(t *testing.T) {
 	}
 }
 
-func TestErrorsMatchThoseOfTheOriginalDrivers(t *testing.T) {
+func TestTimedErrorsMatchThoseOfTheOriginalDrivers(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: addresses(cluster.URL)[0]}}))

@@ -122,7 +122,7 @@ func TestTheTimeoutAppliesToEachRead(t *testing.T) {
 	must(t, patient.QueryRow(slow).Scan(&count))
 }
 
-func TestTheContextOfTheDriverEndsOpening(t *testing.T) {
+func TestTimedTheContextOfTheDriverEndsOpening(t *testing.T) {
 	// No server listens there.
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: "127.0.0.1:1"}}))
@@ -156,7 +156,7 @@ func TestADeadlineThatPassesWithoutALeaderIsFound(t *testing.T) {
 	}
 }
 
-func TestAServerThatIsNotRunningReturnsAnErrorImmediately(t *testing.T) {
+func TestTimedAServerThatIsNotRunningReturnsAnErrorImmediately(t *testing.T) {
 	own := dqlite.ServerInfo{ID: 1, Address: freeAddress(t)}
 	server, err := dqlite.NewServer(own, t.TempDir())
 	must(t, err)
@@ -179,7 +179,7 @@ func TestAServerThatIsNotRunningReturnsAnErrorImmediately(t *testing.T) {
 	}
 }
 
-func TestADialFunctionGetsAContextThatEndsWithTheCall(t *testing.T) {
+func TestTimedADialFunctionGetsAContextThatEndsWithTheCall(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
 	type key struct{}
 	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), key{}, "of the call"))

@@ -115,7 +115,7 @@ func TestOptionsOfNodesAndDriversAreDistinguished(t *testing.T) {
 	}
 }
 
-func TestTheBusyTimeoutIsForNodesAndDrivers(t *testing.T) {
+func TestTimedTheBusyTimeoutIsForNodesAndDrivers(t *testing.T) {
 	cluster := testcluster.Single(t, "dqlite")
 	store := dqlite.NewInmemServerStore()
 	address, _, _ := strings.Cut(strings.TrimPrefix(cluster.URL, "dqlite://"), "/")

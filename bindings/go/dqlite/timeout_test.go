@@ -74,7 +74,7 @@ func TestAPingOfAnOpenConnectionSendsNothing(t *testing.T) {
 	must(t, db.PingContext(ctx))
 }
 
-func TestCloseEndsADialThatIsUnderWay(t *testing.T) {
+func TestTimedCloseEndsADialThatIsUnderWay(t *testing.T) {
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: freeAddress(t)}}))
 	var waiting atomic.Int32

@@ -17,7 +17,7 @@ const sleeps = "SELECT pg_sleep(60)"
 // promptly is how soon a call must return after its context has ended.
 const promptly = 10 * time.Second
 
-func TestAContextEndsARunningCall(t *testing.T) {
+func TestTimedAContextEndsARunningCall(t *testing.T) {
 	pool := single(t)
 	calls := map[string]func(ctx context.Context) error{
 		"Exec": func(ctx context.Context) error {
@@ -75,7 +75,7 @@ func TestAContextEndsARunningCall(t *testing.T) {
 	one[int](t, pool, "SELECT 1")
 }
 
-func TestAContextEndsReadingRows(t *testing.T) {
+func TestTimedAContextEndsReadingRows(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	rows, err := single(t).Query(ctx, "SELECT n, pg_sleep(0.01) FROM generate_series(1, 100000) AS n")
@@ -148,7 +148,7 @@ func TestCloseWaitsForConnectionsInUse(t *testing.T) {
 	}
 }
 
-func TestAContextLimitsTheWaitForAConnectionInUse(t *testing.T) {
+func TestTimedAContextLimitsTheWaitForAConnectionInUse(t *testing.T) {
 	pool := single(t)
 	conn, err := pool.Acquire(soon(t))
 	if err != nil {

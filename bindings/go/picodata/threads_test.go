@@ -57,7 +57,7 @@ func TestAThousandWaitingGoroutinesUseNoThreads(t *testing.T) {
 }
 
 // If the context of a waiting goroutine ends, the wait ends, and nothing is sent.
-func TestAContextEndsTheWaitForAConnection(t *testing.T) {
+func TestTimedAContextEndsTheWaitForAConnection(t *testing.T) {
 	pool := open(t, instances(shared.URL)[0], picodata.WithDisableTopologyManaging(), picodata.WithMaxConnPerInstance(1))
 	rows, err := pool.Query(context.Background(), "SELECT n FROM generate_series(1, 1000000) AS n")
 	if err != nil {

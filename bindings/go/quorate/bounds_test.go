@@ -28,7 +28,7 @@ func TestADeadlineCanBeFarAway(t *testing.T) {
 }
 
 // database/sql passes no context to Commit and Rollback.
-func TestTheContextOfATransactionLimitsItsEnd(t *testing.T) {
+func TestTimedTheContextOfATransactionLimitsItsEnd(t *testing.T) {
 	cluster := testcluster.Single(t, "dqlite")
 	db := openAt(t, cluster, "?timeout=5s")
 	_, err := db.Exec("CREATE TABLE slow (a INTEGER)")

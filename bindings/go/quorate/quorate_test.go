@@ -151,7 +151,7 @@ func TestErrorsHaveTheOutcomeOfTheStatement(t *testing.T) {
 	}
 }
 
-func TestContextsReachTheSocket(t *testing.T) {
+func TestTimedContextsReachTheSocket(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
 	db := openAt(t, cluster, "")
 	_, err := db.Exec("CREATE TABLE c (id INTEGER PRIMARY KEY)")

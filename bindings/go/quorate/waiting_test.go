@@ -83,7 +83,7 @@ func TestGoroutinesThatWaitForAServerUseNoThreads(t *testing.T) {
 	done.Wait()
 }
 
-func TestAWaitForAServerEndsWithItsContext(t *testing.T) {
+func TestTimedAWaitForAServerEndsWithItsContext(t *testing.T) {
 	cluster := testcluster.Single(t, "picodata")
 	watch := openAt(t, cluster, "?topology=off")
 	waitTogether(t, cluster, 8, func(conn *sql.Conn) {
@@ -134,7 +134,7 @@ func waitUntilActive(t *testing.T, watch *sql.DB, server int) {
 	}
 }
 
-func TestAWaitForAServerEndsAtTheTimeout(t *testing.T) {
+func TestTimedAWaitForAServerEndsAtTheTimeout(t *testing.T) {
 	cluster := testcluster.Single(t, "picodata")
 	db := openAt(t, cluster, "?topology=off&timeout=300ms")
 	db.SetMaxIdleConns(8)

@@ -100,6 +100,7 @@ def test_an_error_of_the_roles_callback_is_reported(tmp_path: Path, monkeypatch:
         assert {one.exc_type for one in reported} == {ValueError, SystemExit}
 
 
+@pytest.mark.timed
 def test_a_program_that_did_not_close_its_app_ends(tmp_path: Path) -> None:
     program = """
         import quorate, sys, time

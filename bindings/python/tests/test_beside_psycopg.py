@@ -22,6 +22,7 @@ import quorate
 from psycopg.types.json import Jsonb
 
 SEEDS = int(os.environ.get("QUORATE_PSYCOPG_SEEDS", "1"))
+FIRST_SEED = int(os.environ.get("QUORATE_TEST_SEED", "0"))
 
 
 def zone(random: Random) -> timezone:
@@ -154,7 +155,7 @@ def differences(url: str, **options: Any) -> list[tuple[str, Place, str]]:
         prepared(psycopg.connect(url.partition("?")[0], autocommit=True)) as theirs,
         prepared(quorate.connect(url, autocommit=True, placeholders="pyformat", **options)) as ours,
     ):
-        for seed in range(SEEDS):
+        for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):
             random = Random(seed)
             for place in places():
                 for name, make in VALUES.items():

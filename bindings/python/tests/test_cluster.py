@@ -218,6 +218,7 @@ def calls(cluster: quorate.Cluster, address: str) -> list[Callable[[], object]]:
     ]
 
 
+@pytest.mark.timed
 def test_a_timeout_that_passes(silent: str) -> None:
     with quorate.Cluster(f"dqlite://{silent}/test", timeout=60.0) as cluster:
         for call in calls(cluster, silent):
@@ -255,6 +256,7 @@ def test_use_after_close(silent: str) -> None:
         assert caught.value.kind == "closed"
 
 
+@pytest.mark.timed
 def test_a_call_that_runs_outlives_the_close(silent: str, request: pytest.FixtureRequest) -> None:
     # A collection of all that the tests have imported can take longer than the call.
     gc.freeze()

@@ -332,6 +332,7 @@ def test_ctrl_c_ends_a_working_program(own: str) -> None:
     assert count(own) >= 6 + len(output.splitlines())
 
 
+@pytest.mark.timed
 def test_ctrl_c_ends_the_wait_for_a_node(own: str, tmp_path: Path) -> None:
     # This node admits no other process, so another one waits until it stops.
     with quorate.Node(1, programs.address(), tmp_path / "data"):

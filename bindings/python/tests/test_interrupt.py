@@ -74,6 +74,7 @@ QUERY = """
 """
 
 
+@pytest.mark.timed
 def test_ctrl_c_interrupts_a_running_query(picodata: str) -> None:
     process = run(QUERY % "SELECT pg_sleep(60)", picodata)
     sent = interrupt_when_waiting(process)
@@ -82,6 +83,7 @@ def test_ctrl_c_interrupts_a_running_query(picodata: str) -> None:
     assert output == "interrupted OperationalError cancelled\n[(1,)]\n", errors
 
 
+@pytest.mark.timed
 def test_ctrl_c_interrupts_the_search_for_a_server(silent: str) -> None:
     program = """
         import sys, quorate
@@ -98,6 +100,7 @@ def test_ctrl_c_interrupts_the_search_for_a_server(silent: str) -> None:
     assert output == "interrupted\n", errors
 
 
+@pytest.mark.timed
 def test_ctrl_c_interrupts_the_administration_of_a_cluster(silent: str) -> None:
     program = """
         import sys, quorate
@@ -130,6 +133,7 @@ def test_a_signal_handler_without_an_error_does_not_end_the_query(picodata: str)
     assert output == "[(7,)] [1]\n", errors
 
 
+@pytest.mark.timed
 def test_a_signal_from_just_before_the_wait_is_seen_within_a_second(picodata: str) -> None:
     # A thread sets Python's own flag, without a signal that could interrupt the wait.
     with quorate.connect(picodata, timeout=60) as connection:
@@ -155,6 +159,7 @@ def cancelled(connection: quorate.Connection, call: Callable[[], object]) -> quo
     return caught.value
 
 
+@pytest.mark.timed
 def test_another_thread_cancels_a_call(picodata: str) -> None:
     with quorate.connect(picodata, autocommit=True, timeout=60) as connection, quorate.connect(picodata) as other:
         rows = other.execute("SELECT generate_series(1, 100000)")
@@ -192,6 +197,7 @@ def test_a_call_of_another_thread_is_cancelled(picodata: str) -> None:
         assert connection.execute("SELECT 1").fetchall() == [(1,)]
 
 
+@pytest.mark.timed
 def test_reading_rows_is_cancelled(dqlite: str) -> None:
     with quorate.connect(dqlite, timeout=60) as connection:
         cursor = connection.execute(ENDLESS)
@@ -243,6 +249,7 @@ def test_a_cancellation_between_two_rows_counts(dqlite: str) -> None:
         assert len(cursor.fetchall()) == 9999
 
 
+@pytest.mark.timed
 def test_rows_are_cancelled_after_an_error_in_one_of_them(picodata: str) -> None:
     # Python's parser does not read a document that is this deep.
     document = "(CASE n WHEN 50 THEN repeat('[', 5000) || repeat(']', 5000) ELSE '1' END)::json"
@@ -261,6 +268,7 @@ def test_reading_a_table_of_arrow_is_cancelled(dqlite: str) -> None:
             cursor.fetch_arrow_table()
 
 
+@pytest.mark.timed
 def test_sending_many_statements_is_cancelled(dqlite: str) -> None:
     def endless() -> Iterator[tuple[int]]:
         while True:
@@ -281,6 +289,7 @@ def test_ctrl_c_during_the_response_is_not_lost(dqlite: str, monkeypatch: pytest
         assert connection.execute("SELECT 1").fetchall() == [(1,)]
 
 
+@pytest.mark.timed
 def test_a_signal_handler_may_cancel(picodata: str) -> None:
     program = """
         import signal, sys, quorate
@@ -300,6 +309,7 @@ def test_a_signal_handler_may_cancel(picodata: str) -> None:
     assert output == "cancelled\n[(7,)]\n", errors
 
 
+@pytest.mark.timed
 def test_a_signal_handler_may_query_while_a_call_waits(picodata: str) -> None:
     program = """
         import signal, sys, quorate

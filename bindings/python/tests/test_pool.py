@@ -216,6 +216,7 @@ def test_a_function_chooses_the_instance(picodata_cluster: Cluster) -> None:
     assert any(one.latency is not None and one.latency > 0 for one in seen)
 
 
+@pytest.mark.timed
 def test_an_error_leaves_the_block_of_a_pool_immediately(url: str) -> None:
     start = time.monotonic()
     with pytest.raises(KeyError), quorate.Pool(url, timeout=20) as pool:

@@ -32,6 +32,7 @@ def test_threads_wait_for_their_turn_on_a_connection(picodata: str) -> None:
         waiting.join()
 
 
+@pytest.mark.timed
 def test_a_thread_waits_no_longer_than_the_timeout(picodata: str) -> None:
     ended: list[str] = []
 

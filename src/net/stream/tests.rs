@@ -77,7 +77,7 @@ fn a_response_and_the_end_of_the_stream_end_a_blocking_read() {
 }
 
 #[test]
-fn pending_responses_are_received_within_the_deadline() {
+fn timed_pending_responses_are_received_within_the_deadline() {
     let (mut stream, mut peer) = pair();
     stream.expect(ResponsePattern::before(GATHER_FROM));
     let writer = thread::spawn(move || {
@@ -141,7 +141,7 @@ fn slow_parts_are_received_as_they_arrive() {
 }
 
 #[test]
-fn a_call_that_can_be_cancelled_does_not_sleep_in_a_read() {
+fn timed_a_call_that_can_be_cancelled_does_not_sleep_in_a_read() {
     let (mut stream, _peer) = pair();
     let handle = CancelHandle::new();
     let call = Call {
@@ -173,7 +173,7 @@ mod linux_calls {
     use super::*;
 
     #[test]
-    fn a_deadline_is_kept_after_a_sleep_in_a_read() {
+    fn timed_a_deadline_is_kept_after_a_sleep_in_a_read() {
         let (mut stream, _peer) = pair();
         let start = Instant::now();
         let deadline = Deadline::at(start.into(), READ_SLEEP_MARGIN + Duration::from_millis(30));
@@ -200,7 +200,7 @@ mod linux_calls {
     }
 
     #[test]
-    fn the_last_part_is_not_held_back() {
+    fn timed_the_last_part_is_not_held_back() {
         let (mut stream, mut peer) = tcp_pair();
         let responses = 1000;
         let writer = thread::spawn(move || {

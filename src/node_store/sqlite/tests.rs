@@ -406,7 +406,7 @@ fn the_longest_busy_timeout_is_taken() {
 }
 
 #[test]
-fn a_locked_store_is_given_up_at_the_deadline_of_the_call() {
+fn timed_a_locked_store_is_given_up_at_the_deadline_of_the_call() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("servers.db");
     let store = SqliteNodeStore::open(&path).unwrap();

@@ -369,7 +369,7 @@ const LONG: Duration = Duration::from_secs(1);
 const ROUNDS: u32 = 50_000;
 
 #[test]
-fn a_waiter_gets_the_permit_of_a_closed_connection() {
+fn timed_a_waiter_gets_the_permit_of_a_closed_connection() {
     let setup = Setup::new(1, |config| {
         config.max_conn_idle_time = Some(Duration::from_nanos(1))
     });
@@ -390,7 +390,7 @@ fn a_waiter_gets_the_permit_of_a_closed_connection() {
 }
 
 #[test]
-fn a_wait_for_the_end_of_a_connection_can_be_cancelled() {
+fn timed_a_wait_for_the_end_of_a_connection_can_be_cancelled() {
     let setup = Setup::new(1, |_| {});
     drop(setup.take());
     let (begun, go_on) = setup.world.hold(&setup.world.holds_close);
@@ -420,7 +420,7 @@ fn a_wait_for_the_end_of_a_connection_can_be_cancelled() {
 }
 
 #[test]
-fn idle_connections_are_available_while_another_one_is_made() {
+fn timed_idle_connections_are_available_while_another_one_is_made() {
     let setup = Setup::new(3, |_| {});
     let taken = (setup.take(), setup.take());
     drop(taken);

@@ -147,7 +147,7 @@ fn a_response_arrives_when_its_statement_is_done() {
 
 /// Quick ones share a Sync, and are answered together: one that has become slow is right then, and alone the next time.
 #[test]
-fn a_batch_that_becomes_slow_gets_separate_responses() {
+fn timed_a_batch_that_becomes_slow_gets_separate_responses() {
     let cluster = shared();
     let mut session = open(&cluster);
     for sql in [

@@ -34,7 +34,7 @@ fn stopped(cluster: &PostgresCluster, call: impl Fn(&mut Testing)) -> Testing {
 }
 
 #[test]
-fn a_deadline_ends_a_statement_and_the_server_stops() {
+fn timed_a_deadline_ends_a_statement_and_the_server_stops() {
     let cluster = shared();
     let slow = "INSERT INTO d SELECT 1 FROM pg_sleep(60)";
     let calls: [fn(&mut Testing, &str) -> crate::Error; 3] = [
@@ -125,7 +125,7 @@ fn a_statement_that_waits_for_a_lock_is_cancelled() {
 }
 
 #[test]
-fn a_deadline_ends_the_rows() {
+fn timed_a_deadline_ends_the_rows() {
     let cluster = shared();
     let sql =
         "SELECT n, pg_sleep(CASE WHEN n > 1000 THEN 60 ELSE 0 END) FROM generate_series(1, 2000) n";
@@ -165,7 +165,7 @@ fn a_deadline_ends_the_rows() {
 }
 
 #[test]
-fn another_thread_cancels() {
+fn timed_another_thread_cancels() {
     stopped(&shared(), |session| {
         let handle = CancelHandle::new();
         let other = handle.clone();
@@ -197,7 +197,7 @@ fn another_thread_cancels() {
 }
 
 #[test]
-fn a_frozen_server_delays_no_call() {
+fn timed_a_frozen_server_delays_no_call() {
     let cluster = PostgresCluster::start(&PostgresOptions::new());
     let (mut one, mut two, mut three) = (open(&cluster), open(&cluster), open(&cluster));
     one.check();

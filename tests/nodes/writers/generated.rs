@@ -68,7 +68,7 @@ type Transactions = HashMap<i64, Vec<(String, Answer)>>;
 
 /// Returns what a connection has run and seen, and how many of its commits were shared.
 fn write(mut client: Client, seed: u64, count: i64, vacuums: bool) -> (Transactions, usize) {
-    let mut chance = Rng::with_seed(seed);
+    let mut chance = Rng::with_seed(quorate_testing::seed(seed));
     let (mut transactions, mut shared) = (Transactions::new(), 0);
     for name in (0..count).map(|number| seed as i64 * count + number) {
         let note = format!("INSERT INTO journal (name) VALUES ({name})");

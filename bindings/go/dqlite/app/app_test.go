@@ -111,7 +111,7 @@ func count(t testing.TB, db *sql.DB) (rows int) {
 	return rows
 }
 
-func TestANodeWithADatabaseInADirectory(t *testing.T) {
+func TestTimedANodeWithADatabaseInADirectory(t *testing.T) {
 	leavesNothing(t)
 	ctx, dir, address := within(t, 20*time.Second), t.TempDir(), freeAddress(t)
 	first, err := app.New(dir, app.WithAddress(address), app.WithBusyTimeout(time.Millisecond), app.WithBlockSize(0))

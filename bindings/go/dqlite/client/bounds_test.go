@@ -39,7 +39,7 @@ func everywhere(t testing.TB, cluster *testcluster.Cluster, order string) {
 	}
 }
 
-func TestAContextEndsEveryCall(t *testing.T) {
+func TestTimedAContextEndsEveryCall(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
 	hosts := addresses(cluster.URL)
 	ctx := within(t, time.Minute)

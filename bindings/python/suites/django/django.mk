@@ -4,19 +4,20 @@
 
 WITH_DJANGO := python3 bindings/python/suites/django/environments.py
 
-# For make test-all: the backend's own tests, and a few apps of Django's suite.
+# The backend's own tests, and a few apps of Django's suite.
 django-quick:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
 	$(WITH_DJANGO) long-term -m pytest -q --ignore=test_browser.py .
 	python3 bindings/python/suites/django/run.py --quick
 
-# With the long-term release and the newest one. DJANGO has the arguments of run.py, such as the names of apps.
+# With the long-term release and the newest one, unless DJANGO_RELEASE is `long-term` or `newest`.
+# DJANGO has the arguments of run.py, such as the names of apps.
 suite-django:
 	@scripts/install-deps.sh django
 	$(DEBUG_BUILD)
-	SUITE_CASES=15000 $(WITH_DJANGO) all -m pytest -q .
-	python3 bindings/python/suites/django/run.py $(DJANGO)
+	SUITE_CASES=15000 $(WITH_DJANGO) $(or $(DJANGO_RELEASE),all) -m pytest -q .
+	python3 bindings/python/suites/django/run.py $(DJANGO_RELEASE:%=--release %) $(DJANGO)
 
 # SERVERS chooses among gunicorn, uwsgi and mod_wsgi.
 deploy-django:

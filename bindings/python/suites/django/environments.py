@@ -14,7 +14,9 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[3]
 # The long-term release and the newest one, with the oldest Python that each runs on.
 RELEASES = {"5.2.20": (3, 10), "6.1.4": (3, 12)}
-LONG_TERM = next(iter(RELEASES))
+LONG_TERM, NEWEST = RELEASES
+# What a command line may call them.
+CHOICES = {"all": list(RELEASES), "long-term": [LONG_TERM], "newest": [NEWEST]} | {version: [version] for version in RELEASES}
 # What Django needs, what its tests of databases need, and what ours need.
 PACKAGES = ["asgiref", "sqlparse", "docutils", "pillow", "pyyaml", "tblib", "gunicorn", "psycopg[binary]", "pytest"]
 PACKAGES += ["dj-database-url"]
@@ -66,10 +68,10 @@ class Release:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description="Runs Python in this folder with each release of Django.")
-    parser.add_argument("releases", choices=["all", "long-term", *RELEASES])
+    parser.add_argument("releases", choices=CHOICES)
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
     options = parser.parse_args()
-    for release in map(Release, {"all": RELEASES, "long-term": [LONG_TERM]}.get(options.releases, [options.releases])):
+    for release in map(Release, CHOICES[options.releases]):
         if subprocess.run([release.python, *options.arguments], cwd=HERE, env=release.environment()).returncode != 0:
             return 1
     return 0

@@ -14,7 +14,7 @@ import sys
 import time
 from collections import Counter
 
-from environments import LONG_TERM, RELEASES, Release
+from environments import CHOICES, Release
 
 ENGINES = {"quorate": "quorate.django", "sqlite3": "django.db.backends.sqlite3"}
 QUICK = ["basic", "db_functions", "introspection", "timezones", "transaction_hooks", "transactions"]
@@ -102,12 +102,12 @@ def report(title: str, ours: Results, theirs: Results) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("apps", nargs="*", help="folders of Django's tests; all by default")
-    parser.add_argument("--release", choices=RELEASES, help="only this one")
+    parser.add_argument("--release", choices=CHOICES, help="only this one")
     parser.add_argument("--quick", action="store_true", help="a few apps of the long-term release")
     parser.add_argument("--again", action="store_true", help="keep the last results; run the apps that failed or did not run")
     parser.add_argument("--all-on-sqlite3", action="store_true", help="also run there what passes here")
     options = parser.parse_args()
-    versions = [options.release] if options.release else [LONG_TERM] if options.quick else list(RELEASES)
+    versions = CHOICES[options.release or ("long-term" if options.quick else "all")]
     releases = list(map(Release, versions))
     apps = options.apps or (QUICK if options.quick else [])
     are_right = [compare(one, apps or apps_with_database(one), options) for one in releases]

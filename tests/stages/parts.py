@@ -1,0 +1,115 @@
+"""The parts of `make release-check`: all checks that do not run for each change. The commands find their seed in $SEED."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import selection
+from scheduler import Kind, Stage
+from selection import ROOT
+from stages import BASE, BUILDS, CONFORMANCE, LATER_PROGRAMS, MAKE, ONLINE, alone, build, rust_tests, test
+
+OLD = "QUORATE_LIBDQLITE=libdqlite.so.0"
+AS_MACOS = "QUORATE_PORTABLE=calls"
+RELEASES = [line.split() for line in (ROOT / "tests/released/releases.txt").read_text("utf-8").splitlines()]
+UPGRADED = [words[0] for words in RELEASES if words[4:] == ["engine"]]
+
+
+class Part(NamedTuple):
+    stages: list[Stage]
+    # Whether it runs tests on another libdqlite, of which some need the installed engine.
+    may_skip: bool = False
+
+
+def targets(*commands: str, may_skip: bool = False) -> Part:
+    """Return a part that runs make with each of these arguments, one after the other. The first word is the target."""
+    stages = [
+        Stage(command.split()[0], Kind.CAMPAIGN, f"make --no-print-directory {command}", ("engine",)) for command in commands
+    ]
+    return Part([build("engine", "make --no-print-directory engine"), *stages], may_skip)
+
+
+RELEASE = build("release", "make --no-print-directory build", "engine")
+
+PARTS = {
+    "packages": Part([*BASE, RELEASE, test("packages", f"{MAKE} package-test", "release")]),
+    "c": Part(
+        [
+            *BASE,
+            RELEASE,
+            build("thread-sanitizer", "sh ffi-tests/threads-library.sh"),
+            test("c-installed", f"{MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
+            test("c-threads", f"{MAKE} ffi-threads", "release", "thread-sanitizer"),
+        ]
+    ),
+    # These have fixed seeds, for which they are known to reach their paths.
+    "short-campaigns": Part(
+        [
+            *BASE,
+            build("campaign-clients", "make --no-print-directory faults-clients", "library", "engine"),
+            test("faults", f"{MAKE} faults-quick", "campaign-clients"),
+            test("power", f"{MAKE} test-power-quick"),
+            test("archive", f"{MAKE} test-archive-quick"),
+            test("equivalence", f"{MAKE} equivalence-quick"),
+            test("interleaved", "python3 tests/sessions/interleaved/run.py"),
+            alone("large-work", "python3 tests/surface/large.py --megabytes 200"),
+        ]
+    ),
+    "short-suites": Part(
+        [
+            *BASE,
+            test("python-suites", f"{MAKE} python-suite libraries-quick-python django-quick"),
+            test("go-libraries", f"{MAKE} libraries-quick-go"),
+        ]
+    ),
+    "other-systems": Part(
+        [
+            *BUILDS,
+            LATER_PROGRAMS,
+            rust_tests("old-dqlite", Kind.TEST, ["dqlite"], selection.depends_on_version, OLD),
+            rust_tests("old-dqlite-program", Kind.TEST, ["program"], lambda name: selection.is_in(name, "any_engine"), OLD),
+            rust_tests("unpatched-dqlite", Kind.TEST, ["dqlite"], selection.is_around_writes, "QUORATE_PATCHES=off"),
+            test("portable", f"{AS_MACOS} {CONFORMANCE} --timed no --language c --database postgres", "runners"),
+            rust_tests("portable-lib", Kind.TEST, ["lib"], selection.is_portable, AS_MACOS),
+            rust_tests("old-dqlite-alone", Kind.ALONE, ["dqlite"], selection.depends_on_version, OLD),
+            alone("portable-alone", f"{AS_MACOS} {CONFORMANCE} --timed only --language c --database postgres", "runners"),
+            rust_tests("portable-lib-alone", Kind.ALONE, ["lib"], selection.is_portable, AS_MACOS),
+        ]
+    ),
+    "online": Part(ONLINE),
+    "installs": targets("test-installs"),
+    "interfaces": targets("check-released"),
+    "released-bindings": targets("test-released LANGUAGES='c python go'"),
+    "released-rust": targets("test-released LANGUAGES=rust"),
+    **{f"upgrade-{commit}": targets(f"test-upgrades RELEASE={commit}") for commit in UPGRADED},
+    "long": targets("test-long"),
+    "simulation": targets("simulation"),
+    "raft": targets("simulation-raft"),
+    "faults": targets("faults", "faults-operator", "faults-replicas"),
+    "liveness": targets("faults-liveness"),
+    "damage": targets("test-damage"),
+    "power-single": targets("test-power-single"),
+    "power-cluster": targets("test-power-cluster"),
+    "power-xfs": targets("test-power-xfs"),
+    "power-btrfs": targets("test-power-btrfs"),
+    "archive": targets("test-archive"),
+    "bystanders": targets("bystanders"),
+    "soak": targets("soak MINUTES=35"),
+    "equivalence": targets("equivalence"),
+    "sessions": targets("sessions"),
+    "sessions-go": targets("sessions-go"),
+    "logins": targets("test-logins"),
+    "fuzz": targets("fuzz"),
+    "old-engine": targets("test-old-engine", may_skip=True),
+    "portable": targets("test-portable"),
+    "dqlite": targets("test-dqlite"),
+    "upstream": targets("test-dqlite-upstream", "test-upstream"),
+    "asan": targets("test-asan"),
+    "tsan": targets("test-tsan"),
+    "libraries": targets("libraries"),
+    "go-suites": targets("suite-xorm", "matrix-go"),
+    "sqlite3-suites": targets("suites-sqlite3", "suite-cpython"),
+    "values": targets("suite-psycopg", "suite-orm-values"),
+    **{f"sqlalchemy-{name}": targets(f"suite-sqlalchemy DIALECTS={name}") for name in ("postgresql", "sqlite")},
+    **{f"django-{name}": targets(f"suite-django DJANGO_RELEASE={name}") for name in ("long-term", "newest")},
+}
