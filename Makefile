@@ -10,7 +10,8 @@ FUZZ_TARGETS ?=
 
 # What the demonstration and the tests of the other languages need. With an example, the dependencies have the features that they have in
 # `cargo test --all-features`, so nothing is built twice.
-DEBUG_BUILD = $(ENGINE_BUILD) cargo build --all-features --lib --bin quorate --example standin
+DEBUG_CARGO := cargo build --all-features --lib --bin quorate --example standin
+DEBUG_BUILD = $(ENGINE_BUILD) $(DEBUG_CARGO)
 
 .DEFAULT_GOAL := build
 
@@ -34,11 +35,12 @@ help:
 	@echo
 	@echo "CONTRIBUTING.md and tests/README.md list the targets for one language, one campaign or one benchmark."
 
+# `cargo run` takes no example beside a program, and so would build anew.
 demo:
 	@echo "compiling the engine and the CLI, which first takes about four minutes on two cores; make test uses the same build" >&2
 	@$(DEBUG_BUILD)
 	@scripts/install-deps.sh demo
-	@'$(or $(CARGO_TARGET_DIR),target)/debug/quorate' demo
+	@"$$($(DEBUG_CARGO) --quiet --message-format json | sed -n 's|.*"executable":"\([^"]*/quorate\)".*|\1|p')" demo
 
 check: lint lint-c-and-shell check-workflows test-online
 

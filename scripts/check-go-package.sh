@@ -16,7 +16,8 @@ first_block() {
 }
 first_block go >"$work/guide/main.go"
 [ "$(first_block sh | wc -l)" -le 4 ]
-first_block sh | sed '1{/^make -C ..\/quorate go-module/d}' | (cd "$work/guide" && PKG_CONFIG=/nonexistent sh -e) | grep -x connected
+first_block sh | sed '1{/^make -C ..\/quorate go-module/d}' | (cd "$work/guide" && PKG_CONFIG=/nonexistent sh -e) >"$work/output"
+grep -x connected "$work/output"
 
 cp examples/go/dqlite/main.go "$work/program"
 cd "$work/program"

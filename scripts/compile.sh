@@ -3,6 +3,8 @@
 #
 #     compile.sh release          quick to build
 #     compile.sh dist [TARGET]    with LTO. A TARGET is one of cargo-zigbuild; that for musl gets no CLI.
+#
+# LIST_ARCHIVE is an `ar` that reads the target's libraries.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -12,21 +14,27 @@ if [ "$1" = release ]; then
 fi
 
 target=${2:-}
+folder=${CARGO_TARGET_DIR:-target}
+built=${target%%.*}/dist
 compile() {
     "cargo${target:+-zigbuild}" rustc --profile dist ${target:+--target "$target"} "$@"
 }
-echo "compiling with LTO${target:+ for $target}, which takes about twenty minutes on two cores" >&2
+echo "compiling with LTO${target:+ for $target}, which first takes about twenty minutes on two cores" >&2
 types=cdylib,staticlib
 case $target in
 *-musl) types=staticlib ;;
-# The CLI is first, since its build writes libraries without LTO under the same names.
-*) compile --bin quorate ;;
+*)
+    # In a folder of its own, since this build also writes libraries without LTO, under the same names.
+    compile --bin quorate --target-dir "$folder/dist-cli"
+    mkdir -p "$folder/$built"
+    ln -f "$folder/dist-cli/$built/quorate" "$folder/$built/quorate"
+    ;;
 esac
 # cargo leaves out LTO if an rlib is among the crate types, as in Cargo.toml.
 compile --lib --crate-type "$types" --no-default-features --features sqlite-store
 
 # One run of rustc has made both libraries. With LTO, Rust's standard library is no member of its own in the static one.
-members=$(${AR:-ar} t "${CARGO_TARGET_DIR:-target}/${target%%.*}/dist/libquorate.a")
+members=$("${LIST_ARCHIVE:-ar}" t "$folder/$built/libquorate.a")
 if echo "$members" | grep -q '^std-'; then
     echo "the libraries were built without LTO: unset CARGO_PROFILE_DIST_LTO, and check cargo's configuration" >&2
     exit 1

@@ -289,6 +289,10 @@ need_fuzz() {
     need_compiler
     has c++ || need "a C++ compiler (c++), which builds libFuzzer" g++
     has python3 || need python3 python3-minimal
+    need_nightly_rust
+}
+
+need_nightly_rust() {
     if ! cargo +nightly --version >/dev/null 2>&1; then
         if ! has rustup; then
             echo "a nightly Rust is missing: the sanitizers need one; install it with rustup" >&2
@@ -471,6 +475,7 @@ libraries)
     need_venv
     ;;
 suites) need_venv ;;
+nightly-rust) need_nightly_rust ;;
 workflows) ;;
 test)
     need_engine
@@ -499,7 +504,7 @@ ci | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
     exit 2
     ;;
 esac

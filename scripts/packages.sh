@@ -15,7 +15,7 @@ export QUORATE_ENGINE=system
 [ "${ENGINE:-}" != system ] || { echo "the packages of a release always have the engine; leave out ENGINE=system" >&2; exit 2; }
 sh scripts/source-packages.sh target/packages
 llvm=$(rustc --print sysroot)/lib/rustlib/$(rustc -vV | sed -n 's/^host: //p')/bin
-export OBJCOPY="$llvm/llvm-objcopy" ENGINE_OBJCOPY="$llvm/llvm-objcopy"
+export LIST_ARCHIVE="$llvm/llvm-ar" OBJCOPY="$llvm/llvm-objcopy" ENGINE_OBJCOPY="$llvm/llvm-objcopy"
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 # The oldest macOS that Go supports.
 export MACOSX_DEPLOYMENT_TARGET="${MACOSX_DEPLOYMENT_TARGET:-12.0}"

@@ -25,6 +25,7 @@ jobs:
         runner: [ubuntu-latest]
         target: ${{ fromJSON(needs.parts.outputs.targets) }}
         include:
+          - { runner: ubuntu-latest, target: soak }
           - { runner: ubuntu-24.04-arm, target: test-all }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90

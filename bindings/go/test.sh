@@ -2,7 +2,7 @@
 # Tests the Go packages against real servers. The library is found by pkg-config; the nodes of dqlite are run by
 # target/debug/quorate.
 #
-#     [SKIP=PATTERN] [RUN=PATTERN] test.sh
+#     [SKIP=PATTERN] [RUN=PATTERN] test.sh [FOLDER]...    folders of packages, from the top of the repository
 set -eu
 cd "$(dirname "$0")"
 
@@ -14,11 +14,15 @@ skip="^(TestReal.*${SKIP:+|$SKIP})\$"
 run() {
     go test -race -count=1 -timeout 300s -skip "$skip" ${RUN:+-run "^($RUN)\$"} "$@"
 }
-if [ -n "${RUN:-}" ]; then
+if [ $# = 0 ] && [ -n "${RUN:-}" ]; then
     # The other packages need not be linked.
     files=$(grep -rlE --include='*_test.go' "^func ($RUN)\(" .) || { echo "no test is named $RUN" >&2; exit 1; }
-    for folder in $(echo "$files" | xargs dirname | sort -u); do
-        (cd "$folder" && run .)
+    # shellcheck disable=SC2046 # a list of words
+    set -- $(echo "$files" | sed 's|^\.\(.*\)/.*|bindings/go\1|' | sort -u)
+fi
+if [ $# != 0 ]; then
+    for folder in "$@"; do
+        (cd "../../$folder" && run -p 1 .)
     done
     exit
 fi

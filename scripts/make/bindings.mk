@@ -115,9 +115,9 @@ go-compile: debug-library
 
 go-test: go-own libraries-quick-go
 
-# GO_SKIP is a pattern for tests to leave out; GO_RUN one for those to run.
+# GO_SKIP is a pattern for tests to leave out; GO_RUN one for those to run, in the packages GO_FOLDERS.
 go-own: go-compile
-	$(WITH_DEBUG_LIBRARY) SKIP='$(GO_SKIP)' RUN='$(GO_RUN)' sh bindings/go/test.sh
+	$(WITH_DEBUG_LIBRARY) SKIP='$(GO_SKIP)' RUN='$(GO_RUN)' sh bindings/go/test.sh $(GO_FOLDERS)
 
 # With the static library, and the installed version of Go.
 go-package-test: bindings-prefix go-module

@@ -50,6 +50,8 @@ ffi-threads: engine
 	@scripts/install-deps.sh ffi
 	sh ffi-tests/run.sh threads
 
+# Its program in Rust needs the rlib, with which the libraries get no LTO.
 ffi-bench: engine
 	@scripts/install-deps.sh ffi
+	@test $(CARGO_PROFILE) = release || { echo 'make ffi-bench measures only the profile "release"' >&2; exit 2; }
 	sh ffi-tests/bench.sh

@@ -24,7 +24,8 @@ test-online:
 
 .PHONY: release-check release-status
 release-check test-nightly:
-	@python3 tests/stages/release_check.py $(PARTS) $(if $(filter-out file,$(origin SEED)),--seed='$(SEED)')
+	@python3 tests/stages/release_check.py $(PARTS) $(SKIPS:%=--skips %) $(if $(filter test-nightly,$@),--all) \
+		$(if $(filter-out file,$(origin SEED)),--seed='$(SEED)')
 
 release-status:
 	@python3 tests/stages/release_check.py --status

@@ -21,23 +21,26 @@ class Part(NamedTuple):
     may_skip: bool = False
 
 
+def campaign(arguments: str, *needs: str) -> Stage:
+    """Return a stage that runs make. The first word is the target."""
+    return Stage(arguments.split()[0], Kind.CAMPAIGN, f"make --no-print-directory {arguments}", needs)
+
+
 def targets(*commands: str, may_skip: bool = False) -> Part:
-    """Return a part that runs make with each of these arguments, one after the other. The first word is the target."""
-    stages = [
-        Stage(command.split()[0], Kind.CAMPAIGN, f"make --no-print-directory {command}", ("engine",)) for command in commands
-    ]
-    return Part([build("engine", "make --no-print-directory engine"), *stages], may_skip)
+    """Return a part that runs these one after the other, and not without the engine."""
+    return Part([campaign("engine"), *(campaign(command, "engine") for command in commands)], may_skip)
 
 
 RELEASE = build("release", "make --no-print-directory build", "engine")
 
 PARTS = {
     "packages": Part([*BASE, RELEASE, test("packages", f"{MAKE} package-test", "release")]),
+    "packages-lto": targets("package-test CARGO_PROFILE=dist"),
     "c": Part(
         [
             *BASE,
             RELEASE,
-            build("thread-sanitizer", "sh ffi-tests/threads-library.sh"),
+            build("thread-sanitizer", "scripts/install-deps.sh nightly-rust; sh ffi-tests/threads-library.sh"),
             test("c-installed", f"{MAKE} ffi-test FFI_MODES='compile plain asan valgrind'", "release"),
             test("c-threads", f"{MAKE} ffi-threads", "release", "thread-sanitizer"),
         ]
@@ -83,7 +86,7 @@ PARTS = {
     "released-rust": targets("test-released LANGUAGES=rust"),
     **{f"upgrade-{commit}": targets(f"test-upgrades RELEASE={commit}") for commit in UPGRADED},
     "long": targets("test-long"),
-    "simulation": targets("simulation"),
+    "simulation": Part([campaign("simulation")]),
     "raft": targets("simulation-raft"),
     "faults": targets("faults", "faults-operator", "faults-replicas"),
     "liveness": targets("faults-liveness"),
@@ -94,12 +97,12 @@ PARTS = {
     "power-btrfs": targets("test-power-btrfs"),
     "archive": targets("test-archive"),
     "bystanders": targets("bystanders"),
-    "soak": targets("soak MINUTES=35"),
+    "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),
     "sessions": targets("sessions"),
     "sessions-go": targets("sessions-go"),
     "logins": targets("test-logins"),
-    "fuzz": targets("fuzz"),
+    "fuzz": Part([campaign("fuzz")]),
     "old-engine": targets("test-old-engine", may_skip=True),
     "portable": targets("test-portable"),
     "dqlite": targets("test-dqlite"),

@@ -6,6 +6,7 @@ import argparse
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -20,6 +21,11 @@ MOST_MINUTES = 40
 SEEDS = range(10**9)
 # make hands SEED to the scripts. Tests read the others.
 SEED_VARIABLES = ("SEED", "QUORATE_TEST_SEED", "GENERATED_SEED", "RAFT_SEED", "SUITE_SEED")
+# With these, a target runs less than its part stands for, or on another build.
+NARROWING = re.compile(
+    "CAMPAIGN|CASE|DATABASE|DIALECTS|DJANGO|ENGINE|EQUIVALENCE|FUZZ_.*|INTERLEAVED|KEEP|MARKED|OPTIONS|PROGRAMS|PYTEST"
+    "|RELEASE|RUNS|SECONDS|SEEDS|SESSIONS|CARGO_PROFILE_.*|QUORATE_(?!ENGINE|TEST_SEED).*"
+)
 
 
 def git(*arguments: str) -> str:
@@ -54,14 +60,15 @@ def left(commit: str | None) -> list[str]:
     return [part for part in PARTS if not runs(commit, part) or failed_seeds(commit, part)]
 
 
-def check(part: str, given_seed: int | None) -> bool:
+def check(part: str, given_seed: int | None, may_skip: bool) -> bool:
     commit = clean_commit()
     seed = next(iter(failed_seeds(commit, part)), str(random.choice(SEEDS))) if given_seed is None else str(given_seed)
     print(f"\n==== {part} begins. To repeat it: make release-check PARTS={part} SEED={seed}", flush=True)
     os.environ.update(dict.fromkeys(SEED_VARIABLES, seed))
-    outcome = run.run(f"{part} with the seed {seed}", PARTS[part].stages, PARTS[part].may_skip, None)
+    outcome = run.run(f"{part} with the seed {seed}", PARTS[part].stages, may_skip or PARTS[part].may_skip, None)
     if commit and commit == clean_commit():
-        file, result = record(commit, part), {"passed": not outcome.failures, "minutes": outcome.seconds / 60}
+        file = record(commit, part)
+        result = {"passed": not outcome.failures, "skips": outcome.skips, "minutes": outcome.seconds / 60}
         file.parent.mkdir(parents=True, exist_ok=True)
         file.with_suffix(".new").write_text(json.dumps(runs(commit, part) | {seed: result}), "utf-8")
         file.with_suffix(".new").replace(file)
@@ -76,6 +83,7 @@ def print_status() -> None:
     for part in PARTS:
         for seed, result in runs(commit, part).items():
             note = f", which is more than {MOST_MINUTES}: split it" if result["minutes"] > MOST_MINUTES else ""
+            note += f"; {result['skips']} NOT RUN" if result["skips"] else ""
             print(
                 f"  {'passed' if result['passed'] else 'FAILED'}  {part:<22}seed {seed:<10}{result['minutes']:5.1f} min{note}"
             )
@@ -87,6 +95,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help="those that are left, unless given")
     parser.add_argument("--seed", type=int, help="unless given, one with which the part has failed, or else a new one")
+    parser.add_argument("--skips", choices=["print", "fail"], default="fail")
+    parser.add_argument("--all", action="store_true", help="also the parts that have passed")
     parser.add_argument("--status", action="store_true", help="run nothing; fail if a part is left")
     parser.add_argument("--list", action="store_true", help="print the names of all parts as JSON")
     arguments = parser.parse_args()
@@ -100,11 +110,13 @@ def main() -> int:
     if arguments.status:
         print_status()
         return int(bool(left(clean_commit())))
-    chosen = arguments.parts or left(clean_commit())
+    if names := [name for name, value in os.environ.items() if value and NARROWING.fullmatch(name)]:
+        parser.error(f"{', '.join(names)} would change what a part checks: unset that, or give it to the part's own target")
+    chosen = arguments.parts or (list(PARTS) if arguments.all else left(clean_commit()))
     if chosen and subprocess.run([ROOT / "scripts/install-deps.sh", "all"]).returncode:
         return 1
     try:
-        have_passed = [check(part, arguments.seed) for part in chosen]
+        have_passed = [check(part, arguments.seed, arguments.skips == "print") for part in chosen]
     except KeyboardInterrupt:
         have_passed = [False]
     print_status()

@@ -24,7 +24,8 @@ FIRST_RUST = [program for program, stage in BUILT_BY.items() if stage != "later-
 # The stages `library` and `engine` have built what the targets would ask for.
 MAKE = "make --no-print-directory DEBUG_BUILD=true ENGINE_BUILD=true"
 GO = f"{MAKE} --assume-old=go-compile go-own"
-EXAMPLES = "--example standin --example conformance_runner"
+# Those that `make test` runs.
+EXAMPLES = "--example picodata --example standin --example conformance_runner"
 CONFORMANCE = "python3 tests/conformance/run.py"
 
 

@@ -69,3 +69,12 @@ def test_a_run_counts_only_if_it_ends_and_the_files_were_those_of_the_commit(che
 @pytest.mark.parametrize("arguments", [["one", "three"], ["--seed", "-1"], ["--seed", "x"]])
 def test_a_wrong_argument_runs_nothing(check, arguments):
     assert check(*arguments)[:2] == (2, {})
+
+
+def test_a_variable_that_narrows_a_target_is_refused(check):
+    assert check(RUNS="1")[:2] == (2, {})
+
+
+def test_a_skip_can_be_excused_and_a_failure_cannot(check):
+    skip = 'echo "NOT RUN: a test: its reason" >>"$QUORATE_TEST_REPORT"'
+    assert check("--skips", "print", one=skip, two="exit 1")[::2] == (1, "two")
