@@ -1,14 +1,20 @@
 """Code that the clusters share: numbered processes, and waiting with a deadline."""
 
+from __future__ import annotations
+
 import signal
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import Generic, TypeVar
 
 DEADLINE = 30.0
+T = TypeVar("T")
+Process = TypeVar("Process", bound=subprocess.Popen[bytes])
 
 
-def wait_for(what, condition):
+def wait_for(what: str, condition: Callable[[], T | None]) -> T:
     """Call `condition` until it returns a value that is not None, for at most 30 s."""
     end = time.monotonic() + DEADLINE
     while True:
@@ -20,7 +26,7 @@ def wait_for(what, condition):
         time.sleep(0.02)
 
 
-def is_stopped(pid):
+def is_stopped(pid: int) -> bool:
     """Report whether every thread of a process is stopped."""
     try:
         stats = [stat.read_text() for stat in Path(f"/proc/{pid}/task").glob("*/stat")]
@@ -31,60 +37,60 @@ def is_stopped(pid):
     return all(stat.rsplit(") ", 1)[1].startswith("T") for stat in stats)
 
 
-class Processes:
+class Processes(Generic[Process]):
     """The instances of a cluster: one process each, on one host."""
 
     first_port = 0
     kill_signal = signal.SIGKILL
 
-    def __init__(self, directory, host, count):
+    def __init__(self, directory: Path, host: str, count: int) -> None:
         self.directory = directory
         self.host = host
         self.count = count
-        self.processes = [None] * count
+        self.processes: list[Process | None] = [None] * count
 
-    def port(self, index):
+    def port(self, index: int) -> int:
         return self.first_port + index
 
-    def host_of(self, index):
+    def host_of(self, index: int) -> str:
         return self.host
 
-    def address(self, index):
+    def address(self, index: int) -> str:
         return f"{self.host_of(index)}:{self.port(index)}"
 
-    def addresses(self):
+    def addresses(self) -> list[str]:
         return [self.address(index) for index in range(self.count)]
 
-    def prefix(self, index):
+    def prefix(self, index: int) -> list[str]:
         """Return the beginning of the command of an instance that runs on its own machine."""
         return []
 
-    def running(self, index):
+    def running(self, index: int) -> Process:
         process = self.processes[index]
         if process is None:
             raise RuntimeError(f"instance {index} does not run")
         return process
 
-    def kill(self, index):
+    def kill(self, index: int) -> None:
         self.end_process(index)
 
-    def end_process(self, index):
+    def end_process(self, index: int) -> None:
         process = self.running(index)
         process.send_signal(self.kill_signal)
         process.send_signal(signal.SIGCONT)
         process.wait(DEADLINE)
         self.processes[index] = None
 
-    def freeze(self, index):
+    def freeze(self, index: int) -> None:
         process = self.running(index)
         process.send_signal(signal.SIGSTOP)
         # A thread may continue to run for a moment after the signal.
         wait_for("a process to stop", lambda: True if is_stopped(process.pid) else None)
 
-    def thaw(self, index):
+    def thaw(self, index: int) -> None:
         self.running(index).send_signal(signal.SIGCONT)
 
-    def end(self):
+    def end(self) -> None:
         for index, process in enumerate(self.processes):
             if process is None:
                 continue
