@@ -10,8 +10,6 @@ from shared import wire
 from stage import PULSE, Stage
 from twins import SCHEMA, contents
 
-PIN, PAGES = 1, 2
-
 
 def check_backup(stage: Stage) -> None:
     nodes, exists = stage.nodes, bool(stage.main.on_judge(SCHEMA))
@@ -28,8 +26,8 @@ def check_backup(stage: Stage) -> None:
 
 def pages(stage: Stage, index: int) -> list[bytes]:
     with closing(stage.nodes.connect(index)) as session:
-        count = int.from_bytes(session.ask(wire.COPY, wire.word(PIN) + bytes(16) + wire.text(stage.name))[:8], "little")
-        data = session.ask(wire.COPY, b"".join(map(wire.word, (PAGES, 0, count))) + wire.text("")) if count else b""
+        count = session.pin(stage.name)
+        data = session.ask(wire.COPY, b"".join(map(wire.word, (wire.PAGES, 0, count))) + wire.text("")) if count else b""
     return [data[at : at + 4096] for at in range(0, len(data), 4096)]
 
 

@@ -6,7 +6,7 @@ import reprlib
 import sqlite3
 import subprocess
 
-from session import Refusal
+from shared import wire
 
 
 class Fault(Exception):
@@ -17,7 +17,7 @@ class WrongAnswer(Fault):
     """What no election excuses."""
 
 
-FAILURES = (Fault, Refusal, OSError, sqlite3.Error, subprocess.TimeoutExpired)
+FAILURES = (Fault, wire.Failure, OSError, sqlite3.Error, subprocess.TimeoutExpired)
 BRIEF = reprlib.Repr()
 BRIEF.maxstring = BRIEF.maxother = 120
 

@@ -3,42 +3,31 @@
 from __future__ import annotations
 
 import argparse
-import os
 import ssl
-import struct
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import TypeVar
 
 from faults import Fault
-from session import Refusal, Session
-from shared import ROOT, DqliteNodes, loopback, wire
+from session import Session
+from shared import DqliteNodes, default_program, loopback, wire
 
-LEADER, CLIENT = 0, 1
-# The engine's answer to CLIENT.
-ENDS_STATEMENTS = 15001
-
-
-class Progress(NamedTuple):
-    applied: int
-    stored: int
-    term: int
+T = TypeVar("T")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    program = os.environ.get("QUORATE_PROGRAM", ROOT / "target/debug/quorate")
-    parser.add_argument("--quorate", default=program, help="the program; by default QUORATE_PROGRAM, or the debug build")
+    parser.add_argument("--quorate", default=default_program(), help="the program; by default QUORATE_PROGRAM or the debug one")
     parser.add_argument("--patience", type=float, default=120, help="the seconds after which a node counts as hanging")
 
 
 class Nodes(DqliteNodes):
     def __init__(self, directory: Path, options: argparse.Namespace, arguments: list[str]) -> None:
-        super().__init__(directory, loopback(), 3)
-        self.program, self.patience, self.arguments = options.quorate, options.patience, list(arguments)
+        super().__init__(directory, loopback(), 3, arguments=arguments, program=options.quorate)
+        self.patience = options.patience
         self.tls: ssl.SSLContext | None = None
         self.url_options = ""
         self.frozen: set[int] = set()
@@ -56,16 +45,8 @@ class Nodes(DqliteNodes):
         self.tls.load_verify_locations(folder / "ca.crt")
         self.tls.load_cert_chain(folder / "client.crt", folder / "client.key")
 
-    def folder(self, index: int) -> Path:
-        return self.directory / str(index)
-
-    def launch(self, index: int) -> None:
-        command = [self.program, "node", "--die-with-parent", "--id", str(self.node_id(index)), *self.arguments]
-        command += ["--address", self.address(index), "--dir", self.folder(index)]
-        if index > 0 and not self.folder(index).exists():
-            command += ["--join", ",".join(self.addresses()[:index])]
-        with open(self.directory / f"{index}.log", "ab") as log:
-            self.processes[index] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log)
+    def joins(self, index: int) -> list[str]:
+        return [] if self.folder(index).exists() else super().joins(index)
 
     def restart(self, index: int) -> None:
         try:
@@ -85,7 +66,7 @@ class Nodes(DqliteNodes):
         return [index for index, process in enumerate(self.processes) if process and index not in self.frozen]
 
     def url(self, database: str = "") -> str:
-        return f"dqlite://{','.join(self.addresses())}/{database}{self.url_options}"
+        return super().url(database) + self.url_options
 
     def command(self, *arguments: str | Path) -> str:
         done = subprocess.run([self.program, *arguments], capture_output=True, text=True, timeout=self.patience)
@@ -104,15 +85,15 @@ class Nodes(DqliteNodes):
     def open(self, database: str) -> Session:
         return self.connect(self.leading).open(database)
 
-    def ask(self, index: int, kind: int, body: bytes) -> bytes:
+    def ask(self, index: int, question: Callable[[Session], T]) -> T:
         with closing(self.connect(index)) as session:
-            return session.ask(kind, body)
+            return question(session)
 
     def is_engine(self) -> bool:
-        return self.ask(0, CLIENT, wire.word(0)) == wire.word(ENDS_STATEMENTS)
+        return self.ask(0, Session.is_engine)
 
-    def progress(self, index: int) -> Progress:
-        return Progress(*struct.unpack_from("<3Q", self.ask(index, wire.COPY, bytes(24) + wire.text(""))))
+    def progress(self, index: int) -> wire.Progress:
+        return self.ask(index, Session.progress)
 
     def last_snapshot(self, index: int) -> int:
         """Return the last entry of a node's latest snapshot."""
@@ -136,7 +117,7 @@ class Nodes(DqliteNodes):
 
     def find_leader(self) -> None:
         def is_agreed() -> bool:
-            named = {int.from_bytes(self.ask(index, LEADER, wire.word(0))[:8], "little") - 1 for index in self.awake()}
+            named = {self.ask(index, Session.leader).id - 1 for index in self.awake()}
             self.leading = min(named)
             return len(named) == 1 and self.leading in self.awake()
 
@@ -146,8 +127,8 @@ class Nodes(DqliteNodes):
     def transfer(self, index: int) -> None:
         def leads() -> bool:
             # The manual says to retry.
-            with suppress(Refusal):
-                self.ask(self.leading, wire.TRANSFER, wire.word(self.node_id(index)))
+            with suppress(wire.Failure):
+                self.ask(self.leading, lambda session: session.ask(wire.TRANSFER, wire.word(self.node_id(index))))
             self.find_leader()
             return self.leading == index
 
@@ -159,7 +140,7 @@ class Nodes(DqliteNodes):
     def had_election(self) -> bool:
         """Report whether all nodes live, and have voted since `find_leader`, as they do on a machine that stalls."""
         term = self.term
-        with suppress(Fault, Refusal, OSError):
+        with suppress(Fault, wire.Failure, OSError):
             self.find_leader()
         return self.term != term and not self.deaths()
 
@@ -175,10 +156,7 @@ class Nodes(DqliteNodes):
 def started(options: argparse.Namespace, *arguments: str, has_tls: bool = False) -> Iterator[Nodes]:
     with tempfile.TemporaryDirectory(prefix="quorate-bystanders-") as folder:
         nodes = Nodes(Path(folder), options, list(arguments))
-        try:
-            if has_tls:
-                nodes.use_tls()
-            nodes.start()
+        if has_tls:
+            nodes.use_tls()
+        with nodes:
             yield nodes
-        finally:
-            nodes.end()

@@ -3,12 +3,10 @@
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path += [str(ROOT / "bindings/testing"), str(ROOT / "tests/surface")]
+sys.path.append(str(Path(__file__).resolve().parents[2] / "bindings/testing"))
 
-import wire  # noqa: E402
-from cluster import loopback  # noqa: E402
-from dqlite_nodes import DqliteNodes  # noqa: E402
-from not_run import not_run, report  # noqa: E402
+from cluster import loopback
+from dqlite_testing import DqliteNodes, default_program, wire
+from not_run import not_run, report
 
-__all__ = ["ROOT", "DqliteNodes", "loopback", "not_run", "report", "wire"]
+__all__ = ["DqliteNodes", "default_program", "loopback", "not_run", "report", "wire"]

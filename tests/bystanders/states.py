@@ -8,7 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from faults import WrongAnswer, expect
-from session import LOST_LEADER, Refusal
+from session import LOST_LEADER
+from shared import wire
 from twins import Twin
 
 ROWS = 64
@@ -32,7 +33,7 @@ def maybe_cut_off() -> Iterator[None]:
     try:
         with suppress(ConnectionError):
             yield
-    except Refusal as refusal:
+    except wire.Failure as refusal:
         if refusal.code not in LOST_LEADER:
             raise
 

@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from faults import expect
-from session import LOST_LEADER, Refusal, Session
+from session import LOST_LEADER, Session
+from shared import wire
 
 SCHEMA = "SELECT type, name, tbl_name, sql FROM sqlite_master WHERE name NOT GLOB 'sqlite_*' ORDER BY name"
 # The other tables of SQLite and of its modules depend on the version and the build.
@@ -72,7 +73,7 @@ class Twin:
             self.trace[-1] += f"  -- SQLite: {error}"
         try:
             found = self.on_node(sql)
-        except Refusal as refusal:
+        except wire.Failure as refusal:
             if refusal.code in LOST_LEADER:
                 raise
             found = Error(refusal.code)

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-import wire
-from wire import text, word
+from dqlite_testing import wire
+from dqlite_testing.wire import text, word
 
 TABLE = (Path(__file__).resolve().parents[2] / "engine/src/requests/surface.h").read_text()
 SCHEMA = """BEGIN IMMEDIATE; CREATE TABLE t (a UNIQUE, b BOOLEAN, c DATETIME);
@@ -33,6 +33,8 @@ STEPS += ["INSERT INTO t (a) VALUES (random()) RETURNING *", "INSERT OR FAIL INT
 STEPS += ["INSERT INTO f5 VALUES ('c')", "SELECT optimize(f4) FROM f4", "SELECT * FROM t", "VACUUM INTO 'copy'", ";", "-- a"]
 DAMAGE = ["PRAGMA delete_database", "PRAGMA writable_schema = RESET", "DROP TABLE t", "UPDATE f5_data SET block = zeroblob(9)"]
 DAMAGE += ["UPDATE sqlite_schema SET rootpage = 3", "UPDATE sqlite_schema SET sql = 'x'", "PRAGMA integrity_check"]
+# In the native protocol, a PARK is sent behind a query that has this comment.
+PARKED_QUERY = b"/* parked */"
 
 # The type, the body and the schema.
 Request = tuple[int, bytes, int]
@@ -175,7 +177,7 @@ class Generator:
                 source = choice(["t", "f4", "f5", "r", "sqlite_schema", "json_each('[1, 2]')"])
                 number = self.random.randrange(4)
                 rows = f"SELECT *, zeroblob(2000) FROM (SELECT i FROM n LIMIT 50), {source}"
-                query = f"{wire.PARKED_QUERY.decode()} {ENDLESS} {rows}"
+                query = f"{PARKED_QUERY.decode()} {ENDLESS} {rows}"
                 resume = (wire.RESUME, word(number) + word(choice([0, 5000, -1])), 0)
                 requests += [*queries(query), choice([resume, resume, (wire.DROP_ROWS, word(number), 0)])]
                 requests.append((wire.EXEC_SQL, word(0) + text(choice(STEPS + DAMAGE * 3 * damages)), 0))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import sqlite3
-import struct
 import sys
 import threading
 import time
@@ -12,11 +11,8 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-import wire
-from run import Cluster, Fault, not_run
-from wire import Client, Failure, text, word
+from run import Client, Cluster, Failure, Fault, not_run, wire, word
 
-LEADER, DUMP, PIN = 0, 15, 1
 PATIENCE = 120
 
 
@@ -58,7 +54,7 @@ class Watcher:
         with suppress(OSError):
             while not self.ended.wait(0.005):
                 work, began = self.cpu_time(), time.monotonic()
-                self.client.ask(LEADER, word(0))
+                self.client.leader()
                 self.longest_work = max(self.longest_work, self.cpu_time() - work)
                 self.longest_wait = max(self.longest_wait, time.monotonic() - began)
 
@@ -78,7 +74,7 @@ class Scenes:
 
     def applied(self, index: int) -> int:
         with closing(Client(self.cluster.addresses[index], PATIENCE)) as client:
-            return int.from_bytes(client.ask(wire.COPY, bytes(24) + text(""))[:8], "little")
+            return client.progress().applied
 
     def settle(self) -> None:
         wait_for("the followers", lambda: len({self.applied(index) for index in range(3)}) == 1)
@@ -101,8 +97,7 @@ class Scenes:
 
     def dump(self, index: int) -> bytes:
         with closing(Client(self.cluster.addresses[index], PATIENCE)) as client:
-            answer = client.ask(DUMP, text("large"))
-        return answer[24 : 24 + struct.unpack_from("<Q", answer, 16)[0]]
+            return client.dump("large")["large"]
 
     def compare(self, dump: bytes, count: int) -> None:
         """All nodes have the same bytes, and SQLite finds the rows in them."""
@@ -137,17 +132,16 @@ class Scenes:
             holder.close()
         with self.scene("an abandoned sort"):
             holder = self.client().open("large")
-            body = word(0) + text(f"SELECT * FROM ({rows(count * 200, 500)}) ORDER BY -i")
-            holder.socket.sendall(wire.header(len(body) // 8, wire.QUERY_SQL) + body)
+            holder.start_query(f"SELECT * FROM ({rows(count * 200, 500)}) ORDER BY -i")
             holder.socket.recv(1)
             holder.close()
         # A pin keeps the pages in the WAL, whose checksums SQLite verifies when that node opens the database.
-        self.client(1).ask(wire.COPY, word(PIN) + bytes(16) + text("large"))
+        self.client(1).pin("large")
         with self.scene("commit beside a backup"):
             writer.exec(f"REPLACE INTO t {rows(count // 4, 100000)}")
         self.cluster.ended.set()
         self.client().ask(wire.TRANSFER, word(2))
-        wait_for("the new leader", lambda: self.client(1).ask(LEADER, word(0))[:8] == word(2))
+        wait_for("the new leader", lambda: self.client(1).leader().id == 2)
         if word(count // 4) not in self.client(1).open("large").query("SELECT count(*) FROM t"):
             raise Fault("the new leader lacks rows")
 

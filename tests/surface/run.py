@@ -17,20 +17,20 @@ from contextlib import ExitStack, closing, suppress
 from itertools import count
 from pathlib import Path
 
-import wire
-from cases import SCHEMA, Case, Generator
-from wire import Client, Failure, text, word
+sys.path.append(str(Path(__file__).resolve().parents[2] / "bindings/testing"))
 
-ROOT = Path(__file__).resolve().parents[2]
+from cases import SCHEMA, Case, Generator
+from client import Client
+from dqlite_testing import ROOT, Node, wire
+from dqlite_testing.wire import Failure, text, word
+from not_run import not_run
+
+PROGRAM = ROOT / "target/debug/quorate"
 # The seconds after which a request is abandoned, and after which the node counts as hanging.
 PATIENCE, DEADLINE = 0.5, 60
 # The seconds of CPU time that a node may use for a request after its client has gone.
 AFTERMATH = 10
 MEMORY_CAP = 6 << 30
-ENDS_STATEMENTS = 15001
-
-sys.path.append(str(ROOT / "bindings/testing"))
-from not_run import not_run  # noqa: E402
 
 
 class Fault(Exception):
@@ -44,33 +44,30 @@ class Cluster(ExitStack):
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.outside, self.log = self.folder / "outside", self.folder / "log"
         self.outside.mkdir()
-        self.nodes: list[subprocess.Popen[bytes]] = []
+        self.nodes: list[Node] = []
         self.address = self.add()
-        self.addresses = [self.address, *(self.add("--join", self.address) for _ in range(1, size))]
+        self.addresses = [self.address, *(self.add(self.address) for _ in range(1, size))]
         self.control = self.enter_context(closing(Client(self.address, DEADLINE)))
-        self.is_engine = self.control.ask(1, word(0)) == word(ENDS_STATEMENTS)
+        self.is_engine = self.control.is_engine()
         self.subject, self.fault, self.peak = "start", "", 0
         self.waits: list[tuple[float, str]] = []
 
-    def add(self, *arguments: str) -> str:
+    def add(self, *join: str) -> str:
         with socket.socket() as probe:
             probe.bind((f"127.56.{random.randint(2, 250)}.{random.randint(1, 250)}", 0))
             address = "{}:{}".format(*probe.getsockname())
-        number = str(len(self.nodes) + 1)
-        command = [ROOT / "target/debug/quorate", "node", "--die-with-parent", "--id", number, "--address", address]
-        command += ["--dir", self.folder / number, *arguments]
-        environment = os.environ | {"SQLITE_TMPDIR": str(self.outside)}
-        with self.log.open("a") as log:
-            node = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, cwd=self.outside, env=environment)
+        number, environment = len(self.nodes) + 1, os.environ | {"SQLITE_TMPDIR": str(self.outside)}
+        folder = self.folder / str(number)
+        node = Node(
+            address, folder, self.log, node_id=number, join=join, program=PROGRAM, environment=environment, cwd=self.outside
+        )
         self.nodes.append(self.enter_context(node))
-        self.callback(node.kill)
-        if not node.stdout or not node.stdout.readline().startswith(b"ready"):
-            sys.exit(f"a node has not started: {self.log.read_text()}")
+        node.wait_until_ready()
         return address
 
     def note_start(self) -> None:
         """Note what `check` compares with."""
-        self.first_term, self.untouched = self.term(), self.outside.stat().st_mtime_ns
+        self.first_term, self.untouched = self.control.progress().term, self.outside.stat().st_mtime_ns
         self.ended = threading.Event()
         self.callback(self.ended.set)
 
@@ -118,14 +115,11 @@ class Cluster(ExitStack):
                 raise Fault("the node works on after its client has gone")
             time.sleep(0.01)
 
-    def term(self) -> bytes:
-        return self.control.ask(wire.COPY, bytes(24) + text(""))[16:24]
-
     def check(self) -> None:
         # The time also tells of a file that was removed again.
         if self.outside.stat().st_mtime_ns != self.untouched:
             raise Fault(f"a file was made outside of the node's directory: {os.listdir(self.outside)}")
-        if self.term() != self.first_term:
+        if self.control.progress().term != self.first_term:
             raise Fault("there was an election")
         if self.fault or any(node.poll() is not None for node in self.nodes):
             raise Fault(self.fault or "a follower has ended")
@@ -136,7 +130,7 @@ class Cluster(ExitStack):
         with closing(Client(self.address, DEADLINE)) as client:
             if case.opens:
                 extra = 0 if case.native is None else wire.OPENS_NATIVE
-                client.ask_with(wire.OPEN, text(database) + word(0) + text(""), 0, extra, interrupts=False)
+                client.ask(wire.OPEN, text(database) + word(0) + text(""), extra=extra)
             client.patience = PATIENCE
             try:
                 for request, form in zip(case.requests, case.native or [(0, False)] * len(case.requests)):
@@ -144,7 +138,7 @@ class Cluster(ExitStack):
                     counts["native"] += client.is_native
                     counts["interrupted"] += client.is_native and form[1]
                     with suppress(Failure):
-                        client.ask_with(*request, *form)
+                        client.ask(*request, *form)
                         counts["succeeded"] += 1
                         if case.must_fail:
                             raise Fault("a function that is refused has run")

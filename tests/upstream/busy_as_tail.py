@@ -4,7 +4,7 @@ Cause: handle_query_sql_done_cb takes every error before the first step for that
 Cure: report it only where handle_query_work_cb has found a tail.
 """
 
-from node import Failure, node, report
+from node import node, report, wire
 
 with node() as server:
     holder = server.connect()
@@ -12,6 +12,6 @@ with node() as server:
     message = ""
     try:
         server.connect().query("INSERT INTO t VALUES (1) RETURNING a")
-    except Failure as failure:
+    except wire.Failure as failure:
         message = str(failure)
     report("tail" in message)

@@ -6,15 +6,15 @@ Cure: start an election when the connection to the leader is refused, or offer a
 
 import time
 
-from node import ADD, ASSIGN, LEADER, Client, node, report, text, word
+from node import Client, node, report, wire
 
 with node() as server, node(2) as second, node(3) as third:
     client = Client(server.address)
     client.socket.settimeout(30)
     for number, other in [(2, second), (3, third)]:
-        client.ask(ADD, word(number) + text(other.address))
-        client.ask(ASSIGN, word(number) + word(0))
+        client.ask(wire.ADD, wire.word(number) + wire.text(other.address))
+        client.ask(wire.ASSIGN, wire.word(number) + wire.word(0))
     time.sleep(1)
-    server.process.kill()
+    server.kill()
     time.sleep(2)
-    report(Client(second.address).ask(LEADER, word(0))[:8] in (word(0), word(1)))
+    report(Client(second.address).leader().id in (0, 1))

@@ -4,10 +4,10 @@ Cause: query__batch writes the names before the first step, in which SQLite noti
 Cure: step first.
 """
 
-from node import node, report, word
+from node import node, report, wire
 
 with node() as server:
     reader, writer = server.connect(), server.connect()
     reader.exec("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
     writer.exec("ALTER TABLE t ADD COLUMN b")
-    report(reader.query("SELECT * FROM t")[:8] == word(1))
+    report(reader.query("SELECT * FROM t")[:8] == wire.word(1))

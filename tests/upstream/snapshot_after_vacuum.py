@@ -5,7 +5,7 @@ database without the WAL.
 Cure: allocate for the larger of the two, or copy only the pages that remain.
 """
 
-from node import DUMP, may_fail, node, report, text
+from node import may_fail, node, report, wire
 
 with node() as server:
     client, reader = server.connect(), server.connect()
@@ -17,6 +17,6 @@ with node() as server:
     client.exec("DELETE FROM t")
     client.exec("VACUUM")
     with may_fail():
-        client.ask(DUMP, text("test"))
+        client.ask(wire.DUMP, wire.text("test"))
         client.exec("INSERT INTO t VALUES (zeroblob(1000000))")
     report(server.is_out_of_order())

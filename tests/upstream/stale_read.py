@@ -6,7 +6,7 @@ Cure: run a query only while a majority has recently confirmed the leader, or af
 
 import time
 
-from node import ADD, ASSIGN, Failure, node, report, text, word
+from node import node, report, wire
 
 ELECTION_TIMEOUT = 3
 
@@ -14,14 +14,14 @@ with node() as server, node(2) as second, node(3) as third:
     client = server.connect()
     client.socket.settimeout(30)
     for number, other in [(2, second), (3, third)]:
-        client.ask(ADD, word(number) + text(other.address))
-        client.ask(ASSIGN, word(number) + word(0))
+        client.ask(wire.ADD, wire.word(number) + wire.text(other.address))
+        client.ask(wire.ASSIGN, wire.word(number) + wire.word(0))
     client.exec("CREATE TABLE account AS SELECT 100 AS balance")
     # The leader cannot tell this from a cut network, behind which the two would elect one of themselves.
-    second.process.kill()
-    third.process.kill()
+    second.kill()
+    third.kill()
     time.sleep(ELECTION_TIMEOUT + 0.05)
     try:
         report(client.integer("SELECT balance FROM account") == 100)
-    except Failure:
+    except wire.Failure:
         report(False)

@@ -14,6 +14,6 @@ with node() as server:
     client = server.connect()
     client.start_query(f"{ENDLESS} SELECT count(*) FROM n")
     time.sleep(1)
-    server.process.terminate()
+    server.terminate()
     time.sleep(3)
-    report(server.process.poll() is None)
+    report(server.poll() is None)
