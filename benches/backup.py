@@ -13,11 +13,16 @@ import hashlib
 import os
 import sqlite3
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "bindings/testing"))
+
+from dqlite_testing import DqliteNodes
 
 NAMES = ["orders", "stock", "users"]
 ROW = 1000
@@ -47,17 +52,10 @@ def content(path: Path) -> tuple[str, int, int]:
 @contextlib.contextmanager
 def cluster(program: str, top: Path, first_port: int, count: int) -> Iterator[tuple[str, int]]:
     """Yield the connection string, and the process of the first node, which leads."""
-    addresses = [f"127.39.{os.getpid() % 256}.1:{first_port + index}" for index in range(count)]
-    with contextlib.ExitStack() as stack:
-        nodes = []
-        for index, address in enumerate(addresses):
-            command = [program, "node", "--die-with-parent", "--id", str(index + 1), "--address", address]
-            command += ["--dir", str(top / str(first_port + index)), *(["--join", addresses[0]] if index else [])]
-            node = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
-            stack.callback(node.kill)
-            assert node.stdout and node.stdout.readline().startswith(b"ready"), command
-            nodes.append(node.pid)
-        yield "dqlite://" + ",".join(addresses), nodes[0]
+    nodes = DqliteNodes(top / str(first_port), f"127.39.{os.getpid() % 256}.1", count, arguments=[], program=program)
+    nodes.first_port = first_port
+    with nodes:
+        yield "dqlite://" + ",".join(nodes.addresses()), nodes.running(0).pid
 
 
 class Writer(threading.Thread):
@@ -128,7 +126,7 @@ def main() -> None:
             for writer in writers:
                 writer.ends.set()
                 writer.join()
-        closed = Path(measure("`backup` of the closed directory", None, program, "backup", top / "9001", top / "closed"))
+        closed = Path(measure("`backup` of the closed directory", None, program, "backup", top / "9001/0", top / "closed"))
         with cluster(program, top, 9101, options.nodes) as (url, node):
             measure("`restore`", node, program, "restore", backup, url)
             again = Path(measure("`backup` of what was restored", node, program, "backup", url, top / "again"))

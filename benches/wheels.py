@@ -21,6 +21,10 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "bindings/testing"))
+
+from dqlite_testing import DqliteNodes
+
 HOST = f"127.81.{os.getpid() >> 8 & 255}.{1 + os.getpid() % 250}"
 
 
@@ -64,15 +68,10 @@ def client(url: str, seconds: float) -> None:
 @contextlib.contextmanager
 def database(package: Path, nodes: int) -> Iterator[str]:
     """Yield the connection string of a new database: in a directory if `nodes` is 0."""
-    with tempfile.TemporaryDirectory() as data, contextlib.ExitStack() as stack:
-        for number in range(1, nodes + 1):
-            command = [package / "quorate/quorate", "node", "--id", str(number), "--address", f"{HOST}:{9000 + number}"]
-            command += ["--dir", f"{data}/{number}", *(["--join", f"{HOST}:9001"] if number > 1 else [])]
-            node = stack.enter_context(subprocess.Popen(command, env={}, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
-            stack.callback(node.kill)
-            if not node.stdout.readline().startswith(b"ready"):
-                raise RuntimeError(f"node {number} of {package} did not start")
-        yield f"dqlite://{HOST}:9001/main" if nodes else f"dqlite://{data}/main"
+    with tempfile.TemporaryDirectory() as data:
+        cluster = DqliteNodes(Path(data), HOST, nodes, arguments=[], program=package / "quorate/quorate", environment={})
+        with cluster:
+            yield f"dqlite://{cluster.address(0) if nodes else data}/main"
 
 
 def main() -> None:

@@ -20,7 +20,7 @@ from servers import ROOT
 # isort: split
 # `servers` has made these importable.
 from cluster import loopback
-from dqlite_nodes import DqliteNodes
+from dqlite_testing import DqliteNodes
 from processes import Processes, wait_for
 
 NODES = 3

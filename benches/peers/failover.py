@@ -16,13 +16,15 @@ import subprocess
 import sys
 import threading
 import time
+from functools import partial
 
 import quorate
 from servers import KINDS, running_servers
 
 # isort: split
-# `servers` has made this one importable.
-import dqlite_nodes
+# `servers` has made these importable.
+from dqlite_testing import DqliteNodes
+from processes import wait_for
 
 PERIOD = 0.005
 LIMIT = 30.0
@@ -31,7 +33,7 @@ FIRST_GROUP = 61000
 IN_OWN_NETWORK = "QUORATE_BENCH_IN_OWN_NETWORK"
 
 
-class Machines(dqlite_nodes.DqliteNodes):
+class Machines(DqliteNodes):
     """Nodes whose packets can be dropped. It takes root, and a network of this process's own."""
 
     def prefix(self, index: int) -> list[str]:
@@ -74,7 +76,7 @@ class Writer(threading.Thread):
         return next((ended for begun, ended in list(self.acknowledged) if begun > moment), None)
 
 
-def elected(nodes: dqlite_nodes.DqliteNodes, survivors: list[int]) -> float:
+def elected(nodes: DqliteNodes, survivors: list[int]) -> float:
     """Wait until a survivor reports itself as the leader, and return the time."""
     end = time.monotonic() + LIMIT
     while time.monotonic() < end:
@@ -85,7 +87,7 @@ def elected(nodes: dqlite_nodes.DqliteNodes, survivors: list[int]) -> float:
     raise TimeoutError("no node was elected")
 
 
-def lose_leader(nodes: dqlite_nodes.DqliteNodes, writer: Writer, way: str) -> dict[str, float]:
+def lose_leader(nodes: DqliteNodes, writer: Writer, way: str) -> dict[str, float]:
     """Lose the leader, wait for the next one and for a write, and bring the node back."""
     lose, bring_back = (getattr(nodes, name) for name in WAYS[way])
     dead = nodes.leader()
@@ -101,7 +103,7 @@ def lose_leader(nodes: dqlite_nodes.DqliteNodes, writer: Writer, way: str) -> di
         time.sleep(PERIOD)
     bring_back(dead)
     followed = {nodes.address(index) for index in survivors}
-    dqlite_nodes.wait_for("the node to follow", lambda: nodes.named_leader(dead) in followed or None)
+    wait_for("the node to follow", lambda: nodes.named_leader(dead) in followed or None)
     return {"election_ms": (election - began) * 1e3, "write_ms": (write - began) * 1e3}
 
 
@@ -111,13 +113,13 @@ def main() -> None:
     parser.add_argument("--defaults", action="store_true", help="give the nodes no short network latency")
     parser.add_argument("--by", choices=WAYS, default="kill", help="SIGKILL, SIGSTOP, or dropped packets, which needs root")
     asked = parser.parse_args()
-    if asked.defaults:
-        dqlite_nodes.LATENCY_MS = None
     if asked.by == "packets":
         if IN_OWN_NETWORK not in os.environ:
             os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv], {**os.environ, IN_OWN_NETWORK: "1"})
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         KINDS["dqlite"] = Machines
+    if asked.defaults:
+        KINDS["dqlite"] = partial(KINDS["dqlite"], arguments=[])
     with running_servers("dqlite", 3) as nodes:
         writer = Writer(nodes.url())
         writer.pool.exec("CREATE TABLE beat (moment REAL)")

@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
 from cluster import loopback  # noqa: E402
-from dqlite_nodes import DqliteNodes  # noqa: E402
+from dqlite_testing import DqliteNodes  # noqa: E402
 from picodata_servers import PicodataServers  # noqa: E402
 
 

@@ -31,7 +31,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent))
 
-from dqlite_nodes import DqliteNodes
+from dqlite_testing import DqliteNodes
 from picodata_servers import PicodataServers
 from real_picodata import RealPicodata
 

@@ -25,7 +25,7 @@ PROGRAM = os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/debug/quor
 os.environ.setdefault("QUORATE_LIBRARY", str(Path(PROGRAM).with_name("libquorate.so")))
 
 import quorate  # noqa: E402
-from dqlite_nodes import DqliteNodes  # noqa: E402
+from dqlite_testing import DqliteNodes  # noqa: E402
 from processes import DEADLINE, wait_for  # noqa: E402
 
 __all__ = ["quorate", "wait_for"]
@@ -95,32 +95,21 @@ class Nodes(DqliteNodes):
     """A cluster with the default timeouts, which ends with its block."""
 
     def __init__(self, directory: Path, count: int = 1, more: Sequence[object] = (), before: Sequence[str] = ()) -> None:
-        directory.mkdir(exist_ok=True)
-        super().__init__(directory, HOST, count)
-        self.first_port, self.more, self.before = next(PORTS), list(more), list(before)
-
-    def options(self, index: int) -> list:
-        return self.more
+        super().__init__(directory, HOST, count, arguments=list(map(str, more)))
+        self.first_port, self.before = next(PORTS), list(before)
 
     def prefix(self, index: int) -> list[str]:
         return self.before
 
     def url(self, database: str = "app") -> str:
-        return f"dqlite://{','.join(self.addresses())}/{database}"
+        return super().url(database)
 
     def destroy(self) -> None:
         for process in self.processes:
             process.kill()
         self.end()
         for index in range(self.count):
-            shutil.rmtree(self.directory / str(index))
-
-    def __enter__(self) -> Nodes:
-        self.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.end()
+            shutil.rmtree(self.folder(index))
 
 
 class Archiver:

@@ -7,19 +7,13 @@ import select
 import socket
 import threading
 
+from dqlite_testing.wire import count_messages
+
 ACTIONS = ("lose-request", "lose-reply", "hold-request", "hold-reply", "garble-reply")
 # Small, so that a long request cannot be sent completely while the proxy does not read.
 RECEIVE_BUFFER = 64 * 1024
 # PostgreSQL's request for TLS. The proxy declines it, since it could find no text in encrypted requests.
 SSL_REQUEST = bytes.fromhex("0000000804d2162f")
-
-
-def messages(data: bytes) -> int:
-    """Count the whole messages of dqlite. Each has a header of 8 bytes, which begins with the number of words that follow."""
-    count = end = 0
-    while (end := end + 8 + 8 * int.from_bytes(data[end : end + 4], "little")) <= len(data):
-        count += 1
-    return count
 
 
 class Proxy:
@@ -99,8 +93,8 @@ class Proxy:
             server.sendall(request)
             # The server has run a request once it replies. The driver sends dqlite several at once, such as a SAVEPOINT
             # before a write, and a node stops those of a client that has left.
-            replies = server.recv(RECEIVE_BUFFER)
-            while self.is_dqlite and messages(replies) < messages(request) and (more := server.recv(RECEIVE_BUFFER)):
+            replies, asked = server.recv(RECEIVE_BUFFER), count_messages(request)
+            while self.is_dqlite and count_messages(replies) < asked and (more := server.recv(RECEIVE_BUFFER)):
                 replies += more
         self.triggered = True
         if action == "garble-reply":

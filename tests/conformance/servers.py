@@ -14,15 +14,15 @@ from protocol import ROOT
 
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
-import dqlite_nodes
 from cluster import STANDIN, loopback
+from dqlite_testing import DqliteNodes
 from pg_wire import query
 from picodata_servers import SETTINGS, PicodataServers
 from processes import wait_for
 from real_picodata import PASSWORD, RealPicodata
 
 # An election then begins after 1.5 s of silence, which a busy machine does not cause.
-dqlite_nodes.LATENCY_MS = 100
+NODE_ARGUMENTS = ["--network-latency", "100"]
 # How long a restarted server stays down at least, in seconds: long enough for several attempts to fail, and for
 # the driver to check a connection that the program holds, which it does only after a pause.
 DOWNTIME = 0.3
@@ -107,7 +107,7 @@ class Dqlite(Server):
 
     def __init__(self, directory: Path, count: int, first_port: int) -> None:
         super().__init__()
-        self.nodes = dqlite_nodes.DqliteNodes(directory, HOST, count)
+        self.nodes = DqliteNodes(directory, HOST, count, arguments=NODE_ARGUMENTS)
         self.nodes.first_port = first_port
         self.addresses = self.nodes.addresses()
         self.nodes.start()
@@ -123,7 +123,7 @@ class Dqlite(Server):
         super().restore()
 
     def leader(self) -> int:
-        return int(self.nodes.leader())
+        return self.nodes.leader()
 
     def fault(self, name: str) -> None:
         if name == "silence-leader":

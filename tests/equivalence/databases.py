@@ -13,7 +13,7 @@ from typing import Any, Union
 
 import quorate
 from cluster import STANDIN, loopback
-from dqlite_nodes import DqliteNodes
+from dqlite_testing import DqliteNodes
 from features import value_of
 from picodata_servers import SETTINGS, PicodataServers
 from processes import DEADLINE

@@ -21,7 +21,7 @@ from network import Network, run
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
-from dqlite_nodes import DqliteNodes  # noqa: E402
+from dqlite_testing import DqliteNodes  # noqa: E402
 from picodata_servers import PicodataServers  # noqa: E402
 from processes import wait_for  # noqa: E402
 from real_picodata import RealPicodata, parse_layout  # noqa: E402

@@ -16,9 +16,10 @@ from typing import Any
 import probe
 from commits import MONITOR_PORT, Commits
 from crowd import Crowd
+from dqlite_testing import ROOT
 from journal import Journal
 from mounts import run
-from nodes import DATABASES, ROOT, TABLE, Nodes, command, content
+from nodes import DATABASES, TABLE, Nodes, command, content
 
 RELEASED = ROOT / "tests/data/released"
 # Short elections, and a snapshot after few entries.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 import signal
 import subprocess
@@ -12,9 +11,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import quorate
+from dqlite_testing import Node, default_program
 
-ROOT = Path(__file__).resolve().parents[2]
-PROGRAM = os.environ.get("QUORATE_PROGRAM", str(ROOT / "target/debug/quorate"))
+PROGRAM = default_program()
 # How long anything may take, in seconds.
 DEADLINE = 60
 # Writes to several databases share a write to the log.
@@ -41,7 +40,7 @@ class Nodes:
     """Nodes by the numbers of their disks. They are killed at the end of the block."""
 
     def __init__(self) -> None:
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.processes: dict[int, Node] = {}
         self.addresses: dict[int, str] = {}
 
     def __enter__(self) -> Nodes:
@@ -52,11 +51,11 @@ class Nodes:
             self.end(number, signal.SIGKILL)
 
     def launch(self, number: int, options: Sequence[str]) -> None:
-        address, directory = (options[options.index(name) + 1] for name in ("--address", "--dir"))
+        """Start a node, whose options begin with `--address` and `--dir`."""
+        _, address, _, directory, *arguments = options
         # Other processes reach a node without a port through its directory.
         self.addresses[number] = f"./{directory}" if address.startswith("@") else address
-        with open(f"output{number}", "wb") as output:
-            self.processes[number] = subprocess.Popen([PROGRAM, "node", *options], stdout=output, stderr=output)
+        self.processes[number] = Node(address, Path(directory), Path(f"output{number}"), arguments=arguments)
 
     def end(self, number: int, how: signal.Signals) -> None:
         process = self.processes.pop(number)
@@ -64,7 +63,7 @@ class Nodes:
         process.wait(DEADLINE)
 
     def output(self, number: int) -> str:
-        return Path(f"output{number}").read_text()
+        return self.processes[number].output()
 
     def wait_for(self, what: str, condition: Callable[[], T | None]) -> T:
         """Return the first result that is not None. An error of the driver counts as None."""
@@ -80,7 +79,7 @@ class Nodes:
         raise Failure(f"waited in vain for {what}: {last}{said}")
 
     def wait_until_ready(self) -> None:
-        self.wait_for("ready nodes", lambda: all("ready id=" in self.output(number) for number in self.processes) or None)
+        self.wait_for("ready nodes", lambda: all(node.has_started() for node in self.processes.values()) or None)
 
     def pool(self, database: str) -> quorate.Pool:
         addresses = ",".join(self.addresses[number] for number in self.processes)

@@ -23,7 +23,7 @@ import probe
 import quorate
 from checker import Checker, Found, calls
 from cluster import loopback
-from dqlite_nodes import ROOT, DqliteNodes
+from dqlite_testing import ROOT, DqliteNodes
 from processes import DEADLINE, wait_for
 from servers import ACCOUNTS, AMOUNT, TABLES, fillings
 
@@ -49,7 +49,7 @@ class Nodes(DqliteNodes):
     """Three voters that manage their roles, each of its own build."""
 
     def __init__(self, directory: Path, build: Build) -> None:
-        super().__init__(directory, loopback(), 3)
+        super().__init__(directory, loopback(), 3, arguments=NODE_OPTIONS)
         self.builds = [build] * self.count
 
     def __str__(self) -> str:
@@ -59,14 +59,18 @@ class Nodes(DqliteNodes):
     def url(self) -> str:
         return f"dqlite://{','.join(self.addresses())}/{probe.DATABASE}?timeout={TIMEOUT}s&acquire_timeout=0"
 
-    def launch(self, index: int) -> None:
-        folder = self.builds[index].folder
-        command = [folder / "quorate", "node", "--die-with-parent", "--address", self.address(index), *NODE_OPTIONS]
-        command += ["--dir", self.directory / str(index)] + ["--join", self.address(0)] * (index > 0)
+    def node_id(self, index: int) -> None:
+        return None
+
+    def joins(self, index: int) -> list[str]:
+        return [self.address(0)] * (index > 0)
+
+    def program_of(self, index: int) -> Path:
+        return self.builds[index].folder / "quorate"
+
+    def prefix(self, index: int) -> list[str]:
         # A node that found no engine would run on the system's libdqlite.
-        environment = dict(os.environ, QUORATE_LIBDQLITE=str(folder / "engine/libdqlite.so.0"))
-        with open(self.directory / f"{index}.log", "ab") as log:
-            self.processes[index] = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=log)
+        return ["env", f"QUORATE_LIBDQLITE={self.builds[index].folder}/engine/libdqlite.so.0"]
 
     def stop(self, index: int) -> None:
         process = self.running(index)
@@ -95,11 +99,11 @@ class Nodes(DqliteNodes):
 
     def segment_bounds(self, index: int) -> list[int]:
         """Return the first and the last index of each closed segment of a node's log. A clean stop closes all."""
-        return [int(bound) for file in (self.directory / str(index)).glob("0*-0*") for bound in file.name.split("-")]
+        return [int(bound) for file in self.folder(index).glob("0*-0*") for bound in file.name.split("-")]
 
     def needs_snapshot(self, index: int) -> bool:
         """Report whether the others have dropped the entry that a stopped node needs next."""
-        snapshots = [int(file.name.split("-")[2]) for file in (self.directory / str(index)).glob("snapshot-*.meta")]
+        snapshots = [int(file.name.split("-")[2]) for file in self.folder(index).glob("snapshot-*.meta")]
         needed = max(self.segment_bounds(index) + snapshots) + 1
         return all(min(self.segment_bounds(other), default=0) > needed for other in range(self.count) if other != index)
 

@@ -89,7 +89,7 @@ def crowd(nodes: Nodes, _: Contents, random: Random) -> None:
             for _row in range(30):
                 pool.exec("REPLACE INTO t (rowid, a) VALUES (1, randomblob(1000000))", timeout=5)
     with contextlib.suppress(subprocess.TimeoutExpired):
-        if nodes.processes[index].wait(2) > 0 and "open files" in nodes.last_words(index):
+        if nodes.processes[index].wait(2) > 0 and "open files" in nodes.processes[index].last_words():
             nodes.stop(index)
             nodes.start(index)
 

@@ -6,17 +6,20 @@ import contextlib
 import json
 import os
 import re
-import select
 import signal
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "bindings/testing"))
+
 import quorate
+from dqlite_testing import Node, NotReady, default_program
 from network import Network
 
-PROGRAM = os.environ.get("QUORATE_PROGRAM", str(Path(__file__).resolve().parents[3] / "target/debug/quorate"))
+PROGRAM = default_program()
 
 
 class Violation(Exception):
@@ -46,7 +49,7 @@ class Nodes:
         self.addresses = [f"{self.network.host(index)}:{self.port}" for index in self.all]
         self.options: list[list[str]] = [[] for _ in self.all]
         self.prefix: list[str] = []
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.processes: dict[int, Node] = {}
         # Seconds until a write, and until all have caught up.
         self.write_limit, self.catch_up_limit = 15.0, 25.0
         self.written = 0
@@ -58,18 +61,20 @@ class Nodes:
         return quorate.Pool(self.url(database), timeout=self.catch_up_limit, acquire_timeout=self.catch_up_limit)
 
     def start(self, index: int, joins: bool = True) -> None:
-        command = [PROGRAM, "node", "--die-with-parent", "--address", self.addresses[index], "--dir", f"{self.folder}/{index}"]
-        command += self.options[index] + ["--join", ",".join(self.addresses)] * joins
-        with open(self.folder / f"{index}.log", "ab") as log:
-            self.processes[index] = subprocess.Popen(
-                self.network.prefix(index) + self.prefix + command, stdout=subprocess.PIPE, stderr=log
-            )
+        self.processes[index] = Node(
+            self.addresses[index],
+            self.folder / str(index),
+            self.folder / f"{index}.log",
+            join=self.addresses * joins,
+            arguments=self.options[index],
+            prefix=self.network.prefix(index) + self.prefix,
+        )
 
     def await_ready(self, index: int) -> None:
-        output = self.processes[index].stdout
-        assert output is not None
-        if not select.select([output], [], [], self.catch_up_limit)[0] or not output.readline().startswith(b"ready"):
-            raise Violation(f"a node is not ready: {self.last_words(index)}")
+        try:
+            self.processes[index].wait_until_ready(self.catch_up_limit)
+        except NotReady:
+            raise Violation(f"a node is not ready: {self.processes[index].last_words()}") from None
 
     def found(self) -> None:
         for index in self.all:
@@ -80,10 +85,7 @@ class Nodes:
         for index in indices:
             self.processes[index].send_signal(how)
         for index in indices:
-            self.processes.pop(index).communicate()
-
-    def last_words(self, index: int) -> str:
-        return "".join((self.folder / f"{index}.log").read_text(errors="replace").splitlines()[-1:])
+            self.processes.pop(index).wait()
 
     def leader(self) -> int:
         with quorate.Cluster(self.url("probe"), timeout=self.write_limit) as cluster:
@@ -101,9 +103,9 @@ class Nodes:
         return int(json.loads(shown)[0]["stats64"]["tx"]["bytes"])
 
     def assert_running(self) -> None:
-        for index, process in self.processes.items():
+        for process in self.processes.values():
             if process.poll() is not None:
-                raise Violation(f"a node has ended with status {process.returncode}: {self.last_words(index)}")
+                raise Violation(f"a node has ended with status {process.returncode}: {process.last_words()}")
 
     def await_write(self) -> float:
         """Return the seconds until a new client has written, and has found all earlier writes."""

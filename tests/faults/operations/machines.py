@@ -15,8 +15,10 @@ from typing import NamedTuple
 import probe
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
+sys.path.append(str(Path(__file__).resolve().parents[3] / "bindings/testing"))
 
 from commits import MONITOR_PORT, Commits
+from dqlite_testing import Node
 from network import Network, run
 
 # How long anything that has to happen may take, in seconds. A run that passes never waits for that long.
@@ -48,10 +50,9 @@ class Machine:
         self.disk = folder / f"disk{index + 1}"
         self.directory = self.disk / "data"
         self.log = folder / f"node{index + 1}.log"
-        self.log.touch()
-        # Where the output of the last start begins.
-        self.log_start = 0
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Node | None = None
+        # Unlike `process`, it stays when the operator stops the node.
+        self.last_started: Node | None = None
         self.disk.mkdir()
         run("mount", "-t", "tmpfs", "-o", f"size={DISK}", "tmpfs", self.disk)
 
@@ -63,13 +64,13 @@ class Machine:
 
     def output(self) -> str:
         """Return what the node has printed since its last start."""
-        return self.log.read_bytes()[self.log_start :].decode(errors="replace")
+        return self.last_started.output() if self.last_started else ""
 
     def last_words(self) -> str:
-        return self.output().strip().rpartition("\n")[2]
+        return self.last_started.last_words() if self.last_started else ""
 
     def is_ready(self) -> bool:
-        return self.runs() and "ready id=" in self.output()
+        return self.process is not None and self.runs() and self.process.has_started()
 
     def empty(self) -> None:
         if self.directory.exists():
@@ -136,14 +137,18 @@ class Cluster:
         assert not machine.runs()
         join = self.others(machine) if join is None else join
         self.note(f"starts {machine}{'' if join else ' without --join'}")
-        command = [*self.network.prefix(machine.index), str(self.build.program), "node", "--die-with-parent", *self.options]
-        command += ["--address", machine.address, "--dir", str(machine.directory)]
-        command += ["--join", ",".join(other.address for other in join)] if join else []
-        command += ["--monitor", f"{self.network.host(machine.index)}:{MONITOR_PORT}"] * self.build.shares_commits
+        monitor = ["--monitor", f"{self.network.host(machine.index)}:{MONITOR_PORT}"] * self.build.shares_commits
         with machine.log.open("a") as log:
-            print(f"--- started at {time.monotonic() - self.began:.1f}", file=log, flush=True)
-            machine.log_start = log.tell()
-            machine.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            print(f"--- started at {time.monotonic() - self.began:.1f}", file=log)
+        machine.process = machine.last_started = Node(
+            machine.address,
+            machine.directory,
+            machine.log,
+            join=[other.address for other in join],
+            arguments=self.options + monitor,
+            program=self.build.program,
+            prefix=self.network.prefix(machine.index),
+        )
 
     def stop(self, machine: Machine, gently: bool = False) -> None:
         process, machine.process = machine.process, None

@@ -1,21 +1,21 @@
-"""Asks one node what it knows and has, without the driver. The messages are those of dqlite's `src/protocol.h`."""
+"""Asks one node what it knows and has, without the driver."""
 
 from __future__ import annotations
 
 import hashlib
-import socket
 import sqlite3
-import struct
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "bindings/testing"))
+
+from dqlite_testing.wire import Client, ask_once
+
 DATABASE = "app"
-# The types of requests, and of their responses.
-LEADER, DUMP, CLUSTER = (0, 1), (15, 9), (16, 3)
-ROLES = ["voter", "stand-by", "spare"]
 # The time for which a node may be silent, in seconds.
 SILENCE = 3.0
 
@@ -47,60 +47,25 @@ class Copy(NamedTuple):
         return self.flaw or f"{len(self.debits)} writes, mark {self.mark}, digest {self.digest[:8]}"
 
 
-class Body:
-    """The unread part of a response."""
-
-    def __init__(self, data: bytes) -> None:
-        self.data, self.place = data, 0
-
-    def take(self, count: int) -> bytes:
-        self.place += count
-        return self.data[self.place - count : self.place]
-
-    def number(self) -> int:
-        return int.from_bytes(self.take(8), "little")
-
-    def text(self) -> str:
-        length = self.data.index(0, self.place) - self.place
-        return self.take(length // 8 * 8 + 8)[:length].decode(errors="replace")
-
-
-def ask(address: str, types: tuple[int, int], request: bytes) -> Body | None:
-    """Return the response, or None if the node gives none or refuses."""
-    host, port = address.split(":")
-    try:
-        with socket.create_connection((host, int(port)), SILENCE) as connection, connection.makefile("rb") as responses:
-            connection.sendall(struct.pack("<QIBBH", 1, len(request) // 8, types[0], 0, 0) + request)
-            words, kind = struct.unpack("<IB3x", responses.read(8))
-            body = responses.read(8 * words)
-    except (OSError, struct.error):
-        return None
-    return Body(body) if kind == types[1] and len(body) == 8 * words else None
-
-
 def leads(address: str) -> bool:
-    body = ask(address, LEADER, bytes(8))
-    return body is not None and body.number() != 0 and body.text() == address
+    return ask_once(address, SILENCE, lambda client: client.leader().address) == address
 
 
 def roles(address: str) -> dict[str, str]:
     """Return the role of each member that a node knows, by its address."""
-    body = ask(address, CLUSTER, struct.pack("<Q", 1))
-    members = [(body.number(), body.text(), body.number()) for _ in range(body.number())] if body else []
-    return {member: ROLES[role] for _, member, role in members}
+    return ask_once(address, SILENCE, Client.roles) or {}
 
 
 @contextmanager
 def dumped(address: str) -> Iterator[Path | None]:
     """Yield a temporary file with a node's copy, or None if the node sends none."""
-    body = ask(address, DUMP, DATABASE.encode().ljust(8, b"\0"))
-    if body is None:
+    files = ask_once(address, SILENCE, lambda client: client.dump(DATABASE))
+    if files is None:
         yield None
         return
     with tempfile.TemporaryDirectory() as folder:
-        for _ in range(body.number()):
-            name = Path(body.text()).name
-            Path(folder, name).write_bytes(body.take(body.number()))
+        for name, content in files.items():
+            Path(folder, Path(name).name).write_bytes(content)
         yield Path(folder, DATABASE)
 
 

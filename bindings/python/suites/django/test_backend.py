@@ -15,12 +15,13 @@ import pytest
 from clusters import Cluster
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DatabaseError, IntegrityError, NotSupportedError, OperationalError, connections, transaction
+from dqlite_testing import wire
 
 import quorate
 
 _names = itertools.count()
 # The end of the header of OPEN (engine/src/extensions.h).
-NATIVE_OPEN, PLAIN_OPEN = b"\x03\x00\x31\x4e", b"\x03\x00\x00\x00"
+NATIVE_OPEN, PLAIN_OPEN = (wire.header(0, wire.OPEN, extra=extra)[4:] for extra in (wire.OPENS_NATIVE, 0))
 ENDLESS = "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c"
 
 
