@@ -29,7 +29,6 @@ def files_with(pattern: re.Pattern[str]) -> set[str]:
 
 def test_no_other_file_starts_a_node() -> None:
     assert files_with(STARTS_NODE) == {
-        "bindings/python/tests/test_cluster.py",
         # The program that `Node` runs for unchanged dqlite.
         "tests/upstream/node.py",
         # An application of go-dqlite, which has a command line of its own.

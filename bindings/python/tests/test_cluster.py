@@ -8,7 +8,6 @@ import os
 import pickle
 import socket
 import sqlite3
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -16,6 +15,7 @@ from pathlib import Path
 
 import pytest
 import quorate
+from dqlite_testing import Node
 from quorate import NodeRole
 from quorate._owner import DumpHandle, Handle, NodesHandle
 
@@ -45,16 +45,9 @@ def addresses(servers: clusters.Cluster) -> list[str]:
 def fourth(addresses: list[str], tmp_path: Path) -> Iterator[str]:
     """The address of a node with the id 4 that belongs to no cluster yet."""
     address = f"{addresses[0].rpartition(':')[0]}:9004"
-    program = os.environ.get("QUORATE_PROGRAM", clusters.ROOT / "target/debug/quorate")
-    command: list[str | Path] = [program, "node", "--die-with-parent", "--id", "4", "--address", address]
-    command += ["--dir", tmp_path, "--failure-domain", "7"]
-    node = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
-    assert node.stdout is not None
-    assert node.stdout.readline().startswith("ready ")
-    yield address
-    node.kill()
-    node.wait(30)
-    node.stdout.close()
+    with Node(address, tmp_path / "fourth", tmp_path / "fourth.log", node_id=4, arguments=["--failure-domain", "7"]) as node:
+        node.wait_until_ready()
+        yield address
 
 
 @pytest.fixture
