@@ -163,7 +163,8 @@ c-test: ffi-test
 # Where the sources of the engine come from, and the tools of the tests.
 test-sources:
 	@scripts/install-deps.sh python
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/builds/test_changes.py tests/stages
+	$(DEBUG_BUILD)
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/builds/test_changes.py tests/stages bindings/testing
 
 # The crate, the sdist and a git address, each in a program outside the checkout, and a second build of the engine.
 test-installs: engine
