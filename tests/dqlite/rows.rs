@@ -116,7 +116,7 @@ fn rows_dropped_at_any_stage_leave_the_connection_in_sync() {
 }
 
 #[test]
-fn many_unread_rows_close_the_connection_except_in_a_transaction() {
+fn timed_many_unread_rows_close_the_connection_except_in_a_transaction() {
     let _shared = MEMORY.read();
     // The engine stops the query instead.
     let db = TestDatabase::unpatched("pool_max_conns=1");
