@@ -128,7 +128,11 @@ static void cancels_thread(void)
     on_thread(1 << 20, &pool);
 }
 
-static void has_small_stack(void) { on_thread(64 << 10, NULL); }
+/* For the optimised library. Without optimisation, frames are several times as large. */
+#ifndef STACK_KIB
+#define STACK_KIB 64
+#endif
+static void has_small_stack(void) { on_thread(STACK_KIB << 10, NULL); }
 
 /* A restriction is for the next start of the node. */
 static void limits_descriptors(void)

@@ -5,7 +5,7 @@
 #
 #     run.sh [--uninstalled] [plain|asan|valgrind|threads|compile]...      all of them where none is named
 #
-# With --uninstalled, the library is the one that pkg-config and the loader find already.
+# With --uninstalled, the library is the unoptimised one, which pkg-config and the loader find already.
 set -eu
 
 cd "$(dirname "$0")/.."
@@ -45,6 +45,7 @@ if $is_installed; then
     sh scripts/check-symbols.sh "$QUORATE_PREFIX/lib"
 fi
 cflags="$(pkg-config --cflags quorate) -Wall -Wextra -Wpedantic -Werror -g -O1 -Iffi-tests -I$work"
+$is_installed || cflags="$cflags -DSTACK_KIB=256"
 libs="$(pkg-config --libs quorate) -lpthread -ldl"
 : "${CC:=cc}" "${CXX:=c++}"
 
