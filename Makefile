@@ -52,9 +52,10 @@ lint:
 	scripts/check-links.sh
 	PATH="$$PATH:$(CURDIR)/target/cargo-deny/bin" cargo-deny check licenses bans sources
 
+# With the Go of the other checks, whose standard library is compiled already.
 check-workflows:
 	@scripts/install-deps.sh workflows
-	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+	GOTOOLCHAIN=go1.27.5+auto go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
 
 check-toolchains:
 	@scripts/install-deps.sh check

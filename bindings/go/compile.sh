@@ -7,7 +7,6 @@ compile() {
     go list -export -deps -test "$@" >/dev/null
 }
 
-(cd libraries && compile ./bun ./crdb ./gorm ./sqlx)
 # As in test.sh.
 export GOTOOLCHAIN=go1.27.5+auto
 for module in . replace/* otelquorate compat; do

@@ -160,11 +160,17 @@ bystanders soak: engine
 
 c-test: ffi-test
 
-# Where the sources of the engine come from, and the tools of the tests.
+# Where the sources of the engine come from, and what is refused.
 test-sources:
 	@scripts/install-deps.sh python
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/builds/test_changes.py
+
+# The runner of stages, the two levels, and the nodes of Python's tests.
+.PHONY: test-tools
+test-tools:
+	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/builds/test_sources.py tests/builds/test_changes.py tests/stages bindings/testing
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/stages bindings/testing
 
 # The crate, the sdist and a git address, each in a program outside the checkout, and a second build of the engine.
 test-installs: engine

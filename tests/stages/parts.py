@@ -80,6 +80,7 @@ PARTS = {
         ]
     ),
     "online": Part(ONLINE),
+    "builds": Part([*BASE, test("builds", f"{MAKE} test-sources")]),
     "installs": targets("test-installs"),
     "interfaces": targets("check-released"),
     "released-bindings": targets("test-released LANGUAGES='c python go'"),

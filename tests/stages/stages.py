@@ -120,7 +120,7 @@ REST = [
     *rust_stages(PROGRAMS["later-programs"]),
     rust_tests("rust-later", Kind.TEST, BUILT_BY, selection.is_later),
     test("manual", f"{MAKE} manual-test picodata-recordings", "runners"),
-    test("builds", f"{MAKE} test-sources", "later-programs", "python-tools"),
+    test("tools", f"{MAKE} test-tools", "later-programs", "python-tools"),
     test("rust-documentation", "cargo test --all-features --doc", "lint"),
     alone("go-alone", f"{GO} GO_RUN='TestTimed.*'", "go-compile"),
     alone("python-alone", f"{MAKE} python-own MARKED=timed", "python-tools"),
