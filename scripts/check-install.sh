@@ -48,6 +48,10 @@ flags=$(PKG_CONFIG_PATH=$installed/lib64/pkgconfig pkg-config --libs quorate)
     exit 1
 }
 
+DESTDIR=$work.build PREFIX='/a b' LIBDIR='/a b/lib' sh scripts/install.sh
+PKG_CONFIG_PATH="$work.build/a b/lib/pkgconfig" pkg-config --cflags quorate | xargs printf '%s\n' | grep -x -e '-I/a b/include'
+rm -r "$work.build"
+
 # CMake finds both libraries, also where DESTDIR has moved them, and refuses a version that is not there.
 configure() {
     cmake -S ffi-tests/cmake -B "$work.build" -Dquorate_DIR="$installed/lib64/cmake/quorate" -DWANTED="$1" >"$work.log" 2>&1

@@ -37,10 +37,12 @@ filled=$(mktemp)
 trap 'rm -f "$filled"' EXIT
 for place in pkgconfig/quorate.pc pkgconfig/quorate-static.pc cmake/quorate/quorate-config.cmake \
     cmake/quorate/quorate-config-version.cmake; do
+    # pkg-config splits its flags at each space that has no backslash.
+    case $place in *.pc) spaces='/^[a-z]*=/s/ /\\ /g' ;; *) spaces= ;; esac
     # The templates for pkg-config are Linux's.
     sed -e "s|@PREFIX@|$prefix|" -e "s|@LIBDIR@|$libdir|" -e "s|@VERSION@|$version|" -e "s|@FILE@|$file|" -e "s|@SYSTEM@|$system|" \
         -e "s|-L\${libdir} -l:libquorate.a|$static|" -e "s|-lutil.*-lc\$|$system|" -e "s|-lquorate\$|&$search|" \
-        "scripts/${place##*/}.in" >"$filled"
+        -e "$spaces" "scripts/${place##*/}.in" >"$filled"
     put 644 "$filled" "$libraries/$place"
 done
 
