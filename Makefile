@@ -37,7 +37,7 @@ help:
 
 # `cargo run` takes no example beside a program, and so would build anew.
 demo:
-	@echo "compiling the engine and the CLI, which first takes about four minutes on two cores; make test uses the same build" >&2
+	@echo "compiling the engine and the CLI, which first takes about five minutes on two cores; make test uses the same build" >&2
 	@$(DEBUG_BUILD)
 	@scripts/install-deps.sh demo
 	@"$$($(DEBUG_CARGO) --quiet --message-format json | sed -n 's|.*"executable":"\([^"]*/quorate\)".*|\1|p')" demo

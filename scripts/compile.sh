@@ -9,7 +9,8 @@ set -eu
 cd "$(dirname "$0")/.."
 
 if [ "$1" = release ]; then
-    echo "compiling the libraries and the CLI, which first takes about six minutes on two cores" >&2
+    [ -e "${CARGO_TARGET_DIR:-target}/release/quorate" ] ||
+        echo "compiling the libraries and the CLI, which takes about eight minutes on two cores" >&2
     exec cargo build --release --lib --bin quorate
 fi
 

@@ -22,12 +22,18 @@ test test-all test-rest:
 test-online:
 	@$(RUN_STAGES) online
 
+# Stops make if its command line has another variable than these. A misspelt PARTS would start hours of work.
+only-variables = $(foreach name,$(filter-out $(1),$(.VARIABLES)),$(if $(findstring command line,$(origin $(name))), \
+	$(error make $@ does not take $(name); it takes $(or $(1),no variable))))
+
 .PHONY: release-check release-status
 release-check test-nightly:
-	@python3 tests/stages/release_check.py $(PARTS) $(SKIPS:%=--skips %) $(if $(filter test-nightly,$@),--all) \
+	@$(call only-variables,PARTS SEED SKIPS)
+	@python3 tests/stages/release_check.py $$PARTS $(SKIPS:%=--skips %) $(if $(filter test-nightly,$@),--all) \
 		$(if $(filter-out file,$(origin SEED)),--seed='$(SEED)')
 
 release-status:
+	@$(call only-variables,)
 	@python3 tests/stages/release_check.py --status
 
 test-programs:

@@ -78,3 +78,9 @@ def test_a_variable_that_narrows_a_target_is_refused(check):
 def test_a_skip_can_be_excused_and_a_failure_cannot(check):
     skip = 'echo "NOT RUN: a test: its reason" >>"$QUORATE_TEST_REPORT"'
     assert check("--skips", "print", one=skip, two="exit 1")[::2] == (1, "two")
+
+
+@pytest.mark.parametrize(("variable", "status"), [("PARTS", 0), ("PART", 2), ("ONLY", 2)])
+def test_make_refuses_a_misspelt_variable(variable, status):
+    command = ["make", "--dry-run", "release-check", f"{variable}=faults"]
+    assert subprocess.run(command, cwd=Path(__file__).parents[2], env={"PATH": os.environ["PATH"]}).returncode == status
