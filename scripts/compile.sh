@@ -20,7 +20,7 @@ built=${target%%.*}/dist
 compile() {
     "cargo${target:+-zigbuild}" rustc --profile dist ${target:+--target "$target"} "$@"
 }
-echo "compiling with LTO${target:+ for $target}, which first takes about twenty minutes on two cores" >&2
+echo "compiling with LTO${target:+ for $target}, which first takes about half an hour on two cores" >&2
 types=cdylib,staticlib
 case $target in
 *-musl) types=staticlib ;;
