@@ -359,7 +359,9 @@ def test_ctrl_c_in_a_function_that_dials_ends_the_call() -> None:
         import os, quorate, sys, time
         def dial(address, timeout):
             print("dials", flush=True)
-            time.sleep(60)
+            # CPython sleeps through a signal that arrives just before its system call.
+            while True:
+                time.sleep(0.05)
         try:
             quorate.Cluster(sys.argv[1], dial=dial).leader(timeout=60)
         except KeyboardInterrupt:
