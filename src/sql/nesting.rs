@@ -114,6 +114,14 @@ mod tests {
             ("BEGIN; COMMIT AND CHAIN", true),
             ("BEGIN; PREPARE TRANSACTION 'a'", false),
             ("BEGIN; ABORT", false),
+            (
+                "BEGIN; CREATE FUNCTION f(begin int) RETURNS int RETURN begin; COMMIT",
+                false,
+            ),
+            (
+                "BEGIN; CREATE PROCEDURE begin() BEGIN ATOMIC SELECT begin FROM t; END; COMMIT",
+                false,
+            ),
             ("DO $$ BEGIN END $$", false),
         ] {
             let found = leaves_open([sql].into_iter(), Dialect::Postgres);

@@ -102,6 +102,8 @@ struct Routine {
     parentheses: usize,
     /// The number of open BEGINs and of open CASEs within them, since END closes both.
     blocks: usize,
+    /// Without ATOMIC, BEGIN is a name, which psql gets wrong.
+    follows_begin: bool,
 }
 
 /// How much of CREATE \[OR REPLACE\] FUNCTION | PROCEDURE has been read.
@@ -123,6 +125,7 @@ impl Boundary {
                 header: Header::Start,
                 parentheses: 0,
                 blocks: 0,
+                follows_begin: false,
             }),
         }
     }
@@ -168,13 +171,15 @@ impl SqliteState {
 
 impl Routine {
     fn is_end(&mut self, token: Token, sql: &str) -> bool {
+        let is_begin = self.header == Header::Routine && token.is_word(sql, "begin");
+        let follows_begin = std::mem::replace(&mut self.follows_begin, is_begin);
         match token.kind {
             TokenKind::Semicolon => return self.parentheses == 0 && self.blocks == 0,
             TokenKind::Open => self.parentheses += 1,
             TokenKind::Close => self.parentheses = self.parentheses.saturating_sub(1),
             TokenKind::Word => match self.header {
                 Header::Other => {}
-                Header::Routine => self.block_word(token, sql),
+                Header::Routine => self.block_word(token, sql, follows_begin),
                 header => self.header = header.after(token, sql),
             },
             _ if self.header == Header::Start => self.header = Header::Other,
@@ -183,11 +188,15 @@ impl Routine {
         false
     }
 
-    fn block_word(&mut self, token: Token, sql: &str) {
+    fn block_word(&mut self, token: Token, sql: &str, follows_begin: bool) {
         if self.parentheses > 0 {
             return;
         }
-        if token.is_word(sql, "begin") || (self.blocks > 0 && token.is_word(sql, "case")) {
+        let opens = match self.blocks {
+            0 => follows_begin && token.is_word(sql, "atomic"),
+            _ => token.is_word(sql, "case"),
+        };
+        if opens {
             self.blocks += 1;
         } else if token.is_word(sql, "end") {
             self.blocks = self.blocks.saturating_sub(1);

@@ -323,15 +323,13 @@ fn a_text_that_is_not_utf8_is_shown_as_its_bytes() {
 }
 
 #[test]
-fn a_mistyped_data_directory_starts_no_node_in_the_folder_around_it() {
+fn a_database_that_looks_like_a_data_directory_beside_it_gets_a_warning() {
     let folder = TempDir::new();
     let url = |rest| format!("dqlite://{}/{rest}", folder.path().display());
     run(&[&url("shop.db/main"), "create table t (a)"]).good();
     let ended = run(&[&url("shpo.db"), "select 1"]);
-    assert_eq!(ended.status.code(), Some(2), "{ended:?}");
+    assert_eq!(ended.status.code(), Some(0), "{ended:?}");
     assert!(ended.err.contains(&url("shop.db/main")), "{ended:?}");
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
-    // Other names are databases of the folder, and then so is that one.
     for name in ["app", "shpo.db"] {
         run(&[&url(name), "create table t (a)"]).good();
     }

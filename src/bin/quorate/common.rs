@@ -179,31 +179,24 @@ pub(crate) fn check_directory_exists(config: &Config) -> quorate::Result<()> {
     })
 }
 
-/// Fails if the name of the database looks like that of a data directory beside it, as `shpo.db` does beside `shop.db`. To open it
-/// would start a node in the folder around them.
-pub(crate) fn check_not_mistyped(config: &Config) -> Result<(), Stop> {
+/// Returns a warning if the name of the database looks like that of a data directory beside it, as `shpo.db` does beside `shop.db`.
+/// To open it starts a node in the folder around them.
+pub(crate) fn warning_of_similar_name(config: &Config) -> Option<String> {
     let is_data_directory = |path: &Path| node::check_directory(path).is_ok();
-    let Some(folder) = config.directory().filter(|one| !is_data_directory(one)) else {
-        return Ok(());
-    };
+    let folder = config.directory().filter(|one| !is_data_directory(one))?;
     let whole = folder.join(config.name());
     // The library judges a path that exists, and a folder that cannot be read.
-    let (Some(extension), false, Ok(entries)) =
-        (whole.extension(), whole.exists(), folder.read_dir())
-    else {
-        return Ok(());
-    };
+    let extension = whole.extension().filter(|_| !whole.exists())?;
+    let entries = folder.read_dir().ok()?;
     let paths = entries.flatten().map(|entry| entry.path());
     let similar =
         paths.filter(|path| path.extension() == Some(extension) && is_data_directory(path));
-    similar.min().map_or(Ok(()), |similar| {
-        Err(Stop::Usage(format!(
-            "there is no data directory {0}, but there is {1}: open that as dqlite://{1}/main, or create a new one as \
-             dqlite://{0}/main",
-            whole.display(),
-            similar.display()
-        )))
-    })
+    Some(format!(
+        "warning: {0} is a new database, whose data directory is {1}; if you mean {2}, open dqlite://{2}/main",
+        config.name(),
+        folder.display(),
+        similar.min()?.display()
+    ))
 }
 
 /// Creates a directory for temporary files that no other user can read, and returns its path.

@@ -23,7 +23,7 @@ use std::io::{self, IsTerminal};
 use clap::{ArgMatches, Args, ValueHint};
 
 use crate::arguments::bad_value;
-use crate::common::{Stop, check_not_mistyped, config, is_connection_string};
+use crate::common::{Stop, config, is_connection_string, tell, warning_of_similar_name};
 use output::Format;
 use script::Source;
 use shell::Shell;
@@ -131,7 +131,9 @@ pub(crate) fn run(options: Options, matches: &ArgMatches) -> Result<(), Stop> {
         true => Format::Table,
         false => Format::Csv,
     });
-    check_not_mistyped(&config)?;
+    if let Some(warning) = warning_of_similar_name(&config) {
+        tell(&format!("quorate: {warning}"));
+    }
     let mut shell = Shell::open(config, format, !options.no_header)?;
     shell.keep_going = options.keep_going;
     if sources.is_empty() {

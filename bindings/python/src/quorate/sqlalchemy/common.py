@@ -69,9 +69,9 @@ class OverQuorate:
         return [connection_string(url, self.driver)], {"placeholders": "question"} if overrides else {}
 
 
-def underlying(kind: Any, dialect: Dialect) -> Any:
+def underlying(kind: Any, dialect: Dialect | None) -> Any:
     """Return the dialect's own type behind variants and any number of decorators."""
-    kind = kind.dialect_impl(dialect)
+    kind = kind if dialect is None else kind.dialect_impl(dialect)
     while isinstance(kind, TypeDecorator):
         kind = kind.impl_instance
     return kind

@@ -23,7 +23,7 @@ class Number(enum.IntEnum):
     DECIMAL = 3
 
 
-def number_of(element: Any, dialect: Any) -> Number | None:
+def number_of(element: Any, dialect: Any = None) -> Number | None:
     """Return the type of an expression, or None if it is not known to be a number."""
     element = _bare(element)
     if isinstance(element, Function) and element.name.lower() in ("abs", "sum", "avg"):
@@ -44,7 +44,7 @@ def _bare(element: Any) -> Any:
     return element
 
 
-def fractions_beside_integers(binary: Any, dialect: Any) -> list[Any]:
+def fractions_beside_integers(binary: Any, dialect: Any = None) -> list[Any]:
     """Return the parameters of an operator that may have a fraction, while the server would take them for integers
     like the other operand."""
     found = []
@@ -59,7 +59,7 @@ def fractions_beside_integers(binary: Any, dialect: Any) -> list[Any]:
     return found
 
 
-def of_branches(branches: Iterable[Any], dialect: Any) -> tuple[dict[str, Number | None], Number | None]:
+def of_branches(branches: Iterable[Any], dialect: Any = None) -> tuple[dict[str, Number | None], Number | None]:
     """For the results of a COALESCE or a CASE, return the cast of each parameter that is a number, and that of the whole.
 
     The server takes the type of one branch for that of the result. A value of another branch then fails, or loses its
