@@ -7,6 +7,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -35,6 +36,9 @@ type Pool struct {
 	reporting reporting
 	// isAsStored reports whether convert_types is off.
 	isAsStored bool
+	isAs03     bool
+	// hasLostTransaction is set from LoseTransaction until TakeLostTransaction.
+	hasLostTransaction atomic.Bool
 	// rowsInFlight is the size of a batch of many rows.
 	rowsInFlight int
 	// endLogins ends the contexts of the pool's BeforeConnect function.
@@ -63,6 +67,10 @@ func OpenPool(config *Config) (*Pool, error) {
 	// Only dqlite has this option.
 	if converts, _, err := config.Get("convert_types"); err == nil {
 		p.isAsStored = converts == "off"
+	}
+	// A library before 0.5.0 lacks this one.
+	if release, _, err := config.Get("compatibility"); err == nil {
+		p.isAs03 = release == "0.3"
 	}
 	if p.reporting, err = config.reporting(); err != nil {
 		return nil, err

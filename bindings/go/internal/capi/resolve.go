@@ -71,7 +71,7 @@ func (c *Conn) resolveParams(ctx context.Context, sql string, args []value.Value
 				return nil, err
 			}
 		}
-		if resolved[i], err = args[i].ForType(number); err != nil {
+		if resolved[i], err = c.pool.forType(&args[i], number); err != nil {
 			return nil, err
 		}
 		resolved[i].Name = args[i].Name

@@ -69,6 +69,10 @@ type Rows struct {
 	closed bool
 	// guarded reports whether there is a finalizer, because removing one has a cost.
 	guarded bool
+	// These are for LookAhead.
+	ahead      []rowsAhead
+	verdicts   map[int]bool
+	hasSeenAll bool
 }
 
 // rowsMemory is the memory that the library fills with rows. It is reused for later ones.
@@ -265,34 +269,42 @@ func (r *Rows) fetch() bool {
 	r.row++
 	for r.row >= r.count {
 		r.row, r.count = 0, 0
+		if r.nextAhead() {
+			continue
+		}
 		r.memory.rows = 0
 		if r.done {
 			r.reached = true
 			return false
 		}
-		// The library checks its bounds only when it has to wait, which may not happen if the rows arrive faster than
-		// they are read.
-		if err := r.bounds.ctx.Err(); err != nil && r.taken <= smallResult {
-			fireIfCancelled(r.bounds.handle())
-		} else if err != nil {
-			r.err = endedReading(err)
-		}
-		if r.err == nil {
-			r.err = r.resume()
-		}
-		if r.err != nil {
-			r.closeHandle()
-			r.done, r.reached = true, true
-			r.finish()
-			return false
-		}
-		if r.wanted < mostRows {
-			r.wanted *= growth
-		}
-		r.take(C.qg_fetch(r.handle, r.memory, C.size_t(r.wanted)))
+		r.receive()
 	}
 	r.decoded = false
 	return true
+}
+
+// receive fills the memory, which has no rows, or ends the rows.
+func (r *Rows) receive() {
+	// The library checks its bounds only when it has to wait, which may not happen if the rows arrive faster than
+	// they are read.
+	if err := r.bounds.ctx.Err(); err != nil && r.taken <= smallResult {
+		fireIfCancelled(r.bounds.handle())
+	} else if err != nil {
+		r.err = endedReading(err)
+	}
+	if r.err == nil {
+		r.err = r.resume()
+	}
+	if r.err != nil {
+		r.closeHandle()
+		r.done = true
+		r.finish()
+		return
+	}
+	if r.wanted < mostRows {
+		r.wanted *= growth
+	}
+	r.take(C.qg_fetch(r.handle, r.memory, C.size_t(r.wanted)))
 }
 
 // resume receives more of rows that were set aside, if all others were read.
@@ -474,6 +486,10 @@ func (r *Rows) forget() {
 func (r *Rows) AfterRun(err error) error { return WithOutcome(err, r.outcome) }
 
 func (r *Rows) recycleMemory() {
+	for _, part := range r.ahead {
+		giveMemory(part.place)
+	}
+	r.ahead = nil
 	if r.memory != nil {
 		giveMemory(r.place)
 		r.memory, r.place, r.count = nil, nil, 0

@@ -40,6 +40,23 @@ func (c *Conn) CheckPoolCall(sql string) error {
 	return failed(unbounded, status, native)
 }
 
+const lostTransaction = "a statement has left a transaction open on a pool, which has rolled it back: " +
+	"begin with BeginTx, or hold one connection (Conn)"
+
+// LoseTransaction says that the open transaction ends with the connection, while the program may count on it.
+func (c *Conn) LoseTransaction() {
+	c.pool.hasLostTransaction.Store(true)
+	c.pool.warn(lostTransaction)
+}
+
+// TakeLostTransaction fails once after LoseTransaction of any connection of the pool, unless this one has a transaction of its own.
+func (c *Conn) TakeLostTransaction() error {
+	if lost := &c.pool.hasLostTransaction; lost.Load() && !c.InTransaction() && lost.Swap(false) {
+		return Errorf(KindMisuse, "%s", lostTransaction)
+	}
+	return nil
+}
+
 // RefuseWrites makes the open transaction read-only.
 func (c *Conn) RefuseWrites(ctx context.Context) error {
 	return c.call(ctx, func(b *bounds) error {

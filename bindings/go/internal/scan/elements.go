@@ -21,7 +21,22 @@ func withElements(list reflect.Value, usual value.Value) value.Value {
 			return test != nil && test(element)
 		})
 	}
-	return except(usual, applies, func(number uint32) (value.Value, error) { return listFor(list, number) })
+	each := except(usual, applies, func(number uint32) (value.Value, error) { return listFor(list, number, false) })
+	if anyElement(list, isLostInJSON) {
+		return each
+	}
+	var dropped reflect.Type
+	anyElement(list, func(kind reflect.Type) bool {
+		if (kind.Kind() == reflect.Struct || kind.Kind() == reflect.Map) && hasText(kind) && hasFields(kind) && !hasJSONTags(kind) {
+			dropped = kind
+		}
+		return dropped != nil
+	})
+	tookJSON := func(number uint32) bool {
+		element := elementFor(number)
+		return applies(number) && (dropped == nil || isTextual(element) || element == value.TypeBytea)
+	}
+	return formerly(each, usual, tookJSON, dropped)
 }
 
 // unsuited returns a test for the results of elementFor that the JSON of a type does not suit, or nil if it suits all.

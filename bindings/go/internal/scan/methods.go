@@ -41,7 +41,10 @@ func withOwnJSON(arg any, usual value.Value) value.Value {
 	if !defines {
 		return usual
 	}
-	return except(usual, isJSON, func(uint32) (value.Value, error) { return toJSON(arg) })
+	if usual.Kind == value.Text {
+		return except(usual, isJSON, func(uint32) (value.Value, error) { return toJSON(arg) })
+	}
+	return changed(usual, isJSON, func(uint32) (value.Value, error) { return toJSON(arg) })
 }
 
 // withXML lets a struct that has XML tags be XML for a parameter of that type, which would take its JSON as mere text.
@@ -131,7 +134,7 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 		}
 		return number < value.FirstOwnType || needsText || !isDocument
 	}
-	return except(usual, takesText, func(number uint32) (value.Value, error) {
+	text := except(usual, takesText, func(number uint32) (value.Value, error) {
 		pointer := pointerTo(v)
 		// The server parses the text of other types, and MarshalText is made for that.
 		if marshaler, ok := pointer.(encoding.TextMarshaler); ok && !isTextual(number) && number != value.TypeBytea {
@@ -142,7 +145,15 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 			return value.FromText(named.String()), nil
 		}
 		return value.FromText(pointer.(error).Error()), nil
-	}), nil
+	})
+	var dropped reflect.Type
+	if hasFields(kind) {
+		dropped = kind
+	}
+	tookJSON := func(number uint32) bool {
+		return !needsText && takesText(number) && (isTextual(number) || number == value.TypeBytea || number >= value.FirstOwnType)
+	}
+	return formerly(text, usual, tookJSON, dropped), nil
 }
 
 // hasJSONTags reports whether a struct, or the elements of a list or a map, have JSON tags.

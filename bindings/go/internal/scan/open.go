@@ -72,12 +72,13 @@ func fromList(v reflect.Value) (value.Value, error) {
 		return withElements(v, whole), err
 	}
 	whole.Kind = value.JSON
-	whole.ForType = func(number uint32) (value.Value, error) { return listFor(v, number) }
-	return whole, nil
+	whole.ForType = func(number uint32) (value.Value, error) { return listFor(v, number, false) }
+	former := value.Value{ForType: func(number uint32) (value.Value, error) { return listFor(v, number, true) }}
+	return formerly(whole, former, func(uint32) bool { return true }, nil), nil
 }
 
-// listFor returns a list in the form that a type needs.
-func listFor(v reflect.Value, number uint32) (value.Value, error) {
+// listFor returns a list in the form that a type needs. With asFormerly, its elements are those of release 0.3.
+func listFor(v reflect.Value, number uint32, asFormerly bool) (value.Value, error) {
 	if isTextual(number) && anyElement(v, isLostInJSON) {
 		return value.Value{}, errOpaque(v.Type())
 	}
@@ -85,7 +86,7 @@ func listFor(v reflect.Value, number uint32) (value.Value, error) {
 	if element == 0 {
 		return toJSON(v.Interface())
 	}
-	items, err := itemsOf(v, element, 1)
+	items, err := itemsOf(v, element, 1, asFormerly)
 	if err != nil {
 		return value.Value{}, err
 	}
@@ -270,7 +271,7 @@ const mostDimensions = 6
 
 // itemsOf returns the elements of an array parameter, with a slice for each further dimension and nil for NULL. They
 // are texts in PostgreSQL's format, or JSON if that is what the array holds.
-func itemsOf(list reflect.Value, element uint32, dimension int) ([]any, error) {
+func itemsOf(list reflect.Value, element uint32, dimension int, asFormerly bool) ([]any, error) {
 	if dimension > mostDimensions {
 		return nil, fmt.Errorf("an array has at most %d dimensions", mostDimensions)
 	}
@@ -281,13 +282,14 @@ func itemsOf(list reflect.Value, element uint32, dimension int) ([]any, error) {
 			continue
 		}
 		var err error
+		isDocument := isBytes(item.Type()) && (!asFormerly || reflect.TypeOf(list.Index(i).Interface()).Kind() != reflect.Ptr)
 		switch {
-		case isJSON(element) && !item.Type().Implements(valuerType) && !isBytes(item.Type()):
+		case isJSON(element) && !item.Type().Implements(valuerType) && !isDocument:
 			items[i] = item.Interface()
 		case isInner(item.Type()):
-			items[i], err = itemsOf(item, element, dimension+1)
+			items[i], err = itemsOf(item, element, dimension+1, asFormerly)
 		default:
-			items[i], err = itemOf(item.Interface(), element)
+			items[i], err = itemOf(item.Interface(), element, asFormerly)
 		}
 		if err != nil {
 			return nil, err
@@ -296,13 +298,16 @@ func itemsOf(list reflect.Value, element uint32, dimension int) ([]any, error) {
 	return items, nil
 }
 
-func itemOf(item any, element uint32) (any, error) {
+func itemOf(item any, element uint32, asFormerly bool) (any, error) {
 	if (element == value.TypeText || element == otherType) && isEncodedNumber(reflect.TypeOf(item)) {
 		return item, nil
 	}
 	v, err := FromGo(item)
 	if err == nil && v.ForType != nil {
 		v, err = v.ForType(element)
+	}
+	for asFormerly && v.Change != nil {
+		v, err = v.Change.Former()
 	}
 	if err != nil || v.Kind == value.Null {
 		return nil, err

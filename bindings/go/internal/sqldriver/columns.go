@@ -47,7 +47,8 @@ func (r *Rows) kind(index int) (value.Kind, bool) {
 // On the engine it is the declared type of the column. For an expression, on other builds of dqlite and for go-dqlite's API,
 // it is the type of the value in the next row, or in the row that was read last, and empty if there is no row.
 func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
-	if number, _ := r.declared(index); number != 0 {
+	number, _ := r.declared(index)
+	if number != 0 && !r.isAs03 {
 		name := strings.ToUpper(r.rows.Declaration(index).Name)
 		switch {
 		case name == "":
@@ -64,6 +65,9 @@ func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 	if !known {
 		return ""
 	}
+	if column := (value.Value{Kind: kind, Type: number}); column.IsArray() {
+		kind = value.Text
+	}
 	if r.typeName != nil {
 		return r.typeName(kind)
 	}
@@ -72,20 +76,21 @@ func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 
 // ColumnTypeScanType returns the Go type that suits the column's values best; see ColumnTypeDatabaseTypeName. It is pgx's,
 // except where that would lose something: a numeric is a string, with all its digits, and JSON and arrays are bytes, which
-// can be NULL. On the engine it follows from the declared type, as in go-sqlite3.
+// can be NULL. On the engine it follows from the declared type, as in go-sqlite3, unless a value does not fit that.
 func (r *Rows) ColumnTypeScanType(index int) reflect.Type {
 	if declared, ok := r.declaredType(index); ok {
 		if r.isAsStored && (isTime(declared) || strings.EqualFold(declared, "BOOLEAN")) {
 			declared = ""
 		}
-		return scanTypeOf(declared)
+		return r.scanTypeOf(index, declared)
 	}
-	switch number, _ := r.declared(index); number {
-	case value.TypeInt2:
+	switch number, _ := r.declared(index); {
+	case r.isAs03:
+	case number == value.TypeInt2:
 		return reflect.TypeOf(int16(0))
-	case value.TypeInt4:
+	case number == value.TypeInt4:
 		return reflect.TypeOf(int32(0))
-	case value.TypeFloat4:
+	case number == value.TypeFloat4:
 		return reflect.TypeOf(float32(0))
 	}
 	kind, _ := r.kind(index)

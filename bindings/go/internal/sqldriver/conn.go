@@ -25,6 +25,8 @@ type Conn struct {
 	tainted bool
 	// keepsTransactions reports whether KeepTransactions was called.
 	keepsTransactions bool
+	// mayBeLeftOpen reports whether a statement has begun a transaction, and the program may not hold the connection.
+	mayBeLeftOpen bool
 }
 
 var (
@@ -88,11 +90,11 @@ func (c *Conn) Exec(query string, args []driver.Value) (driver.Result, error) {
 // ExecContext runs statements that return no rows. Several statements in one text run one after the other. On dqlite,
 // each takes its share of the arguments; on other databases, several statements can have no arguments.
 func (c *Conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return c.exec(ctx, query, args, isCallOfPool)
+	return c.exec(ctx, query, args, originOfCall)
 }
 
-func (c *Conn) exec(ctx context.Context, query string, args []driver.NamedValue, isOfPool func() bool) (driver.Result, error) {
-	if err := c.checkCall(query, isOfPool); err != nil {
+func (c *Conn) exec(ctx context.Context, query string, args []driver.NamedValue, originOf func() origin) (driver.Result, error) {
+	if err := c.checkCall(query, originOf); err != nil {
 		return nil, err
 	}
 	values, err := c.toValues(args)
@@ -120,11 +122,11 @@ type ByPages struct{}
 
 // QueryContext runs one statement and returns its rows. The context also bounds the reading of the rows.
 func (c *Conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return c.query(ctx, query, args, isCallOfPool)
+	return c.query(ctx, query, args, originOfCall)
 }
 
-func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue, isOfPool func() bool) (driver.Rows, error) {
-	if err := c.checkCall(query, isOfPool); err != nil {
+func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue, originOf func() origin) (driver.Rows, error) {
+	if err := c.checkCall(query, originOf); err != nil {
 		return nil, err
 	}
 	read := (*capi.Conn).Query
@@ -143,7 +145,7 @@ func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue
 	if err != nil {
 		return nil, c.fail(err)
 	}
-	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName, isAsStored: c.conn.IsAsStored()}, nil
+	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName, isAsStored: c.conn.IsAsStored(), isAs03: c.conn.IsAs03()}, nil
 }
 
 // Prepare prepares a statement.
@@ -163,7 +165,11 @@ func (c *Conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 	if err != nil {
 		return nil, c.fail(err)
 	}
-	return &Stmt{conn: c, query: query, parameters: parameters, isPooled: capi.MayBegin(query) && isCallOfPool()}, nil
+	statement := &Stmt{conn: c, query: query, parameters: parameters}
+	if capi.MayBegin(query) {
+		statement.preparedBy = originOfCall()
+	}
+	return statement, nil
 }
 
 // CheckNamedValue converts an argument to a type that a parameter can have. PostgreSQL's parameters have types, so
@@ -220,9 +226,13 @@ func (c *Conn) ResetSession(context.Context) error {
 // IsValid reports whether the connection is open, unchanged and in no transaction. database/sql closes one that is
 // not. It asks between two users, so this is also where session_reset=always takes effect.
 func (c *Conn) IsValid() bool {
+	c.checkReturn()
 	return !c.tainted && c.conn.ChangeUser()
 }
 
 // Close ends the session on the server, with everything that belongs to it: a transaction, temporary tables,
 // settings, locks.
-func (c *Conn) Close() error { return c.fail(c.conn.Discard()) }
+func (c *Conn) Close() error {
+	c.checkReturn()
+	return c.fail(c.conn.Discard())
+}

@@ -16,7 +16,7 @@ func (r *Rows) declaredType(index int) (string, bool) {
 		return "", false
 	}
 	declaration := r.rows.Declaration(index)
-	if !declaration.OfSQLite {
+	if !declaration.OfSQLite || r.isAs03 {
 		return "", false
 	}
 	return declaration.Name, true
@@ -26,9 +26,25 @@ func isTime(declared string) bool {
 	return strings.EqualFold(declared, "DATETIME") || strings.EqualFold(declared, "TIMESTAMP") || strings.EqualFold(declared, "DATE")
 }
 
+// mostExact is the integer up to which a float64 holds each one.
+const mostExact = 1 << 53
+
 // scanTypeOf returns a type that takes the values which belong into a column of this declared type, and NULL. The order is
-// that of SQLite's rules for affinity (https://sqlite.org/datatype3.html).
-func scanTypeOf(declared string) reflect.Type {
+// that of SQLite's rules for affinity (https://sqlite.org/datatype3.html). But any column may have any value, so the rows decide.
+func (r *Rows) scanTypeOf(index int, declared string) reflect.Type {
+	anything := reflect.TypeOf((*interface{})(nil)).Elem()
+	holding := func(example interface{}, one, other value.Kind) reflect.Type {
+		fits := func(cell *capi.Cell) bool {
+			kind := cell.Kind()
+			isRounded := one == value.Float && kind == value.Int && (cell.Int() > mostExact || cell.Int() < -mostExact)
+			return (kind == value.Null || kind == one || kind == other) && !isRounded
+		}
+		// Of the values that are not seen, only an integer for a float would be scanned without an error.
+		if all, isWhole := r.rows.LookAhead(index, fits); all && (isWhole || one != value.Float || other != value.Int) {
+			return reflect.TypeOf(example)
+		}
+		return anything
+	}
 	upper := strings.ToUpper(declared)
 	has := func(parts ...string) bool {
 		for _, part := range parts {
@@ -40,19 +56,21 @@ func scanTypeOf(declared string) reflect.Type {
 	}
 	switch {
 	case has("INT"):
-		return reflect.TypeOf(sql.NullInt64{})
+		return holding(sql.NullInt64{}, value.Int, value.Int)
 	case has("CHAR", "CLOB", "TEXT"):
 		return reflect.TypeOf(sql.NullString{})
 	case has("BLOB"):
-		return reflect.TypeOf([]byte(nil))
-	case has("REAL", "FLOA", "DOUB", "NUMERIC", "DECIMAL"):
-		return reflect.TypeOf(sql.NullFloat64{})
+		return holding([]byte(nil), value.Blob, value.Text)
+	case has("REAL", "FLOA", "DOUB"):
+		return holding(sql.NullFloat64{}, value.Float, value.Float)
+	case has("NUMERIC", "DECIMAL"):
+		return holding(sql.NullFloat64{}, value.Float, value.Int)
 	case isTime(upper):
-		return reflect.TypeOf(sql.NullTime{})
+		return holding(sql.NullTime{}, value.Timestamp, value.Timestamp)
 	case upper == "BOOLEAN":
-		return reflect.TypeOf(sql.NullBool{})
+		return holding(sql.NullBool{}, value.Bool, value.Int)
 	}
-	return reflect.TypeOf((*interface{})(nil)).Elem()
+	return anything
 }
 
 // convertingType returns the declared type of a column, unless that must not change its values.

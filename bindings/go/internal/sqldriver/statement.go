@@ -10,11 +10,11 @@ type Stmt struct {
 	conn       *Conn
 	query      string
 	parameters int
-	// isPooled reports whether the statement is one of a sql.DB, and may begin a transaction.
-	isPooled bool
+	// preparedBy is known only for a statement that may begin a transaction.
+	preparedBy origin
 }
 
-func (s *Stmt) isOfPool() bool { return s.isPooled }
+func (s *Stmt) origin() origin { return s.preparedBy }
 
 var (
 	_ driver.Stmt             = (*Stmt)(nil)
@@ -34,7 +34,7 @@ func (s *Stmt) Exec(args []driver.Value) (driver.Result, error) {
 
 // ExecContext runs the statement.
 func (s *Stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
-	return s.conn.exec(ctx, s.query, args, s.isOfPool)
+	return s.conn.exec(ctx, s.query, args, s.origin)
 }
 
 // Query runs the statement and returns its rows.
@@ -46,7 +46,7 @@ func (s *Stmt) Query(args []driver.Value) (driver.Rows, error) {
 
 // QueryContext runs the statement and returns its rows.
 func (s *Stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return s.conn.query(ctx, s.query, args, s.isOfPool)
+	return s.conn.query(ctx, s.query, args, s.origin)
 }
 
 // Close does nothing: prepared statements belong to the connection, which drops those that it has not used

@@ -59,6 +59,7 @@ func (c *Conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, e
 	if err != nil {
 		return nil, c.fail(err)
 	}
+	c.mayBeLeftOpen = false
 	begun := &Tx{ctx: ctx, tx: tx, conn: c}
 	if settings != "" {
 		_, err = c.conn.Exec(ctx, settings, nil)

@@ -1,7 +1,10 @@
 // Package value represents an SQL value as it is passed to and from the library.
 package value
 
-import "time"
+import (
+	"reflect"
+	"time"
+)
 
 // Kind is the type of a value. The numbers are those of quorate_type in quorate.h.
 type Kind int32
@@ -44,6 +47,15 @@ type Value struct {
 	ForType func(number uint32) (Value, error)
 	// HasDefault reports whether ForType(0) may be sent if the statement cannot be prepared beforehand.
 	HasDefault bool
+	// Change is set in a result of ForType, also beside an error, if release 0.3 has sent something else.
+	Change *Change
+}
+
+// Change is what release 0.3 has sent in place of a parameter.
+type Change struct {
+	Former func() (Value, error)
+	// Dropped is the type whose exported fields or elements only the former value has, or nil.
+	Dropped reflect.Type
 }
 
 // String returns the name of the type, as it is used for the column types of database/sql.

@@ -1,0 +1,63 @@
+package quorate_test
+
+import (
+	"bytes"
+	"database/sql"
+	"log"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/bindings/go/internal/testcluster"
+)
+
+func TestAScanTypeHoldsALateValue(t *testing.T) {
+	db, err := sql.Open("quorate", "dqlite://:memory:")
+	must(t, err)
+	defer db.Close()
+	_, err = db.Exec(`CREATE TABLE t (n INTEGER, odd INTEGER, amount NUMERIC);
+		WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT 100000)
+		INSERT INTO t SELECT n, iif(n = 5000, 'none', n), iif(n = 100000, 9007199254740993, n) FROM s`)
+	must(t, err)
+	for _, limit := range []int64{10, 4999, 5000, 100000} {
+		rows, err := db.Query("SELECT * FROM t LIMIT ?", limit)
+		must(t, err)
+		columns, err := rows.ColumnTypes()
+		must(t, err)
+		if columns[0].ScanType() == reflect.TypeOf(int64(0)) {
+			must(t, rows.Close())
+			t.Skip("only the engine sends declared types")
+		}
+		var n sql.NullInt64
+		odd, amount := reflect.New(columns[1].ScanType()).Interface(), reflect.New(columns[2].ScanType()).Interface()
+		for wanted := int64(1); rows.Next(); wanted++ {
+			if err := rows.Scan(&n, odd, amount); err != nil || n.Int64 != wanted {
+				t.Fatal(limit, wanted, n, err)
+			}
+		}
+		must(t, rows.Err())
+		_, isInteger := odd.(*sql.NullInt64)
+		_, isFloat := amount.(*sql.NullFloat64)
+		if n.Int64 != limit || isInteger != (limit < 5000) || isFloat != (limit < 100000) {
+			t.Errorf("%d of %d rows, as %T and %T", n.Int64, limit, odd, amount)
+		}
+	}
+}
+
+type shortened struct{ Cents int }
+
+func (shortened) String() string { return "order" }
+
+func TestDroppedFieldsGetOneWarning(t *testing.T) {
+	db := openPostgres(t, testcluster.Single(t, "picodata"))
+	var logged bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	for i, kind := range []string{"jsonb", "text", "varchar"} {
+		_, err := db.Exec("SELECT $1::"+kind, shortened{7})
+		must(t, err)
+		if strings.Count(logged.String(), "shortened") != (i+1)/2 {
+			t.Error(kind, logged.String())
+		}
+	}
+}
