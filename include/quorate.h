@@ -2174,6 +2174,7 @@ quorate_status quorate_config_new(const char *url,
  * - `keepalives` (default on): whether the server of an idle connection is probed, which also keeps firewalls from dropping the connection
  * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection is closed; 0 is the system's default
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
+ * - `compatibility` (default current): `0.3` gives the behaviour of that release where later ones differ. See docs/upgrading.md
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, which shows whether it was applied if its response is lost. See docs/exactly-once.md
@@ -3617,7 +3618,8 @@ quorate_status quorate_rows_get_value(const struct quorate_rows *rows,
                                       struct quorate_error **out_error);
 
 /**
- * Reports in `out_null` whether a column is NULL. With dqlite, a NULL in a column declared BOOLEAN arrives as false.
+ * Reports in `out_null` whether a column is NULL. From other builds of dqlite than the engine, a NULL in a column declared
+ * BOOLEAN arrives as false.
  */
 quorate_status quorate_rows_is_null(const struct quorate_rows *rows,
                                     size_t column,
@@ -3625,7 +3627,8 @@ quorate_status quorate_rows_is_null(const struct quorate_rows *rows,
                                     struct quorate_error **out_error);
 
 /**
- * Gets a boolean, or an integer that is 0 or 1.
+ * Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
+ * false unless the database is embedded; see `quorate_rows_is_null`.
  */
 quorate_status quorate_rows_get_bool(const struct quorate_rows *rows,
                                      size_t column,

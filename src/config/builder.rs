@@ -76,6 +76,7 @@ setters! {
     pool_health_check_period: Duration,
     statement_cache: usize,
     placeholders: &str,
+    compatibility: &str,
     sslmode: TlsMode,
     sslservername: &str,
     dial_timeout: Duration,

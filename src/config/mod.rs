@@ -182,6 +182,8 @@ pub struct Config {
     pub(crate) pool: PoolConfig,
     pub(crate) statement_cache: usize,
     pub(crate) placeholders: Placeholders,
+    /// Whether `compatibility` is 0.3.
+    pub(crate) is_as_0_3: bool,
     pub(crate) refresh_interval: Duration,
     pub(crate) tls: TlsConfig,
     pub(crate) dial_timeout: Duration,
@@ -200,6 +202,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Reports whether the database is embedded. Its node sends values as they are stored in dqlite's own protocol too.
+    pub(crate) fn is_embedded(&self) -> bool {
+        self.dqlite.directory.is_some() || self.dqlite.throwaway.is_some()
+    }
+
     pub(crate) fn new(database: Database, hosts: Vec<String>, name: String) -> Self {
         Config {
             database,
@@ -223,6 +230,7 @@ impl Config {
             },
             statement_cache: 128,
             placeholders: Placeholders::Native,
+            is_as_0_3: false,
             refresh_interval: match database {
                 Database::Dqlite => Duration::from_secs(30),
                 Database::Picodata => Duration::from_millis(500),
@@ -571,6 +579,7 @@ impl fmt::Debug for Config {
             .field("pool", &self.pool)
             .field("statement_cache", &self.statement_cache)
             .field("placeholders", &self.placeholders)
+            .field("is_as_0_3", &self.is_as_0_3)
             .field("refresh_interval", &self.refresh_interval)
             .field("tls", &self.tls)
             .field("dial_timeout", &self.dial_timeout)

@@ -62,6 +62,7 @@ const SHARED: &[OptionEntry] = &[
         "named" => Placeholders::Named,
         "pyformat" => Placeholders::Pyformat
     ]),
+    words!("compatibility", is_as_0_3, "current or 0.3", ["current" => false, "0.3" => true]),
     entry(
         "sslmode",
         |c, v| match TlsMode::from_str(&word(v)) {

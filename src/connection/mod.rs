@@ -36,6 +36,7 @@ mod parked;
 mod pool_call;
 mod recovery;
 mod reporter;
+mod resting;
 mod restoring;
 pub(crate) mod retry;
 pub(crate) mod rows;

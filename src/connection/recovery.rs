@@ -147,7 +147,19 @@ impl RecoveringSession {
 
     /// Makes a call that runs `sql`, and retries it on new sessions until the call ends, if it cannot have been
     /// applied. `sql` is empty for a call that runs no statement, or several.
+    #[inline]
     pub(super) fn attempt<R>(
+        &mut self,
+        sql: &Text<'_>,
+        call: &Call<'_>,
+        operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
+    ) -> Result<R> {
+        let done = self.run_attempts(sql, call, operation);
+        self.rest();
+        done
+    }
+
+    fn run_attempts<R>(
         &mut self,
         sql: &Text<'_>,
         call: &Call<'_>,
@@ -162,6 +174,7 @@ impl RecoveringSession {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
             let is_submitted = std::mem::take(&mut self.is_submitted);
             if !is_submitted {
+                self.wake(call);
                 self.drop_broken();
             }
             if self.lost_session_state || self.settings.is_some() {
@@ -407,7 +420,9 @@ impl RecoveringSession {
         };
         let session = lease.session()?;
         let was_in_transaction = session.in_transaction();
-        operation(session).map_err(|error| self.reading_failed(error, was_in_transaction))
+        let read = operation(session);
+        self.rest();
+        read.map_err(|error| self.reading_failed(error, was_in_transaction))
     }
 
     pub(super) fn next_row(&mut self) -> Result<NextRow> {
@@ -416,6 +431,10 @@ impl RecoveringSession {
         };
         let session = lease.session()?;
         match session.next_row() {
+            Ok(NextRow::End) => {
+                self.rest();
+                Ok(NextRow::End)
+            }
             Ok(next) => Ok(next),
             Err(error) => {
                 let in_transaction = session.in_transaction();

@@ -144,6 +144,11 @@ impl Settings {
         self.keep(settings, false);
     }
 
+    /// Reports whether the loss of the session would go unnoticed.
+    pub(super) fn can_restore(&self) -> bool {
+        !self.has_other_state && self.made.iter().all(|one| one.statement.is_some())
+    }
+
     /// Records that the session is gone. Returns true if it had something that is not a setting.
     pub(super) fn note_lost(&mut self) -> bool {
         self.uncommitted.clear();

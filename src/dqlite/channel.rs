@@ -28,6 +28,7 @@ use crate::dqlite::wire::{
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
+use crate::net::seats::Seat;
 use crate::net::socket::{Idle, NodeWatch, Socket};
 use crate::net::stream::{Stream, Submission};
 use crate::node_store::{NodeInfo, NodeRole};
@@ -99,6 +100,7 @@ pub(crate) struct Channel {
     pub(super) advertised: Option<String>,
     /// Only for the node of a directory.
     watch: Option<Box<dyn NodeWatch>>,
+    pub(super) seat: Option<Arc<Seat>>,
     /// One look at its files holds for all answers that had been received by then.
     checked_reads: u64,
     /// The beginning of the last statement, if there is a `watch`, and the number of statements that were sent with it.
@@ -135,6 +137,7 @@ impl Channel {
             parked: None,
             is_paused: false,
             advertised: None,
+            seat: watch.as_ref().and_then(|watch| watch.seat()),
             watch,
             checked_reads: 0,
             statement: Default::default(),
@@ -279,15 +282,35 @@ impl Channel {
     }
 
     pub(crate) fn idle(&mut self) -> Idle {
-        if self.broken {
+        if self.broken || self.seat.as_ref().is_some_and(|seat| seat.is_taken()) {
             return Idle::Closed;
         }
         self.stream.idle()
     }
 
+    /// Reports whether a request may be sent.
+    #[inline]
+    fn wake(&mut self) -> bool {
+        self.broken |= self.seat.as_ref().is_some_and(|seat| !seat.wake());
+        !self.broken
+    }
+
+    /// Leaves the counters of the last response with the seat, for the next session.
+    #[cold]
+    fn note_counters(&self, seat: &Seat) {
+        if let Some(id) = self.row_id() {
+            seat.row_id.store(id, Ordering::Relaxed);
+        } else if let (RESPONSE_RESULT, [id, changes]) = (self.kind(), self.body().as_chunks().0) {
+            seat.row_id
+                .store(i64::from_le_bytes(*id), Ordering::Relaxed);
+            seat.changes
+                .store(u64::from_le_bytes(*changes), Ordering::Relaxed);
+        }
+    }
+
     /// Queues a request and returns the position of its end.
     pub(crate) fn queue(&mut self, request: &Request<'_>) -> Result<u64> {
-        if self.broken {
+        if !self.wake() {
             return Err(broken());
         }
         // A NUL is rare, and looking for it beforehand would read each text twice.
@@ -427,6 +450,9 @@ impl Channel {
         } else if !self.unanswered.is_empty() {
             // It is no local answer, so the node has closed the database.
             self.snapshot = None;
+        }
+        if let Some(seat) = &self.seat {
+            self.note_counters(seat);
         }
         if header.kind == RESPONSE_WELCOME {
             self.ends_statements = self.body() == ENDS_STATEMENTS.to_le_bytes();

@@ -38,6 +38,8 @@ pub(crate) struct Prober {
     busy_timeout: Duration,
     placeholders: Placeholders,
     convert_types: bool,
+    is_as_0_3: bool,
+    is_embedded: bool,
     logger: Logger,
     /// The number of changes that the sessions have made to the schema.
     schema_changes: Arc<AtomicU64>,
@@ -86,6 +88,8 @@ impl Prober {
             busy_timeout: config.dqlite.busy_timeout,
             placeholders: config.placeholders,
             convert_types: config.dqlite.convert_types,
+            is_as_0_3: config.is_as_0_3,
+            is_embedded: config.is_embedded(),
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
             texts: Arc::new(Texts::new(Dialect::Sqlite)),
@@ -348,7 +352,9 @@ impl Prober {
         .with_busy_timeout(self.busy_timeout)
         .with_shared_commits(Arc::clone(&self.shared_commits))
         .with_forms(self.placeholders, self.convert_types)
+        .with_compatibility(self.is_as_0_3, self.is_embedded)
         .with_schema_changes(Arc::clone(&self.schema_changes));
+        session.rest();
         Ok((address.into(), Box::new(session)))
     }
 }

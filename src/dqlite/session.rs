@@ -19,6 +19,7 @@ mod effects;
 mod exchange;
 mod files;
 mod form_lookup;
+mod form_plan;
 mod forms;
 mod hazards;
 mod kind;
@@ -78,6 +79,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
+use crate::net::seats::Seat;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::{Pipeline, SingleWriter};
@@ -115,6 +117,8 @@ pub(crate) struct DqliteSession {
     /// Only if the pool has a node of its own, whose replica the session may read.
     local: Option<Box<Local>>,
     tables: Tables,
+    /// For `compatibility=0.3`.
+    is_as_0_3: bool,
     stop: Stop,
     transaction: Transaction,
     schema: SchemaChanges,
@@ -206,6 +210,7 @@ impl DqliteSession {
             has_shared_commit: false,
             setup: Setup::default(),
             tables: Tables::default(),
+            is_as_0_3: false,
             stop: Stop::default(),
             transaction: Transaction::default(),
             schema: SchemaChanges::default(),
@@ -319,6 +324,26 @@ impl Session for DqliteSession {
 
     fn accept_session_state(&mut self) {
         self.setup.accept();
+    }
+
+    fn seat(&self) -> Option<&Seat> {
+        self.channel.seat.as_deref()
+    }
+
+    fn rest(&self) {
+        let Some(seat) = self.seat() else { return };
+        // The rows of a query need no node once they have arrived.
+        let is_writing = self.reading.is_open() && self.writes != Writes::Nothing;
+        let has_steps = !self.steps.is_empty() || self.steps.has_unsent();
+        let is_owed = self.channel.has_unanswered() || self.stop.is_asked();
+        if !(self.transaction.is_open()
+            || is_writing
+            || has_steps
+            || is_owed
+            || self.has_rest_on_node())
+        {
+            seat.rest();
+        }
     }
 
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {

@@ -21,3 +21,4 @@ mod private;
 mod runner;
 mod thread;
 mod throwaway;
+pub(crate) mod version;

@@ -58,6 +58,7 @@ mod batch;
 mod buffer;
 mod bulk;
 mod callback;
+mod caller;
 mod cancel;
 mod capsule;
 mod cluster;

@@ -53,6 +53,7 @@ pub unsafe extern "C" fn quorate_connection_refuse_listen(
     boundary(out_error, (), || {
         let mut inside = borrow(connection, "connection")?.enter()?;
         inside.connection()?.accept_listen(false);
+        inside.shared().caller.note_refuses_listen();
         Ok(())
     })
 }

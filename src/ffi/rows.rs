@@ -117,6 +117,16 @@ impl quorate_rows {
         self.outcome
     }
 
+    /// Reports whether the getters read the NULL of a BOOLEAN column as false.
+    #[inline]
+    pub(super) fn coerces_null(&self) -> bool {
+        !self.shared.pool.config().is_embedded()
+    }
+
+    pub(super) fn needs_coercion(&self) -> bool {
+        self.shared.caller.needs_coercion(self.shared.pool.config())
+    }
+
     /// Receives all remaining rows, and takes them away from the connection.
     pub(super) fn detach(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
         let mut inside = self.enter()?;
@@ -278,6 +288,7 @@ pub unsafe extern "C" fn quorate_rows_column_declared_type(
     out_len: *mut usize,
 ) -> *const c_char {
     answer_text(rows, out_len, |rows| {
+        rows.shared.caller.note_declared_types();
         rows.columns.terminated_declared_type(column)
     })
 }
@@ -395,7 +406,8 @@ pub unsafe extern "C" fn quorate_rows_get_value(
     })
 }
 
-/// Reports in `out_null` whether a column is NULL. With dqlite, a NULL in a column declared BOOLEAN arrives as false.
+/// Reports in `out_null` whether a column is NULL. From other builds of dqlite than the engine, a NULL in a column declared
+/// BOOLEAN arrives as false.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_is_null(
     rows: *const quorate_rows,
@@ -416,10 +428,12 @@ pub unsafe extern "C" fn quorate_rows_is_null(
 #[inline(always)]
 unsafe fn get<T: for<'a> FromValue<'a>>(rows: *const quorate_rows, column: usize) -> FfiResult<T> {
     // SAFETY: guaranteed by the caller.
-    unsafe { borrow(rows, "rows") }?.with_row(|row| row.get(column))
+    let rows = unsafe { borrow(rows, "rows") }?;
+    rows.with_row(|row| row.coercing_null(rows.coerces_null()).get(column))
 }
 
-/// Gets a boolean, or an integer that is 0 or 1.
+/// Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
+/// false unless the database is embedded; see `quorate_rows_is_null`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_bool(
     rows: *const quorate_rows,

@@ -6,19 +6,8 @@
 
 use std::ffi::c_char;
 
+use crate::embedded::version::VERSION;
 use crate::ffi::boundary::answer;
-
-/// The version in Cargo.toml, from which the macros of the header are generated too.
-const VERSION: u32 = number(env!("CARGO_PKG_VERSION_MAJOR")) * 1_000_000
-    + number(env!("CARGO_PKG_VERSION_MINOR")) * 1_000
-    + number(env!("CARGO_PKG_VERSION_PATCH"));
-
-const fn number(digits: &str) -> u32 {
-    match u32::from_str_radix(digits, 10) {
-        Ok(number) => number,
-        Err(_) => panic!("a part of the version is not a number"),
-    }
-}
 
 /// Returns the version of the library at run time: major × 1,000,000 + minor × 1,000 + patch.
 #[unsafe(no_mangle)]

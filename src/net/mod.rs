@@ -14,6 +14,7 @@ pub(crate) mod dial;
 mod early_reads;
 pub(crate) mod replica;
 pub(crate) mod resolve;
+pub(crate) mod seats;
 pub(crate) mod single_flight;
 pub(crate) mod socket;
 pub(crate) mod stream;

@@ -12,6 +12,7 @@ use rustix::net::{RecvFlags, sockopt};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
+use crate::net::seats::Seat;
 use crate::net::tls::{TlsConnector, TlsRead, TlsSession};
 use crate::net::traffic::Traffic;
 use crate::process::Own;
@@ -59,6 +60,9 @@ pub(crate) trait NodeWatch: Send + Sync {
 
     /// Returns the error for a connection that has ended with `error` while it ran `statement`, which may be empty.
     fn explain(&self, error: Error, statement: &str, call: &Call<'_>) -> Error;
+
+    /// Returns the seat of the connection, if the node is to be replaced.
+    fn seat(&self) -> Option<Arc<Seat>>;
 }
 
 /// The file descriptor of a socket, which TLS reads from and writes to.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
+use crate::net::seats::Seat;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::capabilities::{
@@ -270,6 +271,14 @@ pub(crate) trait Session: Results {
 
     /// Accepts the session's current state as the one that every user gets.
     fn accept_session_state(&mut self);
+
+    /// Returns the seat of a session whose node is to be replaced.
+    fn seat(&self) -> Option<&Seat> {
+        None
+    }
+
+    /// Lets that seat rest, unless a transaction, a request or a result needs the node. The caller answers for the session's state.
+    fn rest(&self) {}
 
     /// Prepares a statement, unless it is prepared already.
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description>;

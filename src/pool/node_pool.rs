@@ -236,6 +236,7 @@ impl OpeningPermit {
     /// Returns the opened connection, in use.
     pub(super) fn fill(mut self, session: Box<dyn Session>) -> Lease {
         self.is_filled = true;
+        session.rest();
         let config = &self.endpoint.config;
         let jitter = config.max_conn_lifetime_jitter.mul_f64(fastrand::f64());
         let now = Moment::now();
@@ -369,6 +370,9 @@ impl NodePool {
             && slot.session.as_mut().is_some_and(|session| {
                 !session.is_broken() && !session.in_transaction() && session.reset()
             });
+        if let Some(session) = slot.session.as_ref().filter(|_| is_reusable) {
+            session.rest();
+        }
         // Otherwise it is closed before its permit is free for the next caller.
         self.queue.leave(is_reusable.then_some(slot));
         if self.generation() != generation {
@@ -416,11 +420,14 @@ impl NodePool {
         let Some(session) = &mut slot.session else {
             return Ok(());
         };
-        session.ping(call).inspect_err(|error| {
-            if error.kind() == ErrorKind::Timeout {
-                self.ping_idle();
-            }
-        })
+        session
+            .ping(call)
+            .map(|()| session.rest())
+            .inspect_err(|error| {
+                if error.kind() == ErrorKind::Timeout {
+                    self.ping_idle();
+                }
+            })
     }
 
     /// Pings the server over an idle connection, and closes the connection if that fails. Returns `None` if no

@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
+use crate::net::seats::Seat;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::Submission;
 use crate::pool::answer::Answer;
@@ -268,6 +269,16 @@ impl Session for ReceiptSession {
 
     fn reset(&mut self) -> bool {
         self.own == Own::None && self.inner().is_ok_and(Session::reset)
+    }
+
+    fn seat(&self) -> Option<&Seat> {
+        self.inner.as_ref()?.seat()
+    }
+
+    fn rest(&self) {
+        if let Some(inner) = self.inner.as_ref().filter(|_| self.own == Own::None) {
+            inner.rest();
+        }
     }
 
     fn accept_session_state(&mut self) {

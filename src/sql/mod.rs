@@ -91,6 +91,7 @@ pub(crate) use crate::sql::nesting::{is_ordinary, leaves_open};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::parameters::doubles::{bare_doubles, with_casts, with_fewer_casts};
 pub(crate) use crate::sql::parameters::flow::{Flow, Usage, flows, relations};
+pub(crate) use crate::sql::parameters::literals::literals_as_parameters;
 pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
 pub(crate) use crate::sql::parameters::terms::Comparison;
 pub(crate) use crate::sql::placeholder::{

@@ -272,6 +272,8 @@ pub struct Row<'a> {
     data: &'a [u8],
     /// The outcome of the errors in converting it: its statement has run.
     outcome: Outcome,
+    /// Whether a type without NULL gets false for that of a BOOLEAN column.
+    coerces_null: bool,
 }
 
 impl<'a> Row<'a> {
@@ -281,12 +283,21 @@ impl<'a> Row<'a> {
             cells,
             data,
             outcome: Outcome::NotSent,
+            coerces_null: false,
         }
     }
 
     #[inline]
     pub(crate) fn with_outcome(self, outcome: Outcome) -> Self {
         Row { outcome, ..self }
+    }
+
+    #[inline]
+    pub(crate) fn coercing_null(self, coerces_null: bool) -> Self {
+        Row {
+            coerces_null,
+            ..self
+        }
     }
 
     #[inline]
@@ -333,8 +344,17 @@ impl<'a> Row<'a> {
         };
         match value {
             Ok(value) => Ok(value),
-            Err(error) => Err(self.at(index, error)),
+            Err(error) => self.get_coerced(index, error),
         }
+    }
+
+    /// Returns a value that `T` takes only as the declared type of its column, such as -1 of a BOOLEAN. Otherwise returns `error`.
+    #[cold]
+    #[inline(never)]
+    fn get_coerced<T: FromValue<'a>>(&self, index: usize, error: Error) -> Result<T> {
+        let applies = self.coerces_null || self.cell(index) != Some(Cell::Null);
+        let coerced = self.coerced(index).filter(|_| applies);
+        (coerced.and_then(|one| T::from_value(one).ok())).ok_or_else(|| self.at(index, error))
     }
 
     /// Same as [`get`](Row::get), for values other than numbers and texts. It is separate so that the conversions of

@@ -83,9 +83,9 @@ def expand(lines: list[tuple[str, str]]) -> list[Case]:
     return cases
 
 
-def read_cases() -> list[Case]:
+def read_cases(folder: Path = Path(__file__).parent / "cases") -> list[Case]:
     cases = []
-    for path in sorted((Path(__file__).parent / "cases").glob("*.cases")):
+    for path in sorted(folder.glob("*.cases")):
         blocks: list[list[tuple[str, str]]] = []
         for number, line in enumerate(map(str.strip, path.read_text(encoding="utf-8").splitlines()), 1):
             if line.startswith("case "):

@@ -28,3 +28,5 @@ conformance-lint: conformance-runners faults-lint picodata-campaign-lint
 	cd tests/conformance/runners/go && ! gofmt -l . | grep . && $(CONFORMANCE_GO) vet . && \
 		$(CONFORMANCE_GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
 	MYPYPATH=bindings/python/src:bindings/testing $(PYTHON) -m mypy --config-file tests/conformance/mypy.ini tests/conformance
+	MYPYPATH=bindings/python/src:bindings/testing:tests/conformance:tests/manual $(PYTHON) -m mypy \
+		--config-file tests/conformance/mypy.ini tests/released/judge

@@ -149,9 +149,7 @@ def documented(database: str, subject: Subject, what: str, sql: str) -> set[str]
         return {"refused"}
     if subject.peer:
         is_ordered = "<>" not in sql and any(one in sql for one in ("<", ">", "BETWEEN"))
-        if is_ordered:
-            return {"different"} if subject.peer == "sqlx" or "(v, id)" in sql or "WITH" in sql else set()
-        return set() if sql in ("v = ?", "v IN (?, ?)") else {"refused"}
+        return {"different"} if is_ordered and subject.peer == "sqlx" else set()
     if database == "dqlite" and subject.kind == "decimal" and subject.column in ("TEXT", ""):
         is_scan = what == "plan" and sql not in ("v = ?", "v IN (?, ?)")
         return {"different"} if is_scan or (what == "key" and not subject.column) else set()

@@ -1,13 +1,12 @@
 """UUIDs and times on dqlite, beside the forms in which other programs store them."""
 
-import copy
-import pickle
 from datetime import datetime, timedelta, timezone
 from itertools import product
 from uuid import UUID
 
 import pytest
 import quorate
+from quorate import _stored_time
 
 ID = UUID("6f1c0a52-93d4-4b7e-8a11-5c2e9d7b3f60")
 DAY = datetime(2024, 3, 1, tzinfo=timezone.utc)
@@ -30,7 +29,7 @@ def db(dqlite):
     ],
     ids=["uuid", "time"],
 )
-def test_only_the_value_itself_is_a_reason_to_refuse(db, key, value, forms, others):
+def test_in_another_form_a_uuid_is_refused_and_a_time_is_found(db, key, value, forms, others):
     db.execute(f"CREATE TABLE t (n INTEGER, v{key})")
     insert, count = "INSERT INTO t VALUES (1, ?)", "SELECT count(*) FROM t AS a WHERE n = ? AND a.v IS ?"
     db.execute(insert, forms[:1])
@@ -41,8 +40,14 @@ def test_only_the_value_itself_is_a_reason_to_refuse(db, key, value, forms, othe
         db.execute(insert, [form])
         assert db.execute(count, [1, others[0]]).fetchone() == (1,)
         assert db.execute("SELECT count(*) FROM t WHERE v IS ? OR v IS ?", [value, form]).fetchone() == (1,)
+        if value is DAY:
+            assert db.execute(count, [1, value]).fetchone() == (1,)
+            assert not key or db.execute(f"{insert} ON CONFLICT DO NOTHING", [value]).rowcount == 0
+            continue
         with pytest.raises(quorate.DataError, match=r"parameter 2: t\.v has this"):
             db.execute(count, [1, value])
+    if value is DAY:
+        return
     with pytest.raises(quorate.DataError, match="different format"):
         db.execute("SELECT max(n + 1) FROM t WHERE n = ? AND v IS ?", [1, value])
     if key == ", UNIQUE (v)":
@@ -71,8 +76,9 @@ def test_a_time_that_was_read_is_written_back_and_finds_each_form(db, stored):
     (read,) = db.execute("SELECT at FROM t").fetchone()
     plain = read + timedelta()
     assert type(read) is datetime and read.tzinfo is timezone.utc
-    copies = [copy.deepcopy(read), pickle.loads(pickle.dumps(read))] if read.fold else []
-    assert {db.execute("SELECT ?", [one]).fetchone() for one in [read, *copies]} == {(stored,)}
+    assert read.fold == 0
+    sent = [db.execute("SELECT ?", [one]).fetchone()[0] for one in (read, plain, read.replace(day=1))]
+    assert sent[0] == stored != sent[1] == sent[2]
     db.execute("INSERT INTO t VALUES (?)", [plain])
     assert db.execute("SELECT at = ?1, at >= ?1, at > ?1 FROM t", [read]).fetchall() == [(1, 1, 0)] * 2
     # Such rows are what a program has copied with an earlier release.
@@ -97,3 +103,26 @@ def test_a_uuid_that_finds_its_row_is_accepted(db, sql):
         db.execute(f"CREATE TABLE {table} (n, id UNIQUE)")
         db.execute(f"INSERT INTO {table} VALUES (1, ?)", [stored])
     assert db.execute(sql, [ID]).fetchall() == [(1,)]
+
+
+def test_a_column_with_several_forms_of_a_time(db):
+    db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
+    db.executemany("INSERT INTO t (at) VALUES (?)", zip([DAY, *SHORT[:2]] * 2))
+    for test in ("at IS ?", "(at, 1) = (?, 1)", "? BETWEEN at AND at"):
+        assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [DAY]).fetchone() == (6,)
+    with pytest.raises(quorate.DataError, match="different formats"):
+        db.execute("SELECT n FROM t WHERE (at, n) IN (VALUES (?, 1))", [DAY])
+    pages = [("", 0)]
+    for _ in range(7):
+        pages += db.execute("SELECT at, n FROM t WHERE (at, n) > (?, ?) ORDER BY at, n LIMIT 1", pages[-1])
+    assert [n for _, n in pages] == [0, 2, 5, 3, 6, 1, 4]
+
+
+def test_only_times_that_are_in_use_are_remembered(db):
+    db.execute("CREATE TABLE t (at DATE)")
+    db.executemany("INSERT INTO t VALUES (?)", [SHORT[:1]] * 500)
+    kept = db.execute("SELECT at FROM t").fetchall()[0]
+    for _ in range(20):
+        db.execute("SELECT at FROM t").fetchall()
+    assert len(_stored_time._DAYS.by_id) < 2000
+    assert db.execute("SELECT ?", kept).fetchone() == (SHORT[0],)

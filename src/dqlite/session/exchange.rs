@@ -221,7 +221,9 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Option<Submission> {
         self.channel.note_statement(sql, 1);
+        // Only the call itself can go on with another connection, or say that it rests.
         if self.channel.is_broken()
+            || self.channel.seat.is_some()
             || self.proof.is_needed(self.transaction.is_open())
             || !self.is_idle()
             || self.ahead.is_finalizing()

@@ -1,8 +1,19 @@
-//! The query that finds the other forms of UUIDs or times in a column. `stored_forms` runs it, and acts on its rows.
+//! The query that finds the forms in which a column has UUIDs or times. `stored_forms` runs it, and acts on its rows.
+
+use std::sync::Arc;
 
 use crate::dqlite::session::operands::times::Time;
 use crate::error::{Error, ErrorKind};
 use crate::value::{Value, ValueRef};
+
+/// What a statement does with a value and a column. A later one asks more of the value's form.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Role {
+    /// It is compared by `<` or `>`.
+    Ordered,
+    Stored,
+    Equal,
+}
 
 /// A column that parameters are compared with or inserted into.
 #[derive(Clone)]
@@ -10,15 +21,25 @@ pub(super) struct Lookup {
     pub(super) table: String,
     pub(super) column: String,
     pub(super) is_uuid: bool,
-    /// Whether another form is a reason to refuse the statement.
-    pub(super) refuses: bool,
-    pub(super) parameters: Vec<usize>,
-    /// Other columns that narrow the search, each with one parameter for all of `parameters`, or one for each.
-    pub(super) narrowed_by: Vec<(String, Vec<usize>)>,
+    pub(super) role: Role,
+    /// The index of each parameter, and that of its flow.
+    pub(super) parameters: Vec<(usize, usize)>,
+    pub(super) narrowed_by: Vec<Narrowing>,
+    /// The literals of the statement, whose indexes follow those of its parameters.
+    pub(super) literals: Arc<[Value]>,
     /// Whether one of those is unique.
     pub(super) is_narrowed_by_key: bool,
     /// Whether no index serves it. It then reads the table once for all values.
     pub(super) scans: bool,
+}
+
+/// Another column that narrows the search.
+#[derive(Clone)]
+pub(super) struct Narrowing {
+    pub(super) column: String,
+    /// One value for all parameters of the lookup, or one for each.
+    pub(super) values: Vec<usize>,
+    pub(super) is_time: bool,
 }
 
 impl Lookup {
@@ -29,23 +50,25 @@ impl Lookup {
 
     /// Returns those parameters, for the one at a position in `parameters`.
     pub(super) fn row(&self, position: usize, values: &[Value]) -> Vec<Value> {
-        let of = |indexes: &[usize]| {
-            let index = indexes.get(position).or(indexes.first());
-            index
-                .and_then(|index| values.get(*index))
-                .cloned()
-                .unwrap_or_default()
+        let of = |index: Option<&usize>| {
+            let literal = |index: usize| self.literals.get(index - values.len());
+            let found = index.and_then(|index| values.get(*index).or_else(|| literal(*index)));
+            let found = found.cloned().unwrap_or_default();
+            let time = Time::of_any(&found.as_ref()).map(|time| time.time);
+            time.map_or(found, Value::Timestamp)
         };
-        let value = of(&self.parameters);
+        let value = of(self.parameters.get(position).map(|(index, _)| index));
         let other = match &value {
             Value::Uuid(uuid) => uuid.as_bytes().to_vec().into(),
             time => Time::of(&time.as_ref()).map(|time| time.local()).into(),
         };
-        let narrowing = self.narrowed_by.iter().map(|(_, indexes)| of(indexes));
+        let narrowing = self.narrowed_by.iter();
+        let narrowing = narrowing.map(|one| of(one.values.get(position).or(one.values.first())));
         [value, other].into_iter().chain(narrowing).collect()
     }
 
-    /// Returns the query for `count` values. A row has the position of a value, and a stored one that may be the same.
+    /// Returns the query for `count` values. A row has the position of a value, and a stored one that may be the same. For a UUID,
+    /// the form that is sent is left out.
     pub(super) fn sql(&self, count: usize) -> String {
         let table = quoted(&self.table);
         let column = |name: &str| format!("{table}.{}", quoted(name));
@@ -67,12 +90,8 @@ impl Lookup {
                 )],
                 sieve,
             )
-        } else if !self.refuses {
-            // Only the driver's own form has an effect.
-            (vec![format!("{c}={other}||'+00:00'")], String::new())
         } else {
-            condition +=
-                &format!(" AND (typeof({c})='integer' OR julianday({c})=julianday({sent}))");
+            condition = format!("(typeof({c})='integer' OR julianday({c})=julianday({sent}))");
             let seconds = format!("strftime('%s',{sent})+0");
             let searches = vec![
                 format!("{c} BETWEEN {other} AND {other}||'Z'"),
@@ -86,8 +105,16 @@ impl Lookup {
             );
             (searches, sieve)
         };
-        for (at, (name, _)) in (4..).zip(&self.narrowed_by) {
-            condition += &format!(" AND {}=quorate_given.column{at}", column(name));
+        for (at, one) in (4..).zip(&self.narrowed_by) {
+            let (c, v) = (column(&one.column), format!("quorate_given.column{at}"));
+            condition += &match one.is_time {
+                // The driver's form, and those in which Python writes a time back.
+                true => format!(
+                    " AND {c} IN ({v},replace({v},'+00:00',''),replace({v},' 00:00:00+00:00',''),\
+                     substr(replace({v},'+00:00','00000'),1,26))"
+                ),
+                false => format!(" AND {c}={v}"),
+            };
         }
         // For an OR, SQLite would use only the first columns of an index.
         let (source, searches) = match self.scans {
@@ -133,7 +160,7 @@ impl Lookup {
                  stored form: the 16 bytes as a blob, or the digits as a string"
             ),
             false => format!(
-                "{table}.{column} has this timestamp in a different format from the one that would be sent; pass the stored \
+                "{table}.{column} has this timestamp in different formats, and the comparison would miss some; pass a stored \
                  form, which `SELECT +{column}` returns, or find the row with `{column} = ?`"
             ),
         };
@@ -147,7 +174,7 @@ fn quoted(name: &str) -> String {
 
 /// Reports whether a value has forms.
 pub(super) fn has_forms(value: &ValueRef<'_>) -> bool {
-    matches!(value, ValueRef::Uuid(_)) || Time::of(value).is_some()
+    matches!(value, ValueRef::Uuid(_)) || Time::of_any(value).is_some()
 }
 
 /// Returns the table that a step of a plan reads whole, in lower case.

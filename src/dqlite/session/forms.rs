@@ -1,4 +1,4 @@
-//! The forms in which a program writes parameters and reads values: the options `placeholders` and `convert_types`.
+//! The forms in which a program writes parameters and reads values: the options `placeholders`, `convert_types` and `compatibility`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,12 +9,17 @@ use crate::sql::{Placeholders, Text};
 use crate::value::params::BatchItem;
 
 impl DqliteSession {
-    /// Sets both options.
     pub(crate) fn with_forms(mut self, placeholders: Placeholders, convert_types: bool) -> Self {
         // The other styles are SQLite's own.
         self.setup
             .set_pyformat(placeholders == Placeholders::Pyformat);
         self.reading.set_as_stored(!convert_types);
+        self
+    }
+
+    pub(crate) fn with_compatibility(mut self, is_as_0_3: bool, is_embedded: bool) -> Self {
+        self.is_as_0_3 = is_as_0_3;
+        self.reading.is_coerced = is_as_0_3 && !is_embedded;
         self
     }
 

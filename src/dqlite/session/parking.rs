@@ -36,6 +36,12 @@ impl DqliteSession {
         self.writes == Writes::Nothing && self.reading.is_open() && self.has_stoppable_rows()
     }
 
+    /// Reports whether the node keeps the rest of any result.
+    pub(super) fn has_rest_on_node(&self) -> bool {
+        self.channel.parked.or(self.parking.ended).is_some()
+            || Arc::strong_count(&self.parking.owner) > 1
+    }
+
     /// Notes that the rows in progress are closed while the node has more.
     pub(super) fn note_closed_early(&mut self) {
         // A result that is small enough to be read locally is better off there.

@@ -18,10 +18,13 @@ use crate::value::convert::FromRow;
 use crate::value::params::ParamsRef;
 use crate::value::row::Row;
 
-/// The name of each column, its type, and the number of columns in the smallest unique key that has it.
-const TYPES: &str = "SELECT name, upper(type), (SELECT min((SELECT count(*) FROM pragma_index_info(list.name))) \
+/// The name of each column, its type, the number of columns in the smallest unique key that has it, and [`Column::keys`].
+const TYPES: &str = "WITH parts AS (SELECT list.seq, part.name, (SELECT count(*) FROM pragma_index_info(list.name)) AS width \
                      FROM pragma_index_list(?1) AS list, pragma_index_info(list.name) AS part \
-                     WHERE list.`unique` AND NOT list.partial AND part.name = one.name) FROM pragma_table_info(?1) AS one";
+                     WHERE list.`unique` AND NOT list.partial) \
+                     SELECT name, upper(type), (SELECT min(width) FROM parts WHERE parts.name = one.name), \
+                     (SELECT ifnull(sum(DISTINCT 1 << seq), 0) FROM parts WHERE parts.name = one.name) \
+                     FROM pragma_table_info(?1) AS one";
 
 /// How much of a unique key a column is.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,6 +40,8 @@ pub(super) struct Column {
     pub(super) name: String,
     pub(super) declared: String,
     pub(super) key: Key,
+    /// A bit for each unique key that has it, among the first 64 indexes of its table.
+    pub(super) keys: i64,
 }
 
 /// A parameter that is written to a column which does not accept every value.
@@ -91,9 +96,10 @@ impl DqliteSession {
         }
         let statement = Statement::plain(TYPES, Kind::QUERY);
         let rows = self.ask_about(table, statement, &[ValueRef::Text(table)], call)?;
-        let column = |(name, declared, width): (_, _, Option<i64>)| Column {
+        let column = |(name, declared, width, keys): (_, _, Option<i64>, _)| Column {
             name,
             declared,
+            keys,
             key: width.map_or(
                 Key::No,
                 |width| if width == 1 { Key::Whole } else { Key::Part },

@@ -1,5 +1,6 @@
 //! What the pool asks of a session whose database has one write lock.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::dqlite::channel::as_not_sent;
@@ -41,7 +42,15 @@ impl SingleWriter for DqliteSession {
         };
         self.converse(&request, call).map_err(as_not_sent)?;
         match self.channel.kind() {
-            REQUEST_COPY => Ok(()),
+            REQUEST_COPY => {
+                if let Some(seat) = &self.channel.seat {
+                    seat.row_id
+                        .store(counters.last_insert_id, Ordering::Relaxed);
+                    seat.changes
+                        .store(counters.rows_affected, Ordering::Relaxed);
+                }
+                Ok(())
+            }
             _ => {
                 let error = self.channel.unexpected("COPY");
                 // No statement may run on it without them.

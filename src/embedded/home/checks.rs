@@ -26,6 +26,10 @@ pub(super) fn check_not_data_directory(config: &Config) -> Result<()> {
          name of another database in it",
         whole.display()
     );
+    if config.is_as_0_3 {
+        config.logger.warn(format_args!("{message}"));
+        return Ok(());
+    }
     refuse_unless_in_use(config, directory, message)
 }
 
@@ -81,8 +85,7 @@ pub(super) fn check_tls_is_on(config: &Config) -> Result<()> {
 /// Fails if `max_staleness` could have no effect, or contradicts `consistency`.
 pub(super) fn check_staleness(config: &Config) -> Result<()> {
     let dqlite = &config.dqlite;
-    let is_member =
-        dqlite.directory.is_some() || dqlite.throwaway.is_some() || config.replica.is_some();
+    let is_member = config.is_embedded() || config.replica.is_some();
     let fault = match dqlite.max_staleness {
         Some(_) if !is_member => {
             "max_staleness needs a replica on this machine: open the directory of a node, as in \

@@ -8,6 +8,7 @@
 mod checks;
 mod members;
 mod shared;
+mod upgrade;
 mod watch;
 
 use std::collections::HashMap;

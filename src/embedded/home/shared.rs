@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::config::{Config, NodeOptions};
+use crate::embedded::home::upgrade::Upgrade;
 use crate::embedded::home::watch::{Watch, removed};
 use crate::embedded::host;
 use crate::embedded::node::reader::SharedPages;
@@ -48,7 +49,7 @@ pub(super) struct State {
     /// The address of the node, and its files, while there are users.
     pub(super) node: Option<(Arc<str>, Arc<Anchor>)>,
     /// The reason why this process could not start the node again.
-    failure: Option<Error>,
+    pub(super) failure: Option<Error>,
     /// Whether the node of a cluster ran with options that this process has not given, such as its certificates.
     lacks_options: bool,
     /// The options with which the node runs, if they are known.
@@ -58,12 +59,13 @@ pub(super) struct State {
     /// When the last user has left, and how often the next one came within `node_linger`.
     pub(super) left: Option<Instant>,
     pub(super) reopenings: u32,
+    pub(super) upgrade: Upgrade,
 }
 
 impl State {
     /// Ends this process's use of the node.
     pub(super) fn release(&mut self, linger: Duration) -> Result<()> {
-        (self.node, self.failure) = (None, None);
+        (self.node, self.failure, self.upgrade.config) = (None, None, None);
         match self.runner.take() {
             Some(Runner::Here(app)) => stop(&app),
             Some(Runner::Host(link)) => link.leave(linger),
@@ -92,6 +94,7 @@ impl Home {
         state.lacks_options = !found.has_same_settings && !is_private(&found.address);
         state.node_options = found.has_same_settings.then(|| config.dqlite.node.clone());
         state.is_port_checked = found.is_own && config.tls.mode() != TlsMode::Disable;
+        self.check_release(&mut state.upgrade, &found, config)?;
         state.runner = Some(found.runner);
         Ok(state.node.insert((found.address.into(), anchor)).clone())
     }
@@ -99,13 +102,17 @@ impl Home {
     /// Starts the node again after the end of the host that has run it since `since`. A cluster needs it even if no
     /// call does.
     fn on_end(self: Arc<Self>, config: Config, since: Instant) {
-        let replicas = self.replicas.lock().clone();
-        for replica in replicas.iter().filter_map(Weak::upgrade) {
-            replica.free_if_dead(&Call::until(Deadline::after(RESTART_INTERVAL)));
-        }
+        self.free_dead_pages();
         std::thread::sleep(RESTART_INTERVAL.saturating_sub(since.elapsed()));
         if let Err(error) = self.take_over(&config) {
             config.logger.warn(format_args!("{error}"));
+        }
+    }
+
+    pub(super) fn free_dead_pages(&self) {
+        let replicas = self.replicas.lock().clone();
+        for replica in replicas.iter().filter_map(Weak::upgrade) {
+            replica.free_if_dead(&Call::until(Deadline::after(RESTART_INTERVAL)));
         }
     }
 
@@ -117,13 +124,14 @@ impl Home {
         call: &Call<'_>,
     ) -> Result<Socket> {
         let waker = Waker::current();
-        let watched = |socket, host| {
+        let watched = |socket, host, seat| {
             let anchor = Arc::clone(anchor);
             let directory = self.path.clone();
             Ok(Socket::new(socket)?.with_watch(Box::new(Watch {
                 directory,
                 anchor,
                 host,
+                seat,
             })))
         };
         loop {
@@ -143,13 +151,13 @@ impl Home {
                 }
                 match &state.runner {
                     Some(Runner::Here(app)) => {
-                        return watched(app.dial().map_err(limits::explain)?, None);
+                        return watched(app.dial().map_err(limits::explain)?, None, None);
                     }
                     Some(Runner::Host(link)) => {
-                        let link = Arc::clone(link);
+                        let (link, seat) = (Arc::clone(link), state.upgrade.new_seat());
                         drop(state);
                         match link.connect(&self.path, call) {
-                            Ok(socket) => return watched(socket, Some(link)),
+                            Ok(socket) => return watched(socket, Some(link), seat),
                             Err(_) if link.end(call).is_some() => self.take_over(config)?,
                             Err(error) => return Err(limits::explain(error)),
                         }
@@ -158,7 +166,7 @@ impl Home {
                         let is_there = state.runner.is_some();
                         drop(state);
                         match is_there.then(|| runner::dial_other(&self.path)) {
-                            Some(Ok(socket)) => return watched(socket, None),
+                            Some(Ok(socket)) => return watched(socket, None, None),
                             _ => self.take_over(config)?,
                         }
                     }

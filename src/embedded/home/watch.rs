@@ -8,6 +8,7 @@ use crate::embedded::private::Anchor;
 use crate::embedded::runner::limits;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
+use crate::net::seats::Seat;
 use crate::net::socket::NodeWatch;
 
 /// What a connection to the node of a directory knows of it.
@@ -15,6 +16,7 @@ pub(super) struct Watch {
     pub(super) directory: PathBuf,
     pub(super) anchor: Arc<Anchor>,
     pub(super) host: Option<Arc<Link>>,
+    pub(super) seat: Option<Arc<Seat>>,
 }
 
 impl NodeWatch for Watch {
@@ -23,6 +25,10 @@ impl NodeWatch for Watch {
             true => Err(removed(&self.directory)),
             false => Ok(()),
         }
+    }
+
+    fn seat(&self) -> Option<Arc<Seat>> {
+        self.seat.clone()
     }
 
     fn explain(&self, error: Error, statement: &str, call: &Call<'_>) -> Error {

@@ -22,6 +22,7 @@ use crate::embedded::host::link::{Link, Report, Welcome};
 use crate::embedded::host::message::{Message, NO_SOCKET, receive};
 use crate::embedded::linux;
 use crate::embedded::thread::start_thread;
+use crate::embedded::version::is_at_least_own;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -110,6 +111,12 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
     }))
 }
 
+/// Reports whether [`launch`] would find a program. One that is asked for nothing ends by itself.
+pub(crate) fn can_launch(directory: &Path) -> bool {
+    let answers = |program: &PathBuf| Child::start(program, directory).is_ok();
+    !linux::has_gained_privileges() && programs().iter().any(answers)
+}
+
 fn failed_start(error: Error, directory: &Path, report: &Report) -> Error {
     let what = match error.kind() {
         ErrorKind::Disconnected => format!("has {} at its start", report.end().0),
@@ -128,7 +135,7 @@ fn failed_start(error: Error, directory: &Path, report: &Report) -> Error {
     )
 }
 
-/// A program that has said that it is a host of this version.
+/// A program that has said that it is a host of this version, or of a later one.
 struct Child {
     socket: Raw,
     report: Report,
@@ -159,7 +166,8 @@ impl Child {
         drop(command);
         let greeting = receive(&socket, &Call::until(Deadline::after(HELLO_TIMEOUT)));
         let fault = match greeting {
-            Ok((Message::Hello(version), _)) if version == env!("CARGO_PKG_VERSION") => None,
+            // An upgrade replaces the program while processes of the old release still run.
+            Ok((Message::Hello(version), _)) if is_at_least_own(&version) => None,
             Ok((Message::Hello(version), _)) => Some(format!("it is version {version}")),
             Err(error) if error.kind() == ErrorKind::Timeout => {
                 // It has its end of the socket still, so its id is not another process's.

@@ -44,6 +44,8 @@ pub(crate) struct Welcome {
 pub(crate) struct Link {
     socket: Raw,
     user: u64,
+    /// As [`Welcome::process`].
+    pub(crate) process: u64,
     report: Report,
     /// Has the answer to `Leave`.
     answer: Mutex<Option<mpsc::Receiver<Message>>>,
@@ -128,6 +130,7 @@ impl Link {
                     let link = Link {
                         socket,
                         user,
+                        process,
                         report: Report::new(report),
                         answer: Mutex::default(),
                         exit: Mutex::default(),

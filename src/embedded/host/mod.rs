@@ -25,7 +25,7 @@ mod start;
 pub use crate::embedded::host::launch::use_this_program;
 pub use crate::embedded::host::start::run;
 
-pub(crate) use crate::embedded::host::launch::{Launched, launch};
+pub(crate) use crate::embedded::host::launch::{Launched, can_launch, launch};
 pub(crate) use crate::embedded::host::link::{Link, Welcome, join, pages};
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::host::message::read_and_write;

@@ -83,13 +83,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use crate::embedded::node::builder::NodeBuilder;
-#[doc(hidden)]
-pub use crate::embedded::node::directory::copy;
 pub use crate::embedded::node::directory::identity::{
     BOOTSTRAP_ID, BOOTSTRAP_ID_HASHED, check_directory,
 };
 pub use crate::embedded::node::directory::recovery::{last_entry, reconfigure, recover};
 pub use crate::embedded::node::directory::salvage::{Inspection, LastEntry, inspect, salvage};
+#[doc(hidden)]
+pub use crate::embedded::node::directory::{copy, has_older_node};
 #[doc(hidden)]
 pub use crate::embedded::node::engine::crash::report_crashes;
 #[doc(hidden)]

@@ -129,6 +129,8 @@ impl Kind {
                 .all(|value| *value == Value::Null || exact(value))
         {
             Kind::Double
+        } else if all(&[Kind::Bool, Kind::Int64]) {
+            Kind::Int64
         } else if all(&[Kind::Text, Kind::Binary]) {
             Kind::Binary
         } else {
@@ -477,6 +479,7 @@ mod tests {
             (vec![text(), Value::Blob(vec![0])], Some(Kind::Binary)),
             (vec![text(), Value::Int(1)], Some(Kind::Text)),
             (vec![Value::Bool(true)], Some(Kind::Bool)),
+            (vec![Value::Bool(false), Value::Int(-1)], Some(Kind::Int64)),
         ] {
             assert_eq!(Kind::of_values(&values), kind, "{values:?}");
         }

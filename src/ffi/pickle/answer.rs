@@ -233,22 +233,21 @@ impl<'b> Pickle<'b> {
                 match row.cell(column) {
                     Some(Cell::UnixTime(seconds)) => {
                         self.class(Class::StoredTime);
-                        self.timestamp(time, has_zone, false);
+                        self.timestamp(time, has_zone);
                         self.out.integer(seconds);
                         self.out.put([TUPLE2, REDUCE]);
                     }
                     Some(Cell::TimeText(span))
-                        if !is_usual_time(row.span(span)) && time.year() > 0 =>
+                        if time.year() > 0
+                            && (!is_usual_time(row.span(span))
+                                || is_short_time(row.span(span))) =>
                     {
                         self.class(Class::StoredTime);
-                        self.timestamp(time, has_zone, false);
+                        self.timestamp(time, has_zone);
                         self.out.sized(TEXT, row.span(span));
                         self.out.put([TUPLE2, REDUCE]);
                     }
-                    Some(Cell::TimeText(span)) => {
-                        self.timestamp(time, has_zone, is_short_time(row.span(span)));
-                    }
-                    _ => self.timestamp(time, has_zone, false),
+                    _ => self.timestamp(time, has_zone),
                 }
             }
             ValueRef::Date(date) => self.date(date),
@@ -306,7 +305,7 @@ impl<'b> Pickle<'b> {
         }
     }
 
-    fn timestamp(&mut self, time: DateTime<FixedOffset>, has_zone: bool, fold: bool) {
+    fn timestamp(&mut self, time: DateTime<FixedOffset>, has_zone: bool) {
         let local = time.naive_local();
         let Some([high, low]) = python_year(local.date()) else {
             // If Python rejects the day, it also rejects a time on that day.
@@ -316,7 +315,7 @@ impl<'b> Pickle<'b> {
         // chrono counts a leap second as nanoseconds beyond a second.
         let micros = (local.nanosecond() / 1000).min(999_999);
         let [_, a, b, c] = micros.to_be_bytes();
-        let (month, day) = (local.month() as u8 | u8::from(fold) << 7, local.day() as u8);
+        let (month, day) = (local.month() as u8, local.day() as u8);
         let (hour, minute, second) = (
             local.hour() as u8,
             local.minute() as u8,
@@ -356,8 +355,6 @@ fn is_usual_time(text: &[u8]) -> bool {
         len => len < 6 && !fraction.ends_with(b"0"),
     };
     is_usual_fraction
-        // Python has to tell that from a date.
-        && !text.ends_with(b" 00:00:00")
         && matches!(offset.len(), 0 | 6)
         && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
 }

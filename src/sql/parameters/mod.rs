@@ -3,6 +3,7 @@
 pub(super) mod doubles;
 pub(super) mod flow;
 mod follow;
+pub(super) mod literals;
 pub(super) mod path;
 pub(super) mod terms;
 #[cfg(test)]

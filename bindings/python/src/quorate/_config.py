@@ -127,7 +127,7 @@ def set_option(config: c_void_p, name: str, value: object, setter: Any = library
         value = value.total_seconds()
     if isinstance(value, bool):
         value = "true" if value else "false"
-    elif isinstance(value, float) and value >= 0:
+    elif isinstance(value, float) and value >= 0 and name != "compatibility":
         value = f"{min(value, _FOREVER):.9f}s"
     elif isinstance(value, os.PathLike):
         value = os.fspath(value)

@@ -1,12 +1,13 @@
 """Times of dqlite that remember how they are stored.
 
 The common forms stay plain datetimes in `timezone.utc`: orjson and PyYAML refuse a subclass, and pandas a second kind of UTC.
-The library marks a date, and a time without an offset, with `fold=1`, which has no other meaning in UTC.
+So a date, and a time without an offset, are known by their identity. Nothing that is computed from them inherits the form.
 """
 
 from __future__ import annotations
 
 import datetime
+import sys
 from typing import Any, SupportsIndex
 
 
@@ -23,23 +24,50 @@ class StoredTime(datetime.datetime):
         return repr(datetime.datetime.combine(self.date(), self.timetz()))
 
 
-_MIDNIGHTS: dict[datetime.datetime, datetime.datetime] = {}
-"""The one object for each day that is stored with `00:00:00`, which `fold` cannot tell from a date."""
+class _Objects:
+    """A set by identity, which lets go of what nothing else refers to. A datetime has no weak references."""
+
+    _LEAST = 1024
+
+    def __init__(self) -> None:
+        self.by_id: dict[int, datetime.datetime] = {}
+        self.limit = self._LEAST
+        """The size at which to call `sweep`."""
+
+    def sweep(self) -> None:
+        # The first has two references, like a time that only the set and this list have. No id is reused while the list lasts.
+        held: list[object] = [object()] * 2
+        held.extend(self.by_id.copy().values())
+        counts = list(map(sys.getrefcount, held))
+        for one, count in zip(held, counts):
+            if count <= counts[0]:
+                self.by_id.pop(id(one), None)
+        self.limit = max(self._LEAST, 2 * len(self.by_id))
+
+
+_DAYS, _CLOCKS = _Objects(), _Objects()
+_BY_LENGTH = {len("2024-03-01"): _DAYS, len("2024-03-01 10:00:00"): _CLOCKS, len("2024-03-01 10:00:00.250000"): _CLOCKS}
 
 
 def short_form(time: datetime.datetime) -> str | None:
     """Return the text of a time that was read without an offset."""
-    is_plain = type(time) is datetime.datetime and time.tzinfo is datetime.timezone.utc
-    if not is_plain or not (time.fold or _MIDNIGHTS.get(time) is time):
-        return None
-    text = time.isoformat(" ").removesuffix("+00:00")
-    return text.removesuffix(" 00:00:00") if time.fold else text
+    if id(time) in _DAYS.by_id:
+        return time.date().isoformat()
+    return time.isoformat(" ").removesuffix("+00:00") if id(time) in _CLOCKS.by_id else None
+
+
+def without_form(time: datetime.datetime) -> datetime.datetime:
+    """Return an equal time that gets the driver's form."""
+    return time.replace()
 
 
 def stored_time(time: datetime.datetime, stored: str | int | None) -> datetime.datetime:
     """Return a time with its stored form. The library's pickles call this function."""
-    if isinstance(stored, str) and stored.endswith(" 00:00:00"):
-        return _MIDNIGHTS.setdefault(time, time)
+    if type(stored) is str and (known := _BY_LENGTH.get(len(stored))) and "T" not in stored and "Z" not in stored:
+        known.by_id[id(time)] = time
+        if len(known.by_id) >= known.limit:
+            known.sweep()
+        return time
     made = StoredTime.combine(time.date(), time.timetz())
     made.stored = stored
     return made

@@ -133,7 +133,7 @@ def _put_stored_time(slot: c.Value, value: StoredTime) -> None:
     elif isinstance(value.stored, int):
         _put_int(slot, value.stored)
     else:
-        _put_str(slot, value.stored)
+        _put_typed(slot, (_TIMESTAMPTZ, value.stored))
 
 
 def _put_date(slot: c.Value, value: datetime.date) -> None:

@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool, c_uint64, c_void_p, py_object, pythonapi
 from functools import partial
 from types import TracebackType
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
@@ -34,6 +35,7 @@ from quorate._owner import PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
 from quorate._source import Source
+from quorate._stored_time import without_form
 from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
@@ -136,6 +138,9 @@ class Pool(Source, Closing):
                 self._rows_in_flight = None if self._is_dqlite else int(option_of(config, "rows_in_flight"))
                 if not self._is_dqlite and option_of(config, "parameter_types") == "value":
                     self._adapters = ADAPTERS
+                self._is_as_0_3 = option_of(config, "compatibility") == "0.3"
+                if self._is_dqlite and self._is_as_0_3:
+                    self._adapters = {datetime: without_form}
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))

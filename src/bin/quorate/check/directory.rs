@@ -22,6 +22,15 @@ pub(super) fn check(path: &Path, report: &mut Report) -> bool {
         return false;
     }
     check_space(path, report);
+    if node::has_older_node(path) {
+        report.warning(
+            "old-node",
+            &subject,
+            "its node is of an older release of quorate, and lacks the fixes of this one",
+            "upgrade all programs that use the directory; if the node is not replaced then, stop them all at once, and start \
+             them again",
+        );
+    }
     let Some(found) = check_files(path, report) else {
         return false;
     };

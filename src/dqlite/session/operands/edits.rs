@@ -40,7 +40,7 @@ impl<'a> Edits<'a> {
     }
 
     /// Returns a placeholder that can stand for that of `flow`, and be repeated after it.
-    pub(super) fn name(&self, flow: &Flow) -> String {
+    pub(crate) fn name(&self, flow: &Flow) -> String {
         match self.part(&flow.place) {
             "?" => format!("?{}", flow.index + 1),
             name => name.to_owned(),
@@ -67,8 +67,12 @@ impl<'a> Edits<'a> {
     }
 
     /// Replaces a placeholder, unless that is done already.
-    pub(super) fn replace(&mut self, flow: &Flow, text: String) {
-        (self.replaced.entry(flow.place.start)).or_insert((flow.place.clone(), text));
+    pub(crate) fn replace(&mut self, flow: &Flow, text: String) {
+        self.replace_bytes(flow.place.clone(), text);
+    }
+
+    pub(super) fn replace_bytes(&mut self, bytes: Range<usize>, text: String) {
+        self.replaced.entry(bytes.start).or_insert((bytes, text));
     }
 
     /// Turns `x = ?` into `x IN (list)`.

@@ -124,8 +124,44 @@ fn adapt_time(value: &ValueRef<'_>, flow: &Flow, edits: &mut Edits<'_>) {
         Fate::Listed if path.wrapping == Wrapping::None => edits.replace(flow, spellings().all()),
         Fate::Compared(Comparison::Start) => edits.replace(flow, spellings().least()),
         Fate::Compared(Comparison::End) => edits.replace(flow, spellings().greatest()),
+        Fate::Compared(Comparison::Sorted) => split_between(&spellings(), flow, edits),
         _ => {}
     }
+}
+
+/// Turns `? BETWEEN a AND b` into two comparisons, since each needs another text of the time.
+fn split_between(time: &Spellings, flow: &Flow, edits: &mut Edits<'_>) {
+    let path = &flow.path;
+    let is_whole = path.is_subject && path.wrapping <= Wrapping::Parentheses;
+    let (true, [own, low, high]) = (is_whole, &*path.sides) else {
+        return;
+    };
+    let (own, low, high) = (&own.bytes, &low.bytes, &high.bytes);
+    let words = |bytes| String::from_iter(edits.part(&bytes).to_lowercase().split_whitespace());
+    let not = match (&*words(own.end..low.start), &*words(low.end..high.start)) {
+        ("between", "and") => "",
+        ("notbetween", "and") => "NOT",
+        _ => return,
+    };
+    edits.replace_bytes(
+        own.start..low.start,
+        format!("({not}({}>=", time.greatest()),
+    );
+    edits.replace_bytes(low.end..high.start, format!("AND {}<=", time.least()));
+    edits.wrap(high, Layer::Row, "", "))");
+}
+
+/// Returns an expression for a time that equals the other side of its comparison in any form, if that side is known. No index
+/// serves it.
+pub(super) fn as_other_side(time: &Time<'_>, flow: &Flow, edits: &Edits<'_>) -> Option<String> {
+    let path = &flow.path;
+    let other = &path.sides.iter().find(|one| one.is_opposite_text)?.bytes;
+    let is_plain = !path.is_selected && path.functions.is_empty() && path.arithmetic.is_empty();
+    (is_plain && edits.within(other.clone()).is_empty()).then(|| {
+        let (other, name) = (edits.part(other), edits.name(flow));
+        let all = Spellings::of(time, &name).all();
+        format!("CASE WHEN ({other}) IN ({all}) THEN {other} ELSE {name} END")
+    })
 }
 
 /// Returns the bytes of a long list that consists of these placeholders.

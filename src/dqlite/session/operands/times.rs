@@ -9,8 +9,8 @@ use std::fmt::Write;
 use chrono::{DateTime, FixedOffset, NaiveTime, Timelike};
 
 use crate::dqlite::wire::tuple::timestamp_text;
-use crate::value::ValueRef;
 use crate::value::time::parse_timestamp;
+use crate::value::{Value, ValueRef};
 
 /// PostgreSQL's number of the type `timestamptz`.
 const TIMESTAMPTZ: u32 = 1184;
@@ -53,7 +53,7 @@ pub(super) fn of_given<'a>(times: impl Iterator<Item = Time<'a>>) -> String {
 /// A parameter that is a time.
 pub(crate) struct Time<'a> {
     pub(crate) time: DateTime<FixedOffset>,
-    /// The text that is sent, if the program has chosen one without an offset.
+    /// The text that is sent, if the program has chosen one.
     pub(crate) chosen: Option<&'a str>,
 }
 
@@ -78,6 +78,38 @@ impl<'a> Time<'a> {
             }
             _ => None,
         }
+    }
+
+    /// Like [`of`](Self::of), and also for a text that is compared as it is, such as one with a T.
+    pub(crate) fn of_any(value: &ValueRef<'a>) -> Option<Self> {
+        match *value {
+            ValueRef::Typed(TIMESTAMPTZ, text) => Some(Time {
+                time: parse_timestamp(text)?,
+                chosen: Some(text),
+            }),
+            _ => Time::of(value),
+        }
+    }
+
+    /// Returns the text that is sent.
+    pub(crate) fn sent(&self) -> String {
+        self.chosen.map_or_else(|| self.own(), str::to_owned)
+    }
+
+    /// Returns the expression that derives another form of the time from its placeholder.
+    pub(crate) fn as_form(&self, form: &Value, placeholder: &str) -> String {
+        let Value::Text(form) = form else {
+            return format!("(strftime('%s',{placeholder})+0)");
+        };
+        let (from, to) = match form.contains('T') {
+            true => (" ", "T"),
+            false => ("T", " "),
+        };
+        let sent = self.sent().replace(from, to);
+        let same = sent.chars().zip(form.chars()).take_while(|(a, b)| a == b);
+        let len = same.count();
+        let rest = String::from_iter(form.chars().skip(len)).replace('\'', "''");
+        format!("(replace(substr({placeholder},1,{len}),'{from}','{to}')||'{rest}')")
     }
 
     /// Returns the driver's own text. It is empty for a year that cannot be sent.

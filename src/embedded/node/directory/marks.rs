@@ -8,6 +8,8 @@ use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+use crate::embedded::version::VERSION;
+
 /// The type of a lock.
 type Kind = libc::c_short;
 
@@ -22,6 +24,27 @@ pub(crate) enum Mark {
     WantsDirectory = 3,
 }
 
+/// From this byte on, there is one for each id of a process. It says that the process is ready to leave a node of an older release.
+const READY: u32 = 1 << 24;
+/// From this byte on, there is one for each version. The process that has locked the directory marks its own, from 0.5.0 on.
+const VERSIONS: u32 = 1 << 25;
+
+/// Marks the version of this process until `directory` is closed. Without such locks, no process concludes anything from it.
+pub(super) fn mark_version(directory: &File) {
+    control(
+        directory,
+        libc::F_OFD_SETLK,
+        libc::F_RDLCK as Kind,
+        VERSIONS + VERSION,
+        1,
+    );
+}
+
+/// Removes all marks. Closing the file is not enough while a forked child has a copy of it.
+pub(super) fn remove_all(directory: &File) {
+    control(directory, libc::F_OFD_SETLK, libc::F_UNLCK as Kind, 0, 0);
+}
+
 /// An open directory, whose marks are removed when it is dropped.
 pub(crate) struct Marks(File);
 
@@ -32,32 +55,72 @@ impl Marks {
 
     /// Returns false if the file system has no such locks.
     pub(crate) fn set(&self, mark: Mark) -> bool {
-        self.control(libc::F_OFD_SETLK, libc::F_RDLCK as Kind, mark as u8, 1)
-            .is_some()
+        control(
+            &self.0,
+            libc::F_OFD_SETLK,
+            libc::F_RDLCK as Kind,
+            mark as u32,
+            1,
+        )
+        .is_some()
     }
 
     /// Reports whether a mark was set through another `Marks`.
     pub(crate) fn is_set(&self, mark: Mark) -> bool {
-        let found = self.control(libc::F_OFD_GETLK, libc::F_WRLCK as Kind, mark as u8, 1);
-        found.is_some_and(|kind| kind != libc::F_UNLCK as Kind)
+        self.has_any(mark as u32, 1) == Some(true)
     }
 
-    /// Returns the type of lock that the kernel answers with. A length of 0 stands for all bytes.
-    fn control(&self, command: i32, kind: Kind, byte: u8, length: u8) -> Option<Kind> {
-        // SAFETY: the struct has only numbers, for which zero is a value.
-        let mut lock: libc::flock = unsafe { std::mem::zeroed() };
-        lock.l_type = kind;
-        lock.l_whence = libc::SEEK_SET as libc::c_short;
-        (lock.l_start, lock.l_len) = (byte.into(), length.into());
-        // SAFETY: the descriptor is open, and both commands take a pointer to this struct, which outlives the call.
-        let answer = unsafe { libc::fcntl(self.0.as_raw_fd(), command, &raw mut lock) };
-        (answer == 0).then_some(lock.l_type)
+    /// Reports whether the node that runs in the directory, if there is one, is of an older release.
+    pub(crate) fn lacks_own_version(&self) -> bool {
+        self.has_any(VERSIONS + VERSION, 0) == Some(false)
+    }
+
+    pub(crate) fn set_ready(&self, is_ready: bool) {
+        let kind = if is_ready {
+            libc::F_RDLCK
+        } else {
+            libc::F_UNLCK
+        };
+        control(
+            &self.0,
+            libc::F_OFD_SETLK,
+            kind as Kind,
+            READY + std::process::id(),
+            1,
+        );
+    }
+
+    /// Reports whether another process has called [`set_ready`](Self::set_ready).
+    pub(crate) fn is_ready(&self, process: u32) -> bool {
+        self.has_any(READY.saturating_add(process), 1) == Some(true)
+    }
+
+    fn has_any(&self, byte: u32, length: u8) -> Option<bool> {
+        let found = control(
+            &self.0,
+            libc::F_OFD_GETLK,
+            libc::F_WRLCK as Kind,
+            byte,
+            length,
+        );
+        Some(found? != libc::F_UNLCK as Kind)
     }
 }
 
 impl Drop for Marks {
     fn drop(&mut self) {
-        // Closing the file is not enough while a forked child has a copy of it.
-        self.control(libc::F_OFD_SETLK, libc::F_UNLCK as Kind, 0, 0);
+        remove_all(&self.0);
     }
+}
+
+/// Returns the type of lock that the kernel answers with. A length of 0 stands for all bytes from there on.
+fn control(file: &File, command: i32, kind: Kind, byte: u32, length: u8) -> Option<Kind> {
+    // SAFETY: the struct has only numbers, for which zero is a value.
+    let mut lock: libc::flock = unsafe { std::mem::zeroed() };
+    lock.l_type = kind;
+    lock.l_whence = libc::SEEK_SET as libc::c_short;
+    (lock.l_start, lock.l_len) = (byte.cast_signed().into(), length.into());
+    // SAFETY: the descriptor is open, and both commands take a pointer to this struct, which outlives the call.
+    let answer = unsafe { libc::fcntl(file.as_raw_fd(), command, &raw mut lock) };
+    (answer == 0).then_some(lock.l_type)
 }

@@ -189,7 +189,7 @@ impl Directory {
             Err(rustix::io::Errno::WOULDBLOCK) if release_inherited_locks(path) => lock(),
             locked => locked,
         };
-        match locked {
+        match locked.map(|()| marks::mark_version(&handle)) {
             Ok(()) => Ok(Some(Directory {
                 path: path.to_owned(),
                 handle: Some(Own::new(handle)),
@@ -251,6 +251,14 @@ impl Directory {
     }
 }
 
+/// Reports whether a node of an older release serves the processes that open `directory`. For the CLI alone.
+#[doc(hidden)]
+pub fn has_older_node(directory: &Path) -> bool {
+    let lacks_version = || Marks::open(directory).is_some_and(|marks| marks.lacks_own_version());
+    // A node of this release may have started in between.
+    lacks_version() && crate::embedded::node::dial_shared(directory).is_ok() && lacks_version()
+}
+
 /// Returns the paths in a folder, each with the user that owns it.
 fn entries(folder: &Path) -> io::Result<Vec<(PathBuf, u32)>> {
     let with_owner = |entry: fs::DirEntry| Ok((entry.path(), entry.metadata()?.uid()));
@@ -293,6 +301,7 @@ impl Drop for Directory {
         if let Some(handle) = &self.handle
             && handle.is_ours()
         {
+            marks::remove_all(handle);
             // Closing the file is not enough while a forked child has a copy of it.
             let _ = flock(&**handle, FlockOperation::Unlock);
         }

@@ -87,7 +87,7 @@ class _DateTime(base.DATETIME):
             moment = _read_time(value) if isinstance(value, str) and not own else value
             if not isinstance(moment, datetime.datetime):
                 return from_text(value)
-            return moment if self.timezone else moment.replace(tzinfo=None, fold=0)
+            return moment if self.timezone else moment.replace(tzinfo=None)
 
         return process
 

@@ -88,6 +88,8 @@ class Connection(Session):
         with translated:
             native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
+            if native.pool._is_as_0_3:
+                self._converters = Converters(detect_types)
             self._changes_before = 0
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:

@@ -1,0 +1,300 @@
+//! Which lookups the UUIDs and times of a statement need. A lookup reads a whole table only if its statement does.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+use crate::dqlite::session::DqliteSession;
+use crate::dqlite::session::form_lookup::{Lookup, Narrowing, Role, scanned_table};
+use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::operands::times::Time;
+use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::tables::{Column, Key};
+use crate::error::Result;
+use crate::net::call::Call;
+use crate::sql::{self, Comparison, Dialect, Facts, Fate, Keyword, Target, Wrapping};
+use crate::value::{Value, ValueRef};
+
+/// The most other columns that narrow a lookup.
+const MOST_NARROWING: usize = 4;
+
+/// The parameters that meet a column of a table in the same way.
+struct Meeting<'a> {
+    qualifier: &'a Option<String>,
+    target: &'a Target,
+    role: Role,
+    /// Those that are equal to the column as they are.
+    bare: Vec<usize>,
+    /// As [`Lookup::parameters`].
+    uuids: Vec<(usize, usize)>,
+    times: Vec<(usize, usize)>,
+}
+
+/// What is known of a statement.
+struct Given<'a> {
+    sql: &'a str,
+    values: &'a [Value],
+    literals: Arc<[Value]>,
+    inserts: bool,
+}
+
+impl DqliteSession {
+    /// Returns the lookups of a statement, in a call that `writes` or not.
+    pub(super) fn plan_lookups(
+        &mut self,
+        sql: &str,
+        values: &[Value],
+        writes: bool,
+        call: &Call<'_>,
+    ) -> Result<Vec<Lookup>> {
+        let scanned = self.texts.get(sql);
+        let inserts = matches!(
+            self.texts.facts_of(sql).verb,
+            Keyword::Insert | Keyword::Replace
+        );
+        let (mut all, mut found) = (meetings(scanned.flows(), values, inserts), Vec::new());
+        if all.iter().all(|one| one.uuids.len() + one.times.len() == 0) {
+            return Ok(found);
+        }
+        // The rest of a key may be literals.
+        let (general, literals) = match all.iter().any(|one| !one.times.is_empty()) {
+            true => sql::literals_as_parameters(sql, scanned.flows(), values.len()),
+            false => Default::default(),
+        };
+        let literal = |text: &str| match text
+            .strip_prefix('\'')
+            .and_then(|rest| rest.strip_suffix('\''))
+        {
+            Some(quoted) => Value::Text(quoted.replace("''", "'")),
+            None => text.parse().map_or(Value::Null, Value::Int),
+        };
+        let given = Given {
+            sql,
+            values,
+            literals: literals.into_iter().map(literal).collect(),
+            inserts,
+        };
+        let general = sql::flows(&general, Dialect::Sqlite);
+        for more in meetings(&general, &[], inserts) {
+            let is_same = |one: &&mut Meeting<'_>| {
+                (one.qualifier, one.target, one.role) == (more.qualifier, more.target, more.role)
+            };
+            match all.iter_mut().find(is_same) {
+                Some(one) if one.role == Role::Stored => one.bare = more.bare,
+                Some(_) => {}
+                None => all.push(more),
+            }
+        }
+        self.lock_before_reading(writes, call)?;
+        let tables = sql::relations(sql);
+        let names_of = |table: &'_ str| -> Vec<&String> {
+            let same = tables.iter().filter(|(name, _)| name == table);
+            same.flat_map(|(name, alias)| alias.iter().chain([name]))
+                .collect()
+        };
+        let is_known = |name: &&String| {
+            tables
+                .iter()
+                .any(|one| one.0 == **name || one.1.as_ref() == Some(name))
+        };
+        for table in tables.iter().map(|(name, _)| name).collect::<BTreeSet<_>>() {
+            let names = names_of(table);
+            let is_meant = |one: &&Meeting<'_>| {
+                one.qualifier
+                    .as_ref()
+                    .filter(is_known)
+                    .is_none_or(|name| names.contains(&name))
+            };
+
+            let meant: Vec<_> = all.iter().filter(is_meant).collect();
+            let targets: Vec<_> = meant.iter().map(|one| one.target).collect();
+            let columns = meant
+                .into_iter()
+                .zip(self.find_columns(table, &targets, call)?);
+            let columns: Vec<_> = columns
+                .filter_map(|(one, column)| Some((one, column?)))
+                .collect();
+            for (alone, narrowed) in lookups_in(table, &columns, &given) {
+                found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the lookup that an index serves, or one that reads no more than the statement does of the table with these `names`.
+    fn affordable(
+        &mut self,
+        alone: Option<Lookup>,
+        narrowed: Lookup,
+        statement: &Given<'_>,
+        names: &[&String],
+        call: &Call<'_>,
+    ) -> Result<Option<Lookup>> {
+        let (mut scanned, mut costly) = (Vec::new(), Vec::new());
+        for lookup in alone.iter().chain([&narrowed]) {
+            costly = self.plan_of(&lookup.table, &lookup.sql(1), lookup.width(), call)?;
+            costly.retain(|step| scanned_table(step).is_some() || lookup.is_broad(step));
+            if costly.is_empty() {
+                return Ok(Some(lookup.clone()));
+            }
+            scanned.extend(costly.iter().filter_map(|step| scanned_table(step)));
+        }
+        let steps = self.plan_of(&narrowed.table, statement.sql, statement.values.len(), call)?;
+        let is_shared = |step: &String| {
+            let search = step
+                .split_once(" INDEX ")
+                .filter(|_| scanned_table(step).is_none());
+            search.is_some_and(|(_, index)| steps.iter().any(|own| own.ends_with(index)))
+        };
+        if !narrowed.is_uuid && costly.iter().all(is_shared) {
+            return Ok(Some(narrowed));
+        }
+        let mut own = steps.iter().filter_map(|step| scanned_table(step));
+        let scans = own.any(|name| scanned.contains(&name) || names.contains(&&name));
+        Ok(alone.filter(|_| scans).map(|one| Lookup { scans, ..one }))
+    }
+
+    fn plan_of(
+        &mut self,
+        table: &str,
+        sql: &str,
+        parameters: usize,
+        call: &Call<'_>,
+    ) -> Result<Vec<String>> {
+        let sql = format!("EXPLAIN QUERY PLAN {sql}");
+        let kind = Kind::of(&sql, Facts::of(&sql, Dialect::Sqlite))?;
+        let steps: Vec<(i64, i64, i64, String)> = self.ask_about(
+            table,
+            Statement::plain(sql, kind),
+            &vec![ValueRef::Null; parameters],
+            call,
+        )?;
+        Ok(steps.into_iter().map(|(.., step)| step).collect())
+    }
+}
+
+/// Returns the lookups in a table: each by itself if that means the same, and narrowed by other columns.
+fn lookups_in(
+    table: &str,
+    columns: &[(&Meeting<'_>, Column)],
+    given: &Given<'_>,
+) -> Vec<(Option<Lookup>, Lookup)> {
+    let is_time = |index: &usize| {
+        (given.values.get(*index)).is_some_and(|value| Time::of_any(&value.as_ref()).is_some())
+    };
+    let is_stored = |name: &str| {
+        columns
+            .iter()
+            .any(|(one, its)| one.role == Role::Stored && its.name == name)
+    };
+    let mut found = Vec::new();
+    for (one, column) in columns {
+        for (parameters, is_uuid) in [(&one.uuids, true), (&one.times, false)] {
+            let stores = one.role == Role::Stored;
+            let is_alone = !stores || column.key == Key::Whole;
+            if parameters.is_empty() || is_uuid && !is_alone {
+                continue;
+            }
+            let alone = Lookup {
+                table: table.to_owned(),
+                column: column.name.clone(),
+                is_uuid,
+                role: one.role,
+                parameters: parameters.clone(),
+                narrowed_by: Vec::new(),
+                literals: Arc::clone(&given.literals),
+                is_narrowed_by_key: false,
+                scans: false,
+            };
+            let narrowed = |key: i64| {
+                let narrows = |(other, its): &&(&Meeting<'_>, Column)| {
+                    let is_given = match other.role {
+                        Role::Ordered => false,
+                        Role::Stored => stores,
+                        // An UPDATE leaves the rest of the key as its condition has found it.
+                        Role::Equal => !stores || !given.inserts && !is_stored(&its.name),
+                    };
+                    is_given
+                        && its.name != column.name
+                        && (!stores || its.keys & key != 0)
+                        && (other.bare.len() == 1 || stores && other.bare.len() == parameters.len())
+                };
+                let others = columns.iter().filter(narrows).take(MOST_NARROWING);
+                let narrowing = |(other, its): &(&Meeting<'_>, Column)| Narrowing {
+                    column: its.name.clone(),
+                    values: other.bare.clone(),
+                    is_time: other.bare.iter().all(is_time),
+                };
+                Lookup {
+                    is_narrowed_by_key: others.clone().any(|(_, its)| its.key == Key::Whole),
+                    narrowed_by: others.map(narrowing).collect(),
+                    ..alone.clone()
+                }
+            };
+            if is_alone {
+                found.push((Some(alone.clone()), narrowed(0)));
+            } else {
+                let keys = (0..i64::BITS).map(|bit| column.keys & 1 << bit);
+                found.extend(
+                    keys.filter(|key| *key != 0)
+                        .map(|key| (None, narrowed(key))),
+                );
+            }
+        }
+    }
+    found
+}
+
+/// Returns the columns that parameters are compared with or written to, in a statement that `inserts` or not.
+fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<Meeting<'a>> {
+    // The statement may derive the stored form from these.
+    let converted = flows.iter().filter(|flow| flow.path.fate == Fate::Other);
+    let converted: HashSet<_> = converted.map(|flow| flow.index).collect();
+    let mut all = HashMap::new();
+    for (place, flow) in flows.iter().enumerate() {
+        let value = values.get(flow.index).map_or(ValueRef::Null, Value::as_ref);
+        for (step, path) in flow.paths().enumerate() {
+            let is_compared = Time::of(&value).is_some() && path.arithmetic.is_empty();
+            let is_adapted = step == 0 && path.row.is_none() && path.functions.is_empty();
+            let (role, is_time) = match path.fate {
+                // An UPDATE with a computed time is how a program gives a row the driver's form.
+                Fate::Stored => (
+                    Role::Stored,
+                    Time::of_any(&value).is_some_and(|time| inserts || time.chosen.is_some()),
+                ),
+                Fate::Compared(Comparison::Equal) => (Role::Equal, is_compared),
+                Fate::Compared(Comparison::Sorted) => (Role::Ordered, is_compared),
+                Fate::Compared(_) => (Role::Ordered, is_compared && !is_adapted),
+                _ => (Role::Ordered, false),
+            };
+            let is_uuid = matches!(value, ValueRef::Uuid(_))
+                && match role {
+                    Role::Stored => inserts,
+                    _ => !converted.contains(&flow.index),
+                };
+            for (qualifier, target) in &path.columns {
+                let count = all.len();
+                let (_, one) = all.entry((qualifier, target, role)).or_insert_with(|| {
+                    let (bare, uuids, times) = Default::default();
+                    (
+                        count,
+                        Meeting {
+                            qualifier,
+                            target,
+                            role,
+                            bare,
+                            uuids,
+                            times,
+                        },
+                    )
+                });
+                if path.wrapping <= Wrapping::Parentheses {
+                    one.bare.push(flow.index);
+                }
+                one.uuids.extend(is_uuid.then_some((flow.index, place)));
+                one.times.extend(is_time.then_some((flow.index, place)));
+            }
+        }
+    }
+    let ordered: BTreeMap<_, _> = all.into_values().collect();
+    ordered.into_values().collect()
+}
