@@ -206,7 +206,16 @@ test-upgrades: engine
 	$(DEBUG_BUILD)
 	releases=$$(tests/released/list.sh $(or $(RELEASE),engine)) && status=0 && for release in $$releases; do \
 		old=$$(tests/released/build.sh $$release '$(RELEASE_BUILDS)') && $(UPGRADE) "$$old" || status=1; \
+		QUORATE_OLD_BUILD=$$old $(PYTHON) -m pytest -q bindings/python/tests/test_rolling_deploy.py || status=1; \
 	done && exit $$status
+
+# tests/released/judge/README.md
+.PHONY: test-judge test-judge-quick
+test-judge-quick: JUDGE := --recorded
+test-judge test-judge-quick: debug-library
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh go
+	RELEASE_BUILDS='$(RELEASE_BUILDS)' $(PYTHON) tests/released/judge/run.py $(RELEASE) $(JUDGE)
 
 # The wheel and the archive for Go, each in a place that has nothing else.
 package-test: python-package-test go-package-test

@@ -85,8 +85,8 @@ FROM_ENVIRONMENT = {
 }
 
 
-def blocks(path: str, language: str) -> list[str]:
-    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", (ROOT / path).read_text("utf-8"))
+def blocks(path: str, language: str, root: Path = ROOT) -> list[str]:
+    return re.findall(rf"(?ms)^```{language}\n(.*?)^```$", (root / path).read_text("utf-8"))
 
 
 def untested() -> Iterator[str]:
@@ -100,8 +100,8 @@ def untested() -> Iterator[str]:
                 yield f"{path}: no test runs {block.splitlines()[0]}"
 
 
-def assemble(page: Page) -> str:
-    first, *later = blocks(page.path, page.language)
+def assemble(page: Page, root: Path = ROOT) -> str:
+    first, *later = blocks(page.path, page.language, root)
     if page.language == "python":
         program = "\n".join([first, *later])
     else:

@@ -84,6 +84,7 @@ PARTS = {
     "installs": targets("test-installs"),
     "interfaces": targets("check-released"),
     "released-bindings": targets("test-released LANGUAGES='c python go'"),
+    "judge": targets("test-judge"),
     "released-rust": targets("test-released LANGUAGES=rust"),
     **{f"upgrade-{commit}": targets(f"test-upgrades RELEASE={commit}") for commit in UPGRADED},
     "long": targets("test-long"),
