@@ -149,7 +149,7 @@ class Trial:
         if "://" not in url:
             url = self.fill(self.meeting.server.url.replace("{hosts}", url[1:] or "{hosts}"))
         options = {"placeholders": "question"}
-        options.update(re.findall(r"(\w+)=([^&]*)", query))
+        options.update(re.findall(r"(\w+)=([^&]*)", self.variables.get("options", "") + query))
         query = "&".join(f"{name}={quote(value)}" for name, value in options.items())
         client.runner.send("open", f"{url}?{query}", credentials)
         replies = client.runner.read()

@@ -1,6 +1,7 @@
 """The node of an older release is replaced while the workers of this one use it.
 
-QUORATE_OLD_BUILD names a folder of tests/released/build.sh. Without it, the older release is this one without its mark on the directory.
+QUORATE_OLD_BUILD names a folder of tests/released/build.sh. Without it, the older release is this one without its
+mark on the directory.
 """
 
 import logging
@@ -17,10 +18,11 @@ from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
 
-import programs
 import pytest
 import quorate
 import quorate.sqlite3
+
+import programs
 
 # An attempt gives the workers a second to finish their transactions.
 pytestmark = pytest.mark.timed
@@ -55,7 +57,8 @@ def url(tmp_path):
 
 @contextmanager
 def old_worker(old, url):
-    code = "import quorate, sys; p = quorate.Pool(sys.argv[1]); p.exec('CREATE TABLE t (n UNIQUE)'); print(flush=True); sys.stdin.read()"
+    code = "import quorate, sys; p = quorate.Pool(sys.argv[1]); p.exec('CREATE TABLE t (n UNIQUE)')"
+    code += "; print(flush=True); sys.stdin.read()"
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen([sys.executable, "-c", code, url], env=os.environ | old, **pipes) as worker:
         assert worker.stdout.readline()

@@ -111,7 +111,7 @@ def test_a_column_with_several_forms_of_a_time(db):
     for test in ("at IS ?", "(at, 1) = (?, 1)", "? BETWEEN at AND at"):
         assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [DAY]).fetchone() == (6,)
     with pytest.raises(quorate.DataError, match="different formats"):
-        db.execute("SELECT n FROM t WHERE (at, n) IN (VALUES (?, 1))", [DAY])
+        db.execute("SELECT n FROM t WHERE CASE at WHEN ? THEN 1 END", [DAY])
     pages = [("", 0)]
     for _ in range(7):
         pages += db.execute("SELECT at, n FROM t WHERE (at, n) > (?, ?) ORDER BY at, n LIMIT 1", pages[-1])

@@ -93,13 +93,25 @@ impl Lookup {
         } else {
             condition = format!("(typeof({c})='integer' OR julianday({c})=julianday({sent}))");
             let seconds = format!("strftime('%s',{sent})+0");
-            let searches = vec![
+            let mut searches = vec![
                 format!("{c} BETWEEN {other} AND {other}||'Z'"),
                 format!("{c} BETWEEN {with_t} AND {with_t}||'Z'"),
                 format!(
                     "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds})"
                 ),
             ];
+            if self.role == Role::Stored && !self.narrowed_by.is_empty() {
+                // A range would read every row with this time, whatever the rest of its key.
+                let padded = |text: &str, len| {
+                    format!("substr({text}||substr('.000000',1+(length({other})>19)),1,{len})")
+                };
+                searches = vec![format!(
+                    "{c} IN ({sent},{other},substr({other},1,10),{},{},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds})",
+                    padded(other, 23),
+                    padded(other, 26),
+                    padded(&with_t, 23),
+                )];
+            }
             let sieve = format!(
                 "CASE typeof({c}) WHEN 'text' THEN strftime('%s',{c})+0 ELSE {c} END IN (SELECT {seconds} FROM quorate_given)"
             );

@@ -67,7 +67,7 @@ class Build:
 
 @dataclass(frozen=True)
 class Side:
-    """A program is compiled against `bindings`, loads `library`, and talks to a node of `node`, whose rows `writer` has written."""
+    """A program is compiled against `bindings`, loads `library`, and talks to `node`, whose rows `writer` has written."""
 
     bindings: Build
     library: Build

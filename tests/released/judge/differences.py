@@ -1,6 +1,6 @@
-"""Each difference from a release that is no fault: with the wrong result that it corrects, or with the option that takes it back.
+"""Each difference that is no fault, with the wrong result that it corrects, or as one that the option takes back.
 
-The patterns are for the beginnings of `RELEASE COMBINATION SOURCE KEY`, of what the release has shown, and of what is shown now.
+The patterns match the beginnings of `RELEASE COMBINATION SOURCE KEY`, of the release's answer, and of the later one.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ GO = r"parameters go \S+ \S+ "
 STRINGERS = r"(\*mail.Address|\*net.TCPAddr|url.URL|main.(embeddedTime|everything|publicError|string(Array|List|Map|Public)))$"
 
 CORRECTED = [
+    ("was refused", ANY + r"conformance dqlite \w+ values: 'a\\0b' is refused", "passed", ".* got changed 1$"),
+    ("the type of a sum depended on its value", ANY + r"conformance .* a whole float", "passed", r".* query SELECT v \+ \? "),
     ("was refused", ANY, "error", SUCCESS),
     ("differed from the answer for the instant, the literal or sqlite3", ANY, "wrong", "right"),
     ("a pool lost a transaction in silence", ANY + r"wrappers \w+ pool ", "wrong", "error"),
@@ -52,6 +54,12 @@ CORRECTED = [
 ]
 # Both are right. The combination `option` has to show what the release did.
 BY_OPTION = [
+    (
+        "Go follows declared types",
+        REBUILT + r"conformance \w+ go values: .* (DATE|DECIMAL|JSONB|NUMERIC) as",
+        "",
+        ".* got (?!err)",
+    ),
     ("a time is written back as it was read", REBUILT + "times write bytes read", r".*\+00:00$", "[^+]*$"),
     ("sqlite3's converters get 15 digits", REBUILT + r"columns \w+ python sqlite3", r".*\d{16}", r".*\d\.\d"),
     ("Go follows declared types", REBUILT + r"columns \w+ go \S+ names", "", SUCCESS),

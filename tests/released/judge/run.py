@@ -15,10 +15,10 @@ from builds import ROOT, TODAY, Build, Side
 
 sys.path += [str(ROOT / folder) for folder in ("tests/conformance", "tests/manual", "bindings/testing")]
 
-import servers  # noqa: E402
-from differences import reason_for  # noqa: E402
-from dqlite_testing import DqliteNodes  # noqa: E402
-from sources import SOURCES, World  # noqa: E402
+import servers
+from differences import reason_for
+from dqlite_testing import DqliteNodes
+from sources import SOURCES, World
 
 RECORDINGS = Path(__file__).parent / "recordings"
 RECORDED = ["times", "columns", "parameters", "wrappers", "shell", "signatures"]
@@ -35,7 +35,10 @@ def combinations(old: Build, new: Build, is_recorded: bool) -> dict[str, tuple[S
     found = {"rebuilt": (Side(new, new, new, new), RECORDED if is_recorded else list(SOURCES))}
     releases = [line.split()[:2] for line in (ROOT / "tests/released/releases.txt").read_text("utf-8").splitlines()]
     if new.name == TODAY and [old.name, "0.3.0"] in releases:
-        found["option"] = Side(new, new, new, new, AS_0_3), ["times", "columns", "parameters", "shell"]
+        found["option"] = (
+            Side(new, new, new, new, AS_0_3),
+            ["times", "columns", "parameters", "shell", *["conformance"] * (not is_recorded)],
+        )
     if not is_recorded:
         found["old-data"] = Side(new, new, new, old), ["times", "columns"]
         found["old-binary"] = Side(old, new, new, new), COMPILED

@@ -194,7 +194,7 @@ def conformance(world: World) -> Observations:
                     re.search(r"\{(?!t\})\w+\}|\b(server|network|within|start) |\dm?s\b", step.line) for step in steps
                 )
                 if is_plain and database in case.databases and language not in case.skips:
-                    variables = {"t": f"{language[0]}{number:05}", "hosts": hosts}
+                    variables = {"t": f"{language[0]}{number:05}", "hosts": hosts, "options": world.side.options}
                     failure = Trial(runners, proxy, Meeting(server, 1), variables).run(steps)
                     yield f"{database} {language} {case.name}", " ".join((failure or "passed").split())
             for runner in runners:

@@ -6,9 +6,9 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool, c_uint64, c_void_p, py_object, pythonapi
+from datetime import datetime
 from functools import partial
 from types import TracebackType
-from datetime import datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
