@@ -33,6 +33,13 @@ static void publish_header(struct vfsDatabase *database, const uint32_t *headers
 	dqlite_assert(written == HEADERS_SIZE);
 }
 
+/* The head counts until the shared header has caught up with it, which is later than when the frames of an entry move into the WAL. The
+ * mutex is held. */
+static void review_head(struct ahead *ahead)
+{
+	ahead->has_head = ahead->holder != NULL || ahead->count > 0 || ahead->proposed_count > 0;
+}
+
 /* The file has just got SQLite's write lock. Without a read lock, it wants to rebuild the index, which would lose what lies ahead. */
 static int take_head(struct vfsMainFile *file)
 {
@@ -47,7 +54,7 @@ static int take_head(struct vfsMainFile *file)
 			memcpy(ahead->head, ahead->sealed, HEADERS_SIZE);
 		}
 		ahead->holder = file;
-		ahead->has_head = true;
+		review_head(ahead);
 	}
 	mtx_unlock(&database->wal.mtx);
 	if (is_refused) {
@@ -71,7 +78,7 @@ static int leave_head(struct vfsMainFile *file, bool is_applied)
 			memcpy(ahead->head, ahead->sealed, HEADERS_SIZE);
 		}
 		ahead->holder = NULL;
-		ahead->has_head = ahead->count > 0;
+		review_head(ahead);
 	}
 	mtx_unlock(&database->wal.mtx);
 	return SQLITE_OK;
@@ -133,7 +140,7 @@ static void drop_if_lost(struct ahead *ahead)
 		free(ahead->frames);
 		ahead->frames = NULL;
 		ahead->is_lost = false;
-		ahead->has_head = ahead->holder != NULL;
+		review_head(ahead);
 	}
 }
 
@@ -164,6 +171,7 @@ void quorate_lose_ahead(struct vfsDatabase *database)
 	mtx_lock(&database->wal.mtx);
 	free(ahead->newest);
 	ahead->newest = NULL;
+	ahead->proposed_count = 0;
 	ahead->is_lost = true;
 	drop_if_lost(ahead);
 	mtx_unlock(&database->wal.mtx);
@@ -307,7 +315,8 @@ bool quorate_apply_ahead(sqlite3_vfs *vfs, struct vfsDatabase *database, bool is
 	bool is_forced = may_checkpoint && begin_forced_checkpoint(&file);
 	mtx_lock(&database->wal.mtx);
 	publish_header(database, ahead->proposed);
-	ahead->has_head = ahead->count > 0 || ahead->holder != NULL;
+	ahead->proposed_count = 0;
+	review_head(ahead);
 	mtx_unlock(&database->wal.mtx);
 	quorate_table_unlock(database->table);
 	if (is_forced) {
