@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 /* The most milliseconds for which a statement waits for another that rebuilds the index of the WAL. */
-#define RECOVERY_WAIT 100
+#define RECOVERY_WAIT 5000
 
 EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values);
 EXPORTED void quorate_engine_detach(struct patches *patches);
@@ -210,7 +210,7 @@ static void free_client(void *argument)
 static int wait_for_recovery(void *argument, int attempts)
 {
 	(void)argument;
-	return attempts < RECOVERY_WAIT && sqlite3_sleep(1) > 0;
+	return attempts < RECOVERY_WAIT && quorate_may_wait() && !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
 }
 
 /* Opens the database of a client. */

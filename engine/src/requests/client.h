@@ -120,6 +120,8 @@ struct client {
 		bool is_timed, has_overrun;
 	} turn;
 	uint64_t slow_from;
+	/* Whether the statement has failed on the loop, because it would have had to wait. */
+	bool needs_thread;
 	bool is_slow, runs_on_loop, needs_lock;
 	int (*job)(struct raft_io_async_work *);
 	uv_work_t *work;

@@ -263,6 +263,29 @@ bool quorate_is_brief(const struct client *client, const char *text)
 	return false;
 }
 
+bool quorate_may_wait(void)
+{
+	struct client *client = quorate_running;
+	if (client == NULL) {
+		return false;
+	}
+	client->needs_thread = client->runs_on_loop;
+	return !client->runs_on_loop;
+}
+
+/* Reports whether the statement has run. SQLite waits only before it begins a transaction, so otherwise nothing has happened. */
+static bool try_on_loop(struct client *client)
+{
+	client->needs_thread = false;
+	quorate_run_statement(client);
+	if (client->needs_thread) {
+		sqlite3_reset(client->statement);
+		client->gateway->leader->exec->status = RAFT_OK;
+		client->runs_on_loop = false;
+	}
+	return client->runs_on_loop;
+}
+
 /* Reports whether there is a thread. The last one ends only with the node. */
 static bool has_thread(struct patches *patches)
 {
@@ -296,7 +319,7 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 		uv_unref((uv_handle_t *)&threads->review);
 		threads->has_handles = true;
 	}
-	if (!client->runs_on_loop && !has_thread(patches)) {
+	if (!has_thread(patches)) {
 		return UV_EAGAIN;
 	}
 	client->work = work;
@@ -308,8 +331,7 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 	if (client->needs_lock && !quorate_ask_for_lock(client)) {
 		return 0;
 	}
-	if (client->runs_on_loop) {
-		quorate_run_statement(client);
+	if (client->runs_on_loop && try_on_loop(client)) {
 		conclude(client, false);
 	} else {
 		quorate_threads_run(client, false);

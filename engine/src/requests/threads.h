@@ -51,4 +51,7 @@ void quorate_threads_call_loop(struct writers *writers);
 void quorate_threads_forget(struct writers *writers);
 void quorate_threads_end(struct patches *patches);
 
+/* For SQLite, before it sleeps for one of its locks. The loop may not: its statement fails, and begins again on a thread. */
+bool quorate_may_wait(void);
+
 #endif

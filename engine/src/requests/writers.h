@@ -94,6 +94,8 @@ void quorate_resume_writer(struct client *client);
 
 /* storage/ahead.inc. `file` is the main file of a connection. */
 struct vfsDatabase *quorate_pages_of(sqlite3_file *file);
+/* For engine/changes/read-locks.change, with any file of SQLite. Whether it is a database of a node with our state. */
+bool quorate_is_of_node(sqlite3_file *file);
 /* From now until quorate_end_writing or its close, the connection sees the commits that lie ahead. */
 void quorate_begin_writing(sqlite3_file *file);
 /* Whether the connection has SQLite's write lock, which it keeps after a commit until that is sealed, applied or discarded. */

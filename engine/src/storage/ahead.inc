@@ -16,6 +16,11 @@ static bool has_state(const struct vfsMainFile *file)
 	return file->vfs->config->patches != NULL;
 }
 
+bool quorate_is_of_node(sqlite3_file *file)
+{
+	return file->pMethods == &vfsMainFileMethods && has_state((struct vfsMainFile *)file);
+}
+
 volatile void *quorate_index_header(sqlite3_file *base, volatile void *shared)
 {
 	struct vfsMainFile *file = (struct vfsMainFile *)base;

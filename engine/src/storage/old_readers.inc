@@ -191,7 +191,7 @@ static void end_forced_checkpoint(struct vfsMainFile *file)
 {
 	struct vfsDatabase *database = file->home;
 	bool needs_version = vfsCheckpoint(NULL, file) != SQLITE_OK;
-	/* With an exclusive lock, a reader is writing its mark into the index. */
+	/* With an exclusive lock, a reader is rebuilding the index. */
 	for (int i = 0; i < SQLITE_SHM_NLOCK; i++) {
 		needs_version &= database->shm.lock[i] >= 0;
 	}

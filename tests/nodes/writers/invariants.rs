@@ -137,6 +137,34 @@ fn no_reader_sees_a_commit_that_is_not_applied() {
 }
 
 #[test]
+fn no_reader_waits_for_snapshots_that_lie_ahead() {
+    let Some(cluster) = start(2, PATIENT) else {
+        return;
+    };
+    let address = cluster.address(cluster.leader());
+    // Each pair leaves another snapshot, and SQLite has read marks for four.
+    let writers = [WRITERS[0], &["BEGIN; CREATE TABLE IF NOT EXISTS t (x)"]].repeat(6);
+    until_reached(|| {
+        let mut stall = Stall::begin(&cluster, &writers);
+        let have_run = stall.all_have_run();
+        let mut newcomer = Client::open(address);
+        let mut readers = [&mut newcomer, &mut stall.reader];
+        // The node answers for as long as its lease lasts.
+        readers.iter_mut().for_each(|one| one.send(&[COUNT]));
+        thread::sleep(Duration::from_millis(100));
+        let are_answered = readers.iter_mut().all(|one| one.has_answer());
+        cluster.cont(stall.follower);
+        for reader in readers.into_iter().filter(|_| are_answered) {
+            assert_eq!(reader.answer(), Answer::Last(0));
+        }
+        for writer in &mut stall.writers {
+            assert!(matches!(writer.answer(), Answer::Changes(_)));
+        }
+        have_run && are_answered
+    });
+}
+
+#[test]
 fn a_lost_entry_takes_all_along_that_was_built_on_it() {
     let Some(cluster) = start(2, &[]) else { return };
     until_reached(|| {
