@@ -107,6 +107,8 @@ struct client {
 	/* For WANTS_STATE: whether a query could have another result than on a new connection, and what the client was told last. */
 	bool has_own_state;
 	uint64_t told_state;
+	/* schema.c: what quorate_drop_old_schema has returned last. */
+	uint64_t schema_stamp;
 	/* Whether the connection has the write lock of writers.c, without which it is refused SQLite's. */
 	bool has_lock, was_refused_lock;
 	struct writer writer;

@@ -88,6 +88,9 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 		client->denial = TRANSACTION_ENDED;
 		return fail(exec, is_query);
 	}
+	if (quorate_trusts_schema(exec->stmt)) {
+		quorate_follow_schema(db);
+	}
 	if (sqlite3_stmt_readonly(exec->stmt)) {
 		int code = work->work(work);
 		return is_query && code == SQLITE_ROW && quorate_look_after_rows(client) ? quorate_park(client, exec) : code;

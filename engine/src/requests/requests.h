@@ -49,6 +49,15 @@ bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer);
 uint64_t quorate_count_writes(sqlite3 *db);
 bool quorate_was_undone(sqlite3_stmt *statement);
 
+/* schema.c. For before a statement that trusts the schema. SQLite calls it before it prepares a text. */
+void quorate_follow_schema(sqlite3 *db);
+/* engine/changes/schema.change. The first has SQLite forget a schema that the database no longer has, takes no snapshot, and returns a
+ * number that changes with the schema. The second reports whether a statement has yet to begin, and would not notice such a change. The
+ * third has it prepared again. */
+uint64_t quorate_drop_old_schema(sqlite3 *db);
+bool quorate_trusts_schema(sqlite3_stmt *statement);
+void quorate_expire(sqlite3_stmt *statement);
+
 /* native_rows.c. As query__batch. */
 int quorate_encode_native_rows(struct client *client, sqlite3_stmt *statement, struct buffer *buffer);
 
