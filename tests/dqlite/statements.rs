@@ -447,11 +447,13 @@ fn a_failure_among_several_statements_leaves_the_outcome_unknown() {
 }
 
 #[test]
-fn a_query_among_several_statements_has_its_own_error() {
+fn a_query_among_several_statements_runs_or_has_its_own_error() {
     let db = database();
-    let error = db
-        .exec("INSERT INTO t VALUES (1, 1); SELECT id FROM t", ())
-        .unwrap_err();
+    let done = db.exec("INSERT INTO t VALUES (1, 1); SELECT id FROM t", ());
+    if db.has_own_engine() {
+        return assert_eq!(done.unwrap().rows_affected, 1);
+    }
+    let error = done.unwrap_err();
     // 1.18 has no special code for it.
     if error.code() == Some(100) {
         assert_error(
@@ -465,14 +467,20 @@ fn a_query_among_several_statements_has_its_own_error() {
 }
 
 #[test]
-fn rows_among_several_statements_are_refused() {
+fn only_other_servers_refuse_rows_among_several_statements() {
     let db = database();
     let with_returning = [
         "INSERT INTO t VALUES (1, 1); INSERT INTO t VALUES (2, 2) RETURNING id",
         "INSERT INTO t VALUES (1, 1) RETURNING id; DELETE FROM t",
         "SELECT 1; WITH x AS (SELECT 1) DELETE FROM t RETURNING n",
     ];
-    for sql in with_returning.iter().filter(|_| !db.has_own_engine()) {
+    if db.has_own_engine() {
+        for sql in with_returning.into_iter().rev() {
+            db.exec(sql, ()).unwrap();
+        }
+        return assert_eq!(count(&db, "t"), 2);
+    }
+    for sql in with_returning {
         let error = db.exec(sql, ()).unwrap_err();
         assert_error(&error, ErrorKind::Misuse, Outcome::NotSent, "RETURNING");
     }

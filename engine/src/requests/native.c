@@ -31,7 +31,7 @@ static bool commit_before_failing(struct client *client, struct exec *exec)
 	return true;
 }
 
-/* dqlite fails an EXEC at its first row. A write of a script may have RETURNING, and PRAGMA incremental_vacuum has a row for each page. */
+/* dqlite fails an EXEC at its first row. A script may have queries and RETURNING, and PRAGMA incremental_vacuum has a row for each page. */
 static void discard_rows(struct client *client, struct exec *exec)
 {
 	if (exec->status != RAFT_ERROR || !sqlite3_stmt_busy(exec->stmt) || sqlite3_errcode(client->db) != SQLITE_ROW) {
@@ -93,6 +93,9 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 	}
 	if (sqlite3_stmt_readonly(exec->stmt)) {
 		int code = work->work(work);
+		if (!is_query) {
+			discard_rows(client, exec);
+		}
 		return is_query && code == SQLITE_ROW && quorate_look_after_rows(client) ? quorate_park(client, exec) : code;
 	}
 	/* A write with RETURNING makes all its changes in its first step. */
