@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::{Batch, ErrorKind, Outcome, Pool, Result, TransactionMode};
 
-use crate::common::database::{TestDatabase, assert_error};
+use crate::common::database::{TestDatabase, assert_error, timed};
 use crate::common::wait_for;
 
 const INSERT: &str = "INSERT INTO t VALUES (1)";
@@ -153,6 +153,79 @@ fn a_transaction_with_values_stops_at_its_error_and_stays_open() {
         assert_error(&error, ErrorKind::Constraint, Outcome::Unknown, "CHECK");
         assert!(connection.in_transaction() && sum(db) == 0);
         connection.exec("COMMIT", ()).unwrap();
+        assert_eq!(sum(db), 7);
+    });
+}
+
+/// The first run of each leaves nothing to do for the next.
+const DEFINITIONS: [&str; 11] = [
+    "CREATE TABLE IF NOT EXISTS u (id INTEGER PRIMARY KEY AUTOINCREMENT, a UNIQUE REFERENCES u)",
+    "CREATE TABLE IF NOT EXISTS copied AS SELECT * FROM t",
+    "CREATE UNIQUE INDEX IF NOT EXISTS i ON u (a)",
+    "CREATE VIEW IF NOT EXISTS v AS SELECT n FROM t",
+    "CREATE TRIGGER IF NOT EXISTS g AFTER INSERT ON u BEGIN SELECT 1; END",
+    "CREATE VIRTUAL TABLE IF NOT EXISTS f USING fts5 (a)",
+    "DROP TABLE IF EXISTS missing",
+    "DROP TABLE IF EXISTS temp.missing",
+    "DROP INDEX IF EXISTS missing",
+    "DROP VIEW IF EXISTS missing",
+    "DROP TRIGGER IF EXISTS missing",
+];
+
+#[test]
+fn a_definition_with_nothing_to_do_runs_beside_a_writer() {
+    on_engine(|db| {
+        let patient = db.pool_with("busy_timeout=60s&timeout=60s");
+        // Its connection has the schema from before.
+        assert_eq!(sum(&patient), 0);
+        let script = DEFINITIONS.join(";");
+        db.exec(&script, ()).unwrap();
+        let _holder = db.begin(TransactionMode::Immediate).unwrap();
+        let whole = format!("BEGIN; {script}; COMMIT");
+        for sql in DEFINITIONS.into_iter().chain([&*script, &*whole]) {
+            let (done, time) = timed(|| patient.exec(sql, ()));
+            assert!(done.is_ok() && time.as_secs() < 30, "{sql}: {done:?}");
+        }
+        db.raw().exec(&script).unwrap();
+        let in_transaction = [&["BEGIN"], &DEFINITIONS[..], &["COMMIT"]].concat();
+        for options in ["", "exactly_once=on"] {
+            let pool = db.pool_with(&format!("busy_timeout=20ms&{options}"));
+            for statements in [&DEFINITIONS[..], &in_transaction] {
+                let done = pool.send_batch(&batch(statements)).unwrap().close();
+                assert!(done.is_ok(), "{options} {}: {done:?}", statements[0]);
+            }
+            let refused = pool.exec("CREATE TABLE IF NOT EXISTS new (n)", ());
+            assert_eq!(refused.unwrap_err().kind(), ErrorKind::Busy);
+        }
+    });
+}
+
+#[test]
+fn a_transaction_that_has_work_behind_such_a_definition_waits_for_the_lock() {
+    on_engine(|db| {
+        for work in [INSERT, "CREATE TABLE IF NOT EXISTS new (n)"] {
+            let mut holder = db.begin(TransactionMode::Immediate).unwrap();
+            holder.exec(INSERT, ()).unwrap();
+            let script = format!("BEGIN; CREATE TABLE IF NOT EXISTS t (n); {work}; COMMIT");
+            thread::scope(|scope| {
+                scope.spawn(|| db.exec(&script, ()).unwrap());
+                thread::sleep(Duration::from_millis(200));
+                holder.commit().unwrap();
+            });
+        }
+        db.exec("DROP TABLE new", ()).unwrap();
+        assert_eq!(sum(db), 3);
+    });
+}
+
+#[test]
+fn a_definition_that_had_nothing_to_do_when_it_was_prepared_becomes_a_write() {
+    on_engine(|db| {
+        let create = "CREATE TABLE IF NOT EXISTS t AS SELECT ? AS n";
+        let mut connection = db.acquire().unwrap();
+        connection.prepare(create).unwrap();
+        db.raw().exec("DROP TABLE t").unwrap();
+        connection.exec(create, [7]).unwrap();
         assert_eq!(sum(db), 7);
     });
 }

@@ -43,24 +43,35 @@ static void discard_rows(struct client *client, struct exec *exec)
 	exec->status = code == SQLITE_DONE ? RAFT_OK : RAFT_ERROR;
 }
 
+/* Does dqlite's work. If SQLite does not get its write lock, the statement may begin again, and then reads its parameters again. */
+static int attempt(struct client *client, struct raft_io_async_work *work)
+{
+	struct handle *request = client->gateway->req;
+	struct cursor values = request->cursor;
+	struct tuple_decoder decoder = request->decoder;
+	int code = work->work(work);
+	const struct exec *exec = work->data;
+	bool has_failed = exec->status != RAFT_OK || !IN(code, RAFT_OK, SQLITE_ROW, SQLITE_DONE);
+	if (has_failed && (client->was_refused_lock || sqlite3_extended_errcode(client->db) == SQLITE_BUSY_SNAPSHOT)) {
+		request->cursor = values;
+		request->decoder = decoder;
+		request->parameters_bound = false;
+	}
+	return code;
+}
+
 /* A snapshot that the connection has only for parked results may be too old for a write. That fails before it has done anything. */
 static int run_write(struct client *client, struct raft_io_async_work *work, bool is_query)
 {
 	struct exec *exec = work->data;
 	if (sqlite3_stmt_busy(exec->stmt) || !quorate_has_parked_snapshot(client)) {
-		return work->work(work);
+		return attempt(client, work);
 	}
-	struct handle *request = client->gateway->req;
-	struct cursor values = request->cursor;
-	struct tuple_decoder decoder = request->decoder;
-	int code = work->work(work);
+	int code = attempt(client, work);
 	if (sqlite3_extended_errcode(client->db) != SQLITE_BUSY_SNAPSHOT || !IN(exec->status, RAFT_OK, RAFT_ERROR)) {
 		return code;
 	}
 	sqlite3_reset(exec->stmt);
-	request->cursor = values;
-	request->decoder = decoder;
-	request->parameters_bound = false;
 	exec->status = RAFT_OK;
 	return quorate_give_up_snapshot(client) ? work->work(work) : fail(exec, is_query);
 }
@@ -68,7 +79,7 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
 	if (!client->is_native) {
-		return work->work(work);
+		return attempt(client, work);
 	}
 	struct exec *exec = work->data;
 	struct report *report = &client->report;

@@ -112,6 +112,9 @@ int quorate_on_commit(void *connection);
 /* engine/changes/loop.change adds this to SQLite. */
 bool quorate_has_written_virtual_table(sqlite3 *db);
 
+/* engine/changes/idle-definitions.change. Whether a statement only compares the schema, as CREATE TABLE IF NOT EXISTS may. */
+bool quorate_has_nothing_to_do(sqlite3_stmt *statement);
+
 /* rows.c. Reports whether a buffer has room for `size` more bytes of a row, and otherwise fails its statement. */
 bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size);
 

@@ -356,7 +356,10 @@ static void plan(struct client *client, struct exec *exec, struct raft_io_async_
 {
 	sqlite3_stmt *statement = client->statement = exec->stmt;
 	bool begins = !sqlite3_stmt_busy(statement);
-	client->needs_lock = begins && !client->has_lock && !sqlite3_stmt_readonly(statement);
+	bool may_write = begins && !client->has_lock && !sqlite3_stmt_readonly(statement);
+	/* In a transaction such a statement waits all the same, since a snapshot from before the owner's commit allows no later write. */
+	client->writer.does_without = may_write && quorate_has_nothing_to_do(statement);
+	client->needs_lock = may_write && !(client->writer.does_without && sqlite3_get_autocommit(client->db));
 	client->runs_on_loop =
 		quorate_is_brief(client, sqlite3_sql(statement)) && (!client->needs_lock || quorate_is_lock_free(client->writer.writers));
 	client->writer.may_share = client->writer.has_seen = false;

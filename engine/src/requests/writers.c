@@ -91,8 +91,12 @@ static bool has_expired(const struct writers *writers, const struct writer *writ
 	return now >= writer->expires_at && (!writer->is_patient || now >= writers->locked_at + SLOW_OWNER);
 }
 
-static void refuse(struct client *client)
+static void refuse(struct client *client, bool is_taken_here)
 {
+	if (client->writer.does_without) {
+		client->writer.place = WRITER_ELSEWHERE;
+		return quorate_threads_run(client, is_taken_here);
+	}
 	bool is_amid_text = client->is_native && client->writer.has_run;
 	client->denial = is_amid_text ? BUSY_AMID_TEXT : client->denial;
 	quorate_finish_writer(client, is_amid_text ? RAFT_ERROR : RAFT_BUSY);
@@ -104,7 +108,7 @@ void quorate_admit_next(struct writers *writers, bool is_taken_here)
 	while (writers->waiting.first != NULL && may_grant(writers, now)) {
 		struct client *client = quorate_pop(&writers->waiting);
 		if (client->writer.has_limit && has_expired(writers, &client->writer, now)) {
-			refuse(client);
+			refuse(client, is_taken_here);
 			continue;
 		}
 		grant(writers, client, now);
@@ -146,7 +150,7 @@ bool quorate_ask_for_lock(struct client *client)
 	if (is_granted) {
 		grant(writers, client, now);
 	} else if (has_expired(writers, &client->writer, now)) {
-		refuse(client);
+		refuse(client, false);
 	} else {
 		client->writer.place = WRITER_WAITING;
 		quorate_push(&writers->waiting, client);
@@ -172,7 +176,7 @@ static bool gives_up(struct writers *writers, struct client *client, short event
 	} else if (events != 0 && client->is_native && quorate_stops_at_start(client, client->statement)) {
 		quorate_finish_writer(client, RAFT_ERROR);
 	} else if (has_expired(writers, &client->writer, now)) {
-		refuse(client);
+		refuse(client, false);
 	} else {
 		return false;
 	}

@@ -42,6 +42,8 @@ struct writer {
 	/* While it waits: from when on it may be refused, and whether only a slow owner is a reason for that. */
 	uint64_t expires_at;
 	bool is_patient;
+	/* Whether the statement runs without the lock, if it is refused that. */
+	bool does_without;
 	_Atomic enum { WRITER_ELSEWHERE, WRITER_WAITING, WRITER_HELD } place;
 	/* Whether the statement has ended with a commit that can share an entry, and whether that is sealed. */
 	bool may_share, has_commit;

@@ -16,8 +16,8 @@ bool quorate_may_write(void)
 	return false;
 }
 
-/* By an old schema, DROP TRIGGER IF EXISTS has nothing to write. SQLite prepares it again in its first step, and takes the lock before
- * it does anything else. No statement of that kind has parameters, which could not be read a second time. */
+/* By an old schema, a definition with IF [NOT] EXISTS has nothing to write. SQLite prepares it again in its first step, and takes the lock
+ * before it does anything else. */
 bool quorate_restart_as_write(struct exec *request)
 {
 	struct gateway *gateway = request->data;
@@ -28,7 +28,7 @@ bool quorate_restart_as_write(struct exec *request)
 		return request->status == RAFT_OK;
 	}
 	if (client == NULL || !client->was_refused_lock || client->has_lock || sqlite3_stmt_readonly(request->stmt) ||
-	    sqlite3_bind_parameter_count(request->stmt) > 0 || gateway->req->cancellation_requested) {
+	    gateway->req->cancellation_requested) {
 		return false;
 	}
 	client->was_refused_lock = false;

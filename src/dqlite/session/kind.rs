@@ -26,6 +26,8 @@ pub(super) struct Kind {
     pub(super) takes_snapshot: bool,
     /// Its first statement is a BEGIN, its last a COMMIT, and no other one ends that transaction.
     pub(super) is_transaction: bool,
+    /// It does not wait for the write lock, and is sent again if it is refused that.
+    pub(super) is_trial: bool,
 }
 
 impl Kind {
@@ -45,6 +47,7 @@ impl Kind {
             hazard: None,
             takes_snapshot: false,
             is_transaction: false,
+            is_trial: false,
         }
     }
 

@@ -68,6 +68,17 @@ fn needs_lock(sql: &str) -> bool {
     facts.locks || writes && facts.verb != Keyword::Pragma && !facts.has_rows()
 }
 
+/// Reports whether a text has only definitions with IF [NOT] EXISTS, in a transaction that does not begin with the lock.
+fn may_have_nothing_to_do(sql: &str) -> bool {
+    sql::statements(sql, Dialect::Sqlite).all(|one| {
+        let facts = Facts::of(one, Dialect::Sqlite);
+        match facts.effect {
+            Effect::None => facts.defines && sql::names(one, "exists"),
+            _ => !facts.locks,
+        }
+    })
+}
+
 impl DqliteSession {
     /// Reports whether a text is one transaction, from its BEGIN on in one request.
     pub(super) fn is_sent_whole(&self, kind: Kind) -> bool {
@@ -98,6 +109,16 @@ impl DqliteSession {
     }
 
     fn send_split(&mut self, script: &Statement<'_>, call: &Call<'_>) -> Result<ExecResult> {
+        let kind = script.kind;
+        // The node cannot know that no write follows, for whose sake it would have the first definition wait.
+        if kind.facts.defines && self.is_sent_whole(kind) && may_have_nothing_to_do(&script.sql) {
+            let mut trial = Statement::plain(&*script.sql, kind);
+            trial.kind.is_trial = true;
+            match self.send_script(&trial, "", call) {
+                Err(error) if error.kind() == ErrorKind::Busy && was_turned_away(&error) => {}
+                done => return done,
+            }
+        }
         let has_lock = self.transaction.is_open()
             && (self.transaction.holds_lock() || self.transaction.has_written());
         let first = sql::first_statement(&script.sql, Dialect::Sqlite)

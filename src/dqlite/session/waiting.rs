@@ -75,6 +75,7 @@ impl DqliteSession {
         let waits_later =
             kind.facts.has_several() && !(self.is_sent_whole(kind) && kind.facts.locks);
         let wait = || match waits_later {
+            _ if kind.is_trial => Duration::ZERO,
             true => time_to_wait(Duration::MAX, call.deadline),
             false => self.lock_wait(call),
         };

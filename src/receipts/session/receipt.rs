@@ -103,9 +103,15 @@ impl ReceiptSession {
         let opening = opening
             .as_ref()
             .map(|(sql, facts)| Text::known(sql, *facts));
-        match opening.or_else(|| self.opening.is_deferred().then(Text::begin)) {
+        let got = match opening.or_else(|| self.opening.is_deferred().then(Text::begin)) {
             Some(opening) => self.begin_with_receipt(&opening, need.if_missing, call),
             None => self.get_receipt(need.if_missing, call).map(drop),
+        };
+        // A definition with IF NOT EXISTS may need no lock. If it writes, the commit inserts its receipt.
+        let may_go_on = self.dialect == Dialect::Sqlite && need.facts.defines && !self.is_broken();
+        match got {
+            Err(error) if may_go_on && error.kind() == ErrorKind::Busy => Ok(()),
+            got => got,
         }
     }
 
