@@ -106,6 +106,9 @@
  * SQLITE_ABORT. */
 #define NEEDS_TRANSACTION 0x4e32
 #define TRANSACTION_ENDED 0x4e04
+/* A value of `extra` in a request that begins a transaction whose commit is already on its way. That is rolled back if one of its
+ * statements is turned away, as for the write lock. Earlier releases ignore it. */
+#define BEGINS_WHOLE 0x4e33
 /* With this bit in `extra` of a request, the lower 13 bits are the milliseconds for which it waits for the write lock (writers.c). With
  * the second, their unit is COARSE_WAIT milliseconds. The third has the effect of NEEDS_TRANSACTION. */
 #define LIMITS_WAIT 0x8000

@@ -18,6 +18,7 @@
 //! | `transaction` | does it open or end a transaction? |
 //! | `nesting` | is a transaction open after it? |
 //! | `commits` | can PostgreSQL commit a part of it before its end? |
+//! | `spans` | which transactions does a batch commit? |
 //! | `copy` | which table does a COPY read or write, and in which format? |
 //! | `session` | does it change the session permanently? |
 //! | `settings` | which settings does it make, and can it make them again? |
@@ -56,6 +57,7 @@ mod session;
 mod settings;
 mod shape;
 mod sharing;
+mod spans;
 mod split;
 mod sqlite;
 pub(crate) mod statement_cache;
@@ -102,6 +104,7 @@ pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
 pub(crate) use crate::sql::settings::{ALL_SETTINGS, Changes, Setting};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{History, Tables};
+pub(crate) use crate::sql::spans::Span;
 pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
     Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, vacuums_into,

@@ -229,3 +229,79 @@ fn a_definition_that_had_nothing_to_do_when_it_was_prepared_becomes_a_write() {
         assert_eq!(sum(db), 7);
     });
 }
+
+#[test]
+fn a_batch_commits_no_transaction_of_which_a_write_was_refused() {
+    let frames: [(&[&str], &[&str], &str); 5] = [
+        (&["BEGIN"], &[], "COMMIT"),
+        (&["BEGIN IMMEDIATE"], &["SAVEPOINT a"], "END"),
+        (&["BEGIN", "SELECT n FROM t"], &[], "COMMIT"),
+        (&["SAVEPOINT a", "SAVEPOINT A"], &["RELEASE a"], "RELEASE a"),
+        (
+            &["SAVEPOINT a", "SAVEPOINT b", "SAVEPOINT a"],
+            &["ROLLBACK TO b"],
+            "RELEASE a",
+        ),
+    ];
+    let returning = "INSERT INTO t VALUES (1) RETURNING n";
+    let writes = [
+        INSERT,
+        returning,
+        "CREATE TABLE u (n)",
+        "PRAGMA user_version = 1",
+    ];
+    on_engine(|db| {
+        for options in ["", "exactly_once=on"] {
+            let pool = db.pool_with(&format!("busy_timeout=20ms&{options}"));
+            let mut connection = pool.acquire().unwrap();
+            for ((begin, amid, commit), write) in frames
+                .into_iter()
+                .flat_map(|frame| writes.map(|write| (frame, write)))
+            {
+                let statements = [begin, &[write], amid, &[INSERT, commit, "SELECT 7"]].concat();
+                let case = format!("{options} {statements:?}");
+                let holder = db.begin(TransactionMode::Immediate).unwrap();
+                let mut results = connection.send_batch(&batch(&statements)).unwrap();
+                let refused = std::iter::repeat_with(|| results.exec()).find_map(Result::err);
+                assert_eq!(refused.unwrap().kind(), ErrorKind::Busy, "{case}");
+                holder.rollback().unwrap();
+                while results.left() > 2 {
+                    // With receipts, those that were sent with the refused one may run, and are undone.
+                    assert!(results.exec().is_err() || !options.is_empty(), "{case}");
+                }
+                assert!(results.exec().is_err(), "{case}");
+                assert_eq!(results.query_row::<i64>().unwrap(), 7, "{case}");
+                drop(results);
+                assert!(!connection.in_transaction() && sum(db) == 0, "{case}");
+                connection.exec("DELETE FROM t", ()).unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn a_refused_batch_leaves_open_a_transaction_that_it_has_only_in_part() {
+    on_engine(|db| {
+        let parts: [(&[&str], &[&str]); 4] = [
+            (&[], &["BEGIN", INSERT]),
+            (&["BEGIN"], &["SELECT n FROM t", INSERT, "COMMIT"]),
+            (&["BEGIN", "SELECT n FROM t"], &[INSERT, "COMMIT"]),
+            (&["SAVEPOINT a", "SELECT n FROM t"], &[INSERT, "RELEASE a"]),
+        ];
+        for options in ["", "exactly_once=on"] {
+            let pool = db.pool_with(&format!("busy_timeout=20ms&{options}"));
+            let mut connection = pool.acquire().unwrap();
+            for (before, statements) in parts {
+                let mut send = |all| connection.send_batch(&batch(all))?.close();
+                send(&["BEGIN", INSERT, "COMMIT"]).unwrap();
+                let holder = db.begin(TransactionMode::Immediate).unwrap();
+                send(before).unwrap();
+                assert_eq!(send(statements).unwrap_err().kind(), ErrorKind::Busy);
+                holder.rollback().unwrap();
+                let done = send(&[INSERT, "COMMIT"]);
+                assert!(done.is_ok(), "{options} {statements:?}: {done:?}");
+            }
+        }
+        assert_eq!(sum(db), 16);
+    });
+}

@@ -205,13 +205,27 @@ static bool turn_into_failure(struct conn *connection, struct report *report)
 	return true;
 }
 
+static bool is_failure(const struct conn *connection, uint64_t *code)
+{
+	struct cursor body = { (const char *)connection->write.data + sizeof connection->response, sizeof *code };
+	return connection->response.type == DQLITE_RESPONSE_FAILURE && uint64__decode(&body, code) == 0;
+}
+
+/* Reports whether the answer leaves a gap in a transaction with BEGINS_WHOLE, for a reason that the next statement may not meet. Once a
+ * transaction writes, it needs neither the lock nor the lease. So the loop has no change of the database to undo. */
+static bool breaks_whole(const struct client *client, const struct conn *connection)
+{
+	uint64_t code;
+	return client->writer.is_whole && is_failure(connection, &code) &&
+	       ((code & 0xff) == SQLITE_BUSY || code == SQLITE_IOERR_NOT_LEADER) && !sqlite3_get_autocommit(client->db) &&
+	       sqlite3_txn_state(client->db, "main") != SQLITE_TXN_WRITE;
+}
+
 /* Reports whether the answer says that SQLite's commit has not reached the log. A later statement of a text fails otherwise. */
 static bool has_lost_commit(const struct conn *connection, const struct report *report)
 {
-	struct cursor body = { (const char *)connection->write.data + sizeof connection->response, sizeof(uint64_t) };
 	uint64_t code;
-	return report->has_committed && connection->response.type == DQLITE_RESPONSE_FAILURE && uint64__decode(&body, &code) == 0 &&
-	       !IN(code, SQLITE_ERROR, BUSY_AMID_TEXT, STATEMENT_STOPPED);
+	return report->has_committed && is_failure(connection, &code) && !IN(code, SQLITE_ERROR, BUSY_AMID_TEXT, STATEMENT_STOPPED);
 }
 
 bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
@@ -224,6 +238,9 @@ bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
 	}
 	client->parking.is_spoiled |= has_lost_commit(connection, &client->report);
 	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
+		return false;
+	}
+	if (breaks_whole(client, connection) && sqlite3_exec(client->db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
 		return false;
 	}
 	uint64_t words[MOST_REPORTED];

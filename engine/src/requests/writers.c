@@ -44,6 +44,9 @@ void quorate_limit_wait(struct client *client, uint16_t extra)
 	struct writer *writer = &client->writer;
 	writer->has_limit = client->is_native && (extra & LIMITS_WAIT) != 0;
 	writer->limit = (uint64_t)(extra & WAIT_MASK) * ((extra & WAIT_IS_COARSE) != 0 ? COARSE_WAIT : 1);
+	if (client->is_native && sqlite3_get_autocommit(client->db)) {
+		writer->is_whole = extra == BEGINS_WHOLE;
+	}
 }
 
 static bool may_grant(struct writers *writers, uint64_t now)

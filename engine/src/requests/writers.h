@@ -37,6 +37,8 @@ struct writer {
 	/* The milliseconds for which a statement of the request may wait, if the client has said that. */
 	uint64_t limit;
 	bool has_limit;
+	/* Whether the open transaction has begun with BEGINS_WHOLE. */
+	bool is_whole;
 	/* Whether an earlier statement of the request has run, and whether one has committed. */
 	bool has_run, has_committed;
 	/* While it waits: from when on it may be refused, and whether only a slow owner is a reason for that. */
@@ -66,7 +68,7 @@ struct commit_totals {
 
 /* writers.c, for the loop. The first returns false if there is no memory. */
 bool quorate_join_writers(struct client *client, struct leader *leader);
-/* Takes what a request says of its wait from `extra`. Also for the thread of a pipeline. */
+/* Takes what a request says of its wait, and of a refusal, from `extra`. Also for the thread of a pipeline. */
 void quorate_limit_wait(struct client *client, uint16_t extra);
 /* Reports whether a statement would get the lock now, and see only what is applied. */
 bool quorate_is_lock_free(struct writers *writers);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::form_lookup::has_forms;
-use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::kind::{Kind, is_conditional};
 use crate::dqlite::session::operands::adapted_items;
 use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;
@@ -89,11 +89,7 @@ impl DqliteSession {
         if kinds.iter().any(|(_, kind)| self.may_need_settings(*kind)) {
             self.send_settings(call)?;
         }
-        let mut later = kinds.iter().map(|(_, kind)| kind);
-        if self.transaction.is_blank()
-            && (later.find(|kind| kind.takes_snapshot || kind.facts.effect == Effect::End))
-                .is_some_and(|kind| kind.has_counts() || kind.facts.defines)
-        {
+        if self.needs_lock_first(&kinds) {
             self.take_lock(call)?;
             // Its answer may have come after a cancel.
             self.await_stopped(call)?;
@@ -108,6 +104,24 @@ impl DqliteSession {
         let owned = |(item, kind): &(&BatchItem, Kind)| (BatchItem::clone(item), *kind);
         self.steps.replace_unsent(rest.iter().map(owned).collect());
         Ok(())
+    }
+
+    /// Reports whether the open transaction has to have the write lock before a batch is sent: so that the batch waits as a whole,
+    /// or so that it commits no transaction of which a write was refused.
+    fn needs_lock_first(&self, items: &[(&BatchItem, Kind)]) -> bool {
+        if !self.transaction.is_open() || self.transaction.holds_lock() {
+            return false;
+        }
+        let kinds = || items.iter().map(|(_, kind)| *kind);
+        let writes = |kind: Kind| kind.has_counts() || kind.facts.defines;
+        let first = kinds().find(|kind| kind.takes_snapshot || kind.facts.effect == Effect::End);
+        let spans = self.spans_of(kinds());
+        let open = spans.iter().rfind(|span| span.begin.is_none());
+        let is_native = self.channel.is_native();
+        let may_do_without =
+            is_native && (items.iter()).all(|(item, kind)| is_conditional(&item.sql, &kind.facts));
+        self.transaction.is_blank() && first.is_some_and(writes) && !may_do_without
+            || is_native && open.is_some_and(|span| kinds().take(span.commit).any(writes))
     }
 
     /// See [`check_batch`](crate::pool::driver::Session::check_batch).
@@ -302,6 +316,12 @@ impl DqliteSession {
         self.writes = step.kind.facts.writes;
         let taken = self.take_step(&step, call);
         self.steps.note_answered();
+        // The node has rolled back a transaction that the batch has begun, and would have committed.
+        if matches!(&taken, Err(error) if error.kind() == ErrorKind::Busy)
+            && self.channel.in_transaction() == Some(false)
+        {
+            self.lose_transaction();
+        }
         self.written = match taken {
             Ok(BatchStep::Done(result)) => {
                 // The columns belong to the previous statement.

@@ -119,6 +119,11 @@ impl Kind {
     }
 }
 
+/// Reports whether a statement may be a definition with `IF [NOT] EXISTS`, which may need no lock.
+pub(super) fn is_conditional(text: &str, facts: &Facts) -> bool {
+    facts.defines && names(text, "exists")
+}
+
 /// Reports whether the first statement that may end a transaction is a COMMIT, and the last one of the text.
 fn is_one_transaction(text: &str) -> bool {
     let mut all = sql::statements(text, Dialect::Sqlite).map(|one| Facts::of(one, Dialect::Sqlite));

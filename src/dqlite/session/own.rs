@@ -117,6 +117,7 @@ impl DqliteSession {
         let terms = Terms {
             needs_transaction: true,
             wait: Some(self.lock_wait(call)),
+            ..Terms::default()
         };
         // Every version binds the values to the first statement of a text.
         let text = [statement.without_end(), ";", &recording.write, ";COMMIT"].concat();

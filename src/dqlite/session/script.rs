@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::form_lookup::has_forms;
-use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS};
+use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS, is_conditional};
 use crate::dqlite::session::operands::may_be_adapted;
 use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -68,12 +68,12 @@ fn needs_lock(sql: &str) -> bool {
     facts.locks || writes && facts.verb != Keyword::Pragma && !facts.has_rows()
 }
 
-/// Reports whether a text has only definitions with IF [NOT] EXISTS, in a transaction that does not begin with the lock.
+/// Reports whether a text has only definitions with `IF [NOT] EXISTS`, in a transaction that does not begin with the lock.
 fn may_have_nothing_to_do(sql: &str) -> bool {
     sql::statements(sql, Dialect::Sqlite).all(|one| {
         let facts = Facts::of(one, Dialect::Sqlite);
         match facts.effect {
-            Effect::None => facts.defines && sql::names(one, "exists"),
+            Effect::None => is_conditional(one, &facts),
             _ => !facts.locks,
         }
     })

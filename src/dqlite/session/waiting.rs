@@ -7,12 +7,13 @@ use std::time::Duration;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::wire::extensions::{
-    COARSE_WAIT, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK, WAIT_NEEDS_TRANSACTION,
+    BEGINS_WHOLE, COARSE_WAIT, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK,
+    WAIT_NEEDS_TRANSACTION,
 };
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::writers::time_to_wait;
-use crate::sql::{Effect, Writes};
+use crate::sql::{Effect, Span, Writes};
 
 /// Far more than a node lets a request without a limit wait for one owner of the lock.
 const AMPLE_TIME: Duration = Duration::from_secs(1);
@@ -22,6 +23,8 @@ const AMPLE_TIME: Duration = Duration::from_secs(1);
 pub(super) struct Terms {
     /// It is meant for an open transaction, and must not run without one.
     pub(super) needs_transaction: bool,
+    /// It begins a transaction whose commit is sent with it. One that begins with the lock has no need to say so.
+    pub(super) begins_whole: bool,
     /// `None` if it needs no lock, or leaves its wait to the node.
     pub(super) wait: Option<Duration>,
 }
@@ -31,7 +34,10 @@ impl Terms {
     #[inline]
     pub(super) fn extra(self) -> u16 {
         let Some(wait) = self.wait else {
-            return NEEDS_TRANSACTION * u16::from(self.needs_transaction);
+            return match self.begins_whole {
+                true => BEGINS_WHOLE,
+                false => NEEDS_TRANSACTION * u16::from(self.needs_transaction),
+            };
         };
         let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let limit = match millis <= u64::from(WAIT_MASK) {
@@ -89,8 +95,15 @@ impl DqliteSession {
         };
         Terms {
             needs_transaction: self.transaction.is_open() && kind.is_inner(),
+            begins_whole: false,
             wait: (kind.may_need_lock() && !is_up_to_node()).then(wait),
         }
+    }
+
+    /// Returns the transactions that a batch commits.
+    pub(super) fn spans_of(&self, kinds: impl Iterator<Item = Kind>) -> Vec<Span> {
+        let open = (self.transaction.is_open()).then(|| self.transaction.by_savepoint());
+        Span::all(kinds.map(|kind| kind.facts), open)
     }
 
     /// Returns the terms of each statement of a batch, for what it finds if those before it succeed.
@@ -98,22 +111,25 @@ impl DqliteSession {
     /// A transaction waits only once. The waits follow each other, so each gets a share of the time until `deadline`.
     pub(super) fn terms_of_batch(
         &self,
-        kinds: impl Iterator<Item = Kind>,
+        kinds: impl Iterator<Item = Kind> + Clone,
         deadline: Deadline,
     ) -> Vec<Terms> {
         let mut is_open = self.transaction.is_open();
         let mut by_savepoint = self.transaction.by_savepoint();
         let mut has_waited = is_open && !self.transaction.is_blank();
         let (mut all, mut waiting) = (Vec::new(), Vec::new());
+        let spans = self.spans_of(kinds.clone());
         for (index, kind) in kinds.enumerate() {
+            let begin = Span::around(&spans, index).and_then(|span| span.begin);
             all.push(Terms {
                 needs_transaction: is_open && kind.is_inner(),
+                begins_whole: begin == Some(index),
                 wait: kind.may_need_lock().then_some(Duration::ZERO),
             });
             if kind.may_need_lock() && !has_waited {
                 waiting.push(index);
             }
-            is_open &= !kind.facts.may_end_transaction(by_savepoint);
+            is_open &= begin.is_some() || !kind.facts.may_end_transaction(by_savepoint);
             if !is_open && matches!(kind.facts.effect, Effect::Begin | Effect::Savepoint) {
                 (is_open, has_waited) = (true, false);
                 by_savepoint |= kind.facts.effect == Effect::Savepoint;
@@ -143,6 +159,7 @@ mod tests {
                 let terms = Terms {
                     needs_transaction,
                     wait,
+                    ..Terms::default()
                 };
                 let has = |bit| terms.extra() & bit != 0;
                 let unit = if has(WAIT_IS_COARSE) { COARSE_WAIT } else { 1 };

@@ -7,7 +7,7 @@ use crate::net::call::Call;
 use crate::pool::driver::{BatchStep, Results, Session};
 use crate::receipts::activity::Need;
 use crate::receipts::session::ReceiptSession;
-use crate::sql::{Text, Work};
+use crate::sql::{Dialect, Span, Text, Work};
 use crate::value::params::{BatchItem, Params};
 
 impl ReceiptSession {
@@ -19,6 +19,12 @@ impl ReceiptSession {
             return self.send(items, call);
         }
         self.inner()?.check_batch(items, call)?;
+        if self.dialect == Dialect::Sqlite {
+            let by_savepoint = self.writer()?.was_begun_by_savepoint();
+            let facts = items.iter().map(|item| self.need_of(item).facts);
+            let spans = Span::all(facts, self.in_transaction().then_some(by_savepoint));
+            self.batch.note_spans(items.len(), spans);
+        }
         self.batch.put_back(items.to_vec());
         Ok(())
     }
@@ -54,6 +60,13 @@ impl ReceiptSession {
             self.activity.note_run(need, self.dialect);
         }
         Ok(())
+    }
+
+    /// Does for a transaction that is sent in parts what the node does for one that it gets whole.
+    pub(super) fn undo_broken(&mut self, call: &Call<'_>) {
+        if self.batch.needs_rollback() {
+            self.undo(call);
+        }
     }
 
     /// Runs the next statement of a batch by itself, or begins the next part that can be sent together.

@@ -6,7 +6,7 @@ use crate::error::{Error, ErrorKind};
 use crate::pool::driver::Session;
 use crate::receipts::store::Owned;
 use crate::receipts::table::is_missing_table;
-use crate::sql::{Facts, Text};
+use crate::sql::{Facts, Span, Text};
 use crate::value::params::BatchItem;
 
 /// The receipt of a session, and what PostgreSQL has refused it.
@@ -90,24 +90,54 @@ pub(super) struct Parts {
     results: usize,
     /// The deadline or the cancel that has ended a statement. Its transaction may be gone, so no more are sent.
     stopped_by: Option<Error>,
+    /// On dqlite, the number of its statements, and the transactions that they commit.
+    len: usize,
+    spans: Vec<Span>,
+    /// The one of which a statement was turned away. The rest of it is not sent.
+    broken: Option<(Span, ErrorKind)>,
 }
 
 impl Parts {
     pub(super) fn clear(&mut self) {
-        self.unsent.clear();
-        (self.results, self.stopped_by) = (0, None);
+        *self = Parts::default();
+    }
+
+    pub(super) fn note_spans(&mut self, len: usize, spans: Vec<Span>) {
+        (self.len, self.spans) = (len, spans);
+    }
+
+    /// Returns the number of results that were read.
+    fn answered(&self) -> usize {
+        self.len.saturating_sub(self.unsent.len() + self.results)
+    }
+
+    /// Returns that transaction while its next statement is to be refused.
+    fn skipped(&self) -> Option<(Span, ErrorKind)> {
+        (self.broken).filter(|(span, _)| self.results == 0 && self.answered() <= span.commit)
+    }
+
+    /// Reports whether a transaction that the batch has begun is to be rolled back now.
+    pub(super) fn needs_rollback(&self) -> bool {
+        self.skipped().is_some_and(|(span, _)| span.begin.is_some())
     }
 
     pub(super) fn note_failed(&mut self, error: &Error) {
         if error.ends_call() {
             let message = "an earlier statement of the batch was stopped";
             self.stopped_by = Some(Error::new(error.kind(), message));
+        } else if matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader) {
+            let span = Span::around(&self.spans, self.answered().saturating_sub(1));
+            self.broken = span.map(|span| (span, error.kind()));
         }
     }
 
     /// Returns the error of the next statement that is not sent yet, and drops that, if none may be sent.
     pub(super) fn refuse_next(&mut self) -> Option<Error> {
-        let error = self.stopped_by.as_ref()?.copy();
+        let message = "an earlier statement of its transaction was not run";
+        let error = match &self.stopped_by {
+            Some(error) => error.copy(),
+            None => Error::new(self.skipped()?.1, message),
+        };
         self.unsent.pop_front().map(|_| error)
     }
 
