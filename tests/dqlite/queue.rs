@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::{Batch, ErrorKind, Outcome, Pool, Result, TransactionMode};
 
-use crate::common::database::{TestDatabase, assert_error};
+use crate::common::database::{TestDatabase, assert_error, timed};
 use crate::common::wait_for;
 
 const INSERT: &str = "INSERT INTO t VALUES (1)";
@@ -154,5 +154,154 @@ fn a_transaction_with_values_stops_at_its_error_and_stays_open() {
         assert!(connection.in_transaction() && sum(db) == 0);
         connection.exec("COMMIT", ()).unwrap();
         assert_eq!(sum(db), 7);
+    });
+}
+
+/// The first run of each leaves nothing to do for the next.
+const DEFINITIONS: [&str; 11] = [
+    "CREATE TABLE IF NOT EXISTS u (id INTEGER PRIMARY KEY AUTOINCREMENT, a UNIQUE REFERENCES u)",
+    "CREATE TABLE IF NOT EXISTS copied AS SELECT * FROM t",
+    "CREATE UNIQUE INDEX IF NOT EXISTS i ON u (a)",
+    "CREATE VIEW IF NOT EXISTS v AS SELECT n FROM t",
+    "CREATE TRIGGER IF NOT EXISTS g AFTER INSERT ON u BEGIN SELECT 1; END",
+    "CREATE VIRTUAL TABLE IF NOT EXISTS f USING fts5 (a)",
+    "DROP TABLE IF EXISTS missing",
+    "DROP TABLE IF EXISTS temp.missing",
+    "DROP INDEX IF EXISTS missing",
+    "DROP VIEW IF EXISTS missing",
+    "DROP TRIGGER IF EXISTS missing",
+];
+
+#[test]
+fn a_definition_with_nothing_to_do_runs_beside_a_writer() {
+    on_engine(|db| {
+        let patient = db.pool_with("busy_timeout=60s&timeout=60s");
+        // Its connection has the schema from before.
+        assert_eq!(sum(&patient), 0);
+        let script = DEFINITIONS.join(";");
+        db.exec(&script, ()).unwrap();
+        let _holder = db.begin(TransactionMode::Immediate).unwrap();
+        let whole = format!("BEGIN; {script}; COMMIT");
+        for sql in DEFINITIONS.into_iter().chain([&*script, &*whole]) {
+            let (done, time) = timed(|| patient.exec(sql, ()));
+            assert!(done.is_ok() && time.as_secs() < 30, "{sql}: {done:?}");
+        }
+        db.raw().exec(&script).unwrap();
+        let in_transaction = [&["BEGIN"], &DEFINITIONS[..], &["COMMIT"]].concat();
+        for options in ["", "exactly_once=on"] {
+            let pool = db.pool_with(&format!("busy_timeout=20ms&{options}"));
+            for statements in [&DEFINITIONS[..], &in_transaction] {
+                let done = pool.send_batch(&batch(statements)).unwrap().close();
+                assert!(done.is_ok(), "{options} {}: {done:?}", statements[0]);
+            }
+            let refused = pool.exec("CREATE TABLE IF NOT EXISTS new (n)", ());
+            assert_eq!(refused.unwrap_err().kind(), ErrorKind::Busy);
+        }
+    });
+}
+
+#[test]
+fn a_transaction_that_has_work_behind_such_a_definition_waits_for_the_lock() {
+    on_engine(|db| {
+        for work in [INSERT, "CREATE TABLE IF NOT EXISTS new (n)"] {
+            let mut holder = db.begin(TransactionMode::Immediate).unwrap();
+            holder.exec(INSERT, ()).unwrap();
+            let script = format!("BEGIN; CREATE TABLE IF NOT EXISTS t (n); {work}; COMMIT");
+            thread::scope(|scope| {
+                scope.spawn(|| db.exec(&script, ()).unwrap());
+                thread::sleep(Duration::from_millis(200));
+                holder.commit().unwrap();
+            });
+        }
+        db.exec("DROP TABLE new", ()).unwrap();
+        assert_eq!(sum(db), 3);
+    });
+}
+
+#[test]
+fn a_definition_that_had_nothing_to_do_when_it_was_prepared_becomes_a_write() {
+    on_engine(|db| {
+        let create = "CREATE TABLE IF NOT EXISTS t AS SELECT ? AS n";
+        let mut connection = db.acquire().unwrap();
+        connection.prepare(create).unwrap();
+        db.raw().exec("DROP TABLE t").unwrap();
+        connection.exec(create, [7]).unwrap();
+        assert_eq!(sum(db), 7);
+    });
+}
+
+#[test]
+fn a_batch_commits_no_transaction_of_which_a_write_was_refused() {
+    let frames: [(&[&str], &[&str], &str); 5] = [
+        (&["BEGIN"], &[], "COMMIT"),
+        (&["BEGIN IMMEDIATE"], &["SAVEPOINT a"], "END"),
+        (&["BEGIN", "SELECT n FROM t"], &[], "COMMIT"),
+        (&["SAVEPOINT a", "SAVEPOINT A"], &["RELEASE a"], "RELEASE a"),
+        (
+            &["SAVEPOINT a", "SAVEPOINT b", "SAVEPOINT a"],
+            &["ROLLBACK TO b"],
+            "RELEASE a",
+        ),
+    ];
+    let returning = "INSERT INTO t VALUES (1) RETURNING n";
+    let writes = [
+        INSERT,
+        returning,
+        "CREATE TABLE u (n)",
+        "PRAGMA user_version = 1",
+    ];
+    on_engine(|db| {
+        for options in ["", "exactly_once=on"] {
+            let pool = db.pool_with(&format!("busy_timeout=20ms&{options}"));
+            let mut connection = pool.acquire().unwrap();
+            for ((begin, amid, commit), write) in frames
+                .into_iter()
+                .flat_map(|frame| writes.map(|write| (frame, write)))
+            {
+                let statements = [begin, &[write], amid, &[INSERT, commit, "SELECT 7"]].concat();
+                let case = format!("{options} {statements:?}");
+                let holder = db.begin(TransactionMode::Immediate).unwrap();
+                let mut results = connection.send_batch(&batch(&statements)).unwrap();
+                let refused = std::iter::repeat_with(|| results.exec()).find_map(Result::err);
+                assert_eq!(refused.unwrap().kind(), ErrorKind::Busy, "{case}");
+                holder.rollback().unwrap();
+                while results.left() > 2 {
+                    // With receipts, those that were sent with the refused one may run, and are undone.
+                    assert!(results.exec().is_err() || !options.is_empty(), "{case}");
+                }
+                assert!(results.exec().is_err(), "{case}");
+                assert_eq!(results.query_row::<i64>().unwrap(), 7, "{case}");
+                drop(results);
+                assert!(!connection.in_transaction() && sum(db) == 0, "{case}");
+                connection.exec("DELETE FROM t", ()).unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn a_refused_batch_leaves_open_a_transaction_that_it_has_only_in_part() {
+    on_engine(|db| {
+        let parts: [(&[&str], &[&str]); 4] = [
+            (&[], &["BEGIN", INSERT]),
+            (&["BEGIN"], &["SELECT n FROM t", INSERT, "COMMIT"]),
+            (&["BEGIN", "SELECT n FROM t"], &[INSERT, "COMMIT"]),
+            (&["SAVEPOINT a", "SELECT n FROM t"], &[INSERT, "RELEASE a"]),
+        ];
+        for options in ["", "exactly_once=on"] {
+            let pool = db.pool_with(&format!("busy_timeout=20ms&{options}"));
+            let mut connection = pool.acquire().unwrap();
+            for (before, statements) in parts {
+                let mut send = |all| connection.send_batch(&batch(all))?.close();
+                send(&["BEGIN", INSERT, "COMMIT"]).unwrap();
+                let holder = db.begin(TransactionMode::Immediate).unwrap();
+                send(before).unwrap();
+                assert_eq!(send(statements).unwrap_err().kind(), ErrorKind::Busy);
+                holder.rollback().unwrap();
+                let done = send(&[INSERT, "COMMIT"]);
+                assert!(done.is_ok(), "{options} {statements:?}: {done:?}");
+            }
+        }
+        assert_eq!(sum(db), 16);
     });
 }

@@ -107,6 +107,8 @@ struct client {
 	/* For WANTS_STATE: whether a query could have another result than on a new connection, and what the client was told last. */
 	bool has_own_state;
 	uint64_t told_state;
+	/* schema.c: what quorate_drop_old_schema has returned last. */
+	uint64_t schema_stamp;
 	/* Whether the connection has the write lock of writers.c, without which it is refused SQLite's. */
 	bool has_lock, was_refused_lock;
 	struct writer writer;
@@ -120,6 +122,8 @@ struct client {
 		bool is_timed, has_overrun;
 	} turn;
 	uint64_t slow_from;
+	/* Whether the statement has failed on the loop, because it would have had to wait. */
+	bool needs_thread;
 	bool is_slow, runs_on_loop, needs_lock;
 	int (*job)(struct raft_io_async_work *);
 	uv_work_t *work;

@@ -31,7 +31,7 @@ static bool commit_before_failing(struct client *client, struct exec *exec)
 	return true;
 }
 
-/* dqlite fails an EXEC at its first row. A write of a script may have RETURNING, and PRAGMA incremental_vacuum has a row for each page. */
+/* dqlite fails an EXEC at its first row. A script may have queries and RETURNING, and PRAGMA incremental_vacuum has a row for each page. */
 static void discard_rows(struct client *client, struct exec *exec)
 {
 	if (exec->status != RAFT_ERROR || !sqlite3_stmt_busy(exec->stmt) || sqlite3_errcode(client->db) != SQLITE_ROW) {
@@ -43,24 +43,35 @@ static void discard_rows(struct client *client, struct exec *exec)
 	exec->status = code == SQLITE_DONE ? RAFT_OK : RAFT_ERROR;
 }
 
+/* Does dqlite's work. If SQLite does not get its write lock, the statement may begin again, and then reads its parameters again. */
+static int attempt(struct client *client, struct raft_io_async_work *work)
+{
+	struct handle *request = client->gateway->req;
+	struct cursor values = request->cursor;
+	struct tuple_decoder decoder = request->decoder;
+	int code = work->work(work);
+	const struct exec *exec = work->data;
+	bool has_failed = exec->status != RAFT_OK || !IN(code, RAFT_OK, SQLITE_ROW, SQLITE_DONE);
+	if (has_failed && (client->was_refused_lock || sqlite3_extended_errcode(client->db) == SQLITE_BUSY_SNAPSHOT)) {
+		request->cursor = values;
+		request->decoder = decoder;
+		request->parameters_bound = false;
+	}
+	return code;
+}
+
 /* A snapshot that the connection has only for parked results may be too old for a write. That fails before it has done anything. */
 static int run_write(struct client *client, struct raft_io_async_work *work, bool is_query)
 {
 	struct exec *exec = work->data;
 	if (sqlite3_stmt_busy(exec->stmt) || !quorate_has_parked_snapshot(client)) {
-		return work->work(work);
+		return attempt(client, work);
 	}
-	struct handle *request = client->gateway->req;
-	struct cursor values = request->cursor;
-	struct tuple_decoder decoder = request->decoder;
-	int code = work->work(work);
+	int code = attempt(client, work);
 	if (sqlite3_extended_errcode(client->db) != SQLITE_BUSY_SNAPSHOT || !IN(exec->status, RAFT_OK, RAFT_ERROR)) {
 		return code;
 	}
 	sqlite3_reset(exec->stmt);
-	request->cursor = values;
-	request->decoder = decoder;
-	request->parameters_bound = false;
 	exec->status = RAFT_OK;
 	return quorate_give_up_snapshot(client) ? work->work(work) : fail(exec, is_query);
 }
@@ -68,7 +79,7 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
 	if (!client->is_native) {
-		return work->work(work);
+		return attempt(client, work);
 	}
 	struct exec *exec = work->data;
 	struct report *report = &client->report;
@@ -88,8 +99,14 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 		client->denial = TRANSACTION_ENDED;
 		return fail(exec, is_query);
 	}
+	if (quorate_trusts_schema(exec->stmt)) {
+		quorate_follow_schema(db);
+	}
 	if (sqlite3_stmt_readonly(exec->stmt)) {
 		int code = work->work(work);
+		if (!is_query) {
+			discard_rows(client, exec);
+		}
 		return is_query && code == SQLITE_ROW && quorate_look_after_rows(client) ? quorate_park(client, exec) : code;
 	}
 	/* A write with RETURNING makes all its changes in its first step. */
@@ -188,13 +205,27 @@ static bool turn_into_failure(struct conn *connection, struct report *report)
 	return true;
 }
 
+static bool is_failure(const struct conn *connection, uint64_t *code)
+{
+	struct cursor body = { (const char *)connection->write.data + sizeof connection->response, sizeof *code };
+	return connection->response.type == DQLITE_RESPONSE_FAILURE && uint64__decode(&body, code) == 0;
+}
+
+/* Reports whether the answer leaves a gap in a transaction with BEGINS_WHOLE, for a reason that the next statement may not meet. Once a
+ * transaction writes, it needs neither the lock nor the lease. So the loop has no change of the database to undo. */
+static bool breaks_whole(const struct client *client, const struct conn *connection)
+{
+	uint64_t code;
+	return client->writer.is_whole && is_failure(connection, &code) &&
+	       ((code & 0xff) == SQLITE_BUSY || code == SQLITE_IOERR_NOT_LEADER) && !sqlite3_get_autocommit(client->db) &&
+	       sqlite3_txn_state(client->db, "main") != SQLITE_TXN_WRITE;
+}
+
 /* Reports whether the answer says that SQLite's commit has not reached the log. A later statement of a text fails otherwise. */
 static bool has_lost_commit(const struct conn *connection, const struct report *report)
 {
-	struct cursor body = { (const char *)connection->write.data + sizeof connection->response, sizeof(uint64_t) };
 	uint64_t code;
-	return report->has_committed && connection->response.type == DQLITE_RESPONSE_FAILURE && uint64__decode(&body, &code) == 0 &&
-	       !IN(code, SQLITE_ERROR, BUSY_AMID_TEXT, STATEMENT_STOPPED);
+	return report->has_committed && is_failure(connection, &code) && !IN(code, SQLITE_ERROR, BUSY_AMID_TEXT, STATEMENT_STOPPED);
 }
 
 bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
@@ -207,6 +238,9 @@ bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
 	}
 	client->parking.is_spoiled |= has_lost_commit(connection, &client->report);
 	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
+		return false;
+	}
+	if (breaks_whole(client, connection) && sqlite3_exec(client->db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
 		return false;
 	}
 	uint64_t words[MOST_REPORTED];

@@ -37,11 +37,15 @@ struct writer {
 	/* The milliseconds for which a statement of the request may wait, if the client has said that. */
 	uint64_t limit;
 	bool has_limit;
+	/* Whether the open transaction has begun with BEGINS_WHOLE. */
+	bool is_whole;
 	/* Whether an earlier statement of the request has run, and whether one has committed. */
 	bool has_run, has_committed;
 	/* While it waits: from when on it may be refused, and whether only a slow owner is a reason for that. */
 	uint64_t expires_at;
 	bool is_patient;
+	/* Whether the statement runs without the lock, if it is refused that. */
+	bool does_without;
 	_Atomic enum { WRITER_ELSEWHERE, WRITER_WAITING, WRITER_HELD } place;
 	/* Whether the statement has ended with a commit that can share an entry, and whether that is sealed. */
 	bool may_share, has_commit;
@@ -64,7 +68,7 @@ struct commit_totals {
 
 /* writers.c, for the loop. The first returns false if there is no memory. */
 bool quorate_join_writers(struct client *client, struct leader *leader);
-/* Takes what a request says of its wait from `extra`. Also for the thread of a pipeline. */
+/* Takes what a request says of its wait, and of a refusal, from `extra`. Also for the thread of a pipeline. */
 void quorate_limit_wait(struct client *client, uint16_t extra);
 /* Reports whether a statement would get the lock now, and see only what is applied. */
 bool quorate_is_lock_free(struct writers *writers);
@@ -94,6 +98,8 @@ void quorate_resume_writer(struct client *client);
 
 /* storage/ahead.inc. `file` is the main file of a connection. */
 struct vfsDatabase *quorate_pages_of(sqlite3_file *file);
+/* For engine/changes/read-locks.change, with any file of SQLite. Whether it is a database of a node with our state. */
+bool quorate_is_of_node(sqlite3_file *file);
 /* From now until quorate_end_writing or its close, the connection sees the commits that lie ahead. */
 void quorate_begin_writing(sqlite3_file *file);
 /* Whether the connection has SQLite's write lock, which it keeps after a commit until that is sealed, applied or discarded. */
