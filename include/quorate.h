@@ -4716,6 +4716,9 @@ quorate_status quorate_connection_listen(const struct quorate_connection *connec
  * Makes the connection reject LISTEN statements, as a pool does. This is for a connection pool of your own that may
  * run each statement on a different connection. `quorate_connection_listen` still works. Never blocks.
  *
+ * On dqlite over TCP, `quorate_rows_fetch_values` then returns values as with `compatibility=0.3`, until you call
+ * `quorate_rows_column_declared_type`. Go programs that were built against that release need this.
+ *
  * Since 0.2.0.
  */
 quorate_status quorate_connection_refuse_listen(const struct quorate_connection *connection,

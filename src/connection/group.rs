@@ -208,6 +208,7 @@ fn run(pool: &Arc<PoolInner>, runner: Runner) -> Result<()> {
             pool.lease(RoutingHint::Any, call, now).map(Found::Lease)
         });
         let mut connection = Connection::check_out_by(pool, hint, deadline, None, None, lease)?;
+        connection.session.resting.is_patient = true;
         // By this text the runner takes its turn among the calls that wait for the write lock.
         last = connection.run(&Text::begin_immediate(), |session, _| {
             let Ran { size, waiting } = std::mem::take(&mut last);

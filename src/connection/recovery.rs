@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use crate::connection::Found;
 use crate::connection::reporter::Reporter;
+use crate::connection::resting::Resting;
 use crate::connection::settings::Settings;
 use crate::connection::transaction_state::{Begun, TransactionState, has_lost_transaction};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -79,6 +80,7 @@ pub(super) struct RecoveringSession {
     /// SQLite's counters, while the connection has given up its session for a group, and whether it ever has.
     pub(super) counters: Option<ExecResult>,
     pub(super) has_joined: bool,
+    pub(super) resting: Resting,
     /// `Some` if the pool wants reports of statements.
     pub(super) reporter: Option<Box<Reporter>>,
 }
@@ -111,6 +113,7 @@ impl RecoveringSession {
             waited: Duration::ZERO,
             counters: None,
             has_joined: false,
+            resting: Resting::default(),
             reporter,
         }
     }
@@ -174,7 +177,7 @@ impl RecoveringSession {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
             let is_submitted = std::mem::take(&mut self.is_submitted);
             if !is_submitted {
-                self.wake(call);
+                self.wake(sql, call);
                 self.drop_broken();
             }
             if self.lost_session_state || self.settings.is_some() {

@@ -4,15 +4,29 @@ use std::sync::atomic::Ordering;
 
 use crate::connection::recovery::RecoveringSession;
 use crate::net::call::Call;
-use crate::pool::driver::{ExecResult, Session};
+use crate::pool::driver::ExecResult;
+
+#[derive(Default)]
+pub(super) struct Resting {
+    /// Whether its deadlines are the driver's own, and fail no call.
+    pub(super) is_patient: bool,
+    /// Whether it may have read `PRAGMA data_version`, which would miss a change on the next session.
+    has_history: bool,
+}
 
 impl RecoveringSession {
     /// Gives up a session whose seat was taken away, and keeps SQLite's counters for the next one.
     #[inline]
-    pub(super) fn wake(&mut self, call: &Call<'_>) {
-        if let Some(seat) = self.peek().and_then(Session::seat)
-            && !seat.wake_for(call)
-        {
+    pub(super) fn wake(&mut self, sql: &str, call: &Call<'_>) {
+        let Some(seat) = self.lease.as_ref().and_then(|lease| lease.peek()?.seat()) else {
+            return;
+        };
+        self.resting.has_history |= sql.to_ascii_lowercase().contains("data_version");
+        let is_kept = match self.resting.is_patient {
+            true => seat.wake(),
+            false => seat.wake_for(call),
+        };
+        if !is_kept {
             let counters = ExecResult {
                 last_insert_id: seat.row_id.load(Ordering::Relaxed),
                 rows_affected: seat.changes.load(Ordering::Relaxed),
@@ -26,6 +40,7 @@ impl RecoveringSession {
     pub(super) fn rest(&self) {
         let can_restore = || self.settings.as_ref().is_some_and(|one| one.can_restore());
         if let Some(session) = self.peek().filter(|session| session.seat().is_some())
+            && !self.resting.has_history
             && (!session.has_session_state() || can_restore())
         {
             session.rest();

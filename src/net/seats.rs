@@ -101,7 +101,8 @@ impl Seat {
 
     /// Like [`wake`](Self::wake), for a call that can go on with another connection.
     pub(crate) fn wake_for(&self, call: &Call<'_>) -> bool {
-        if !call.deadline.leaves(self.seats.pause) {
+        // A call within a transaction never waits for the next node.
+        if self.state.load(SeqCst) >= RESTING && !call.deadline.leaves(self.seats.pause) {
             self.seats.has_hurried.store(true, SeqCst);
         }
         self.wake()

@@ -110,7 +110,7 @@ REST = [
     test("python", f"{MAKE} python-own MARKED='not timed'", "python-tools"),
     test("released", f"{MAKE} test-released-quick", "python-tools"),
     test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile"),
-    test("judge", f"{MAKE} test-judge-quick", "python-tools", "go-compile"),
+    test("judge", f"{MAKE} test-judge-quick", "python-tools", "go-check"),
     test("c", f"{MAKE} ffi-quick"),
     test(
         "sanitized-writers",

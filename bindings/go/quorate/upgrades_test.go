@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
 )
 
-func TestAScanTypeHoldsALateValue(t *testing.T) {
+func TestTimedAScanTypeHoldsALateValue(t *testing.T) {
 	db, err := sql.Open("quorate", "dqlite://:memory:")
 	must(t, err)
 	defer db.Close()

@@ -164,7 +164,7 @@ def test_the_node_stays_while_it_is_needed(old, tmp_path):
         assert len(log.warnings()) == 1
 
     needs = [("transaction", "BEGIN", "COMMIT"), ("table", "CREATE TEMP TABLE mine (n)", "SELECT n FROM mine")]
-    needs += [("result", rows, "SELECT 1"), ("worker", "SELECT 1", "SELECT 1")]
+    needs += [("result", rows, "SELECT 1"), ("worker", "SELECT 1", "SELECT 1"), ("version", "PRAGMA data_version", "SELECT 1")]
     with ThreadPoolExecutor(len(needs)) as threads:
         list(threads.map(stays, *zip(*needs)))
 

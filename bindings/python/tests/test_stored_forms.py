@@ -126,3 +126,12 @@ def test_only_times_that_are_in_use_are_remembered(db):
         db.execute("SELECT at FROM t").fetchall()
     assert len(_stored_time._DAYS.by_id) < 2000
     assert db.execute("SELECT ?", kept).fetchone() == (SHORT[0],)
+
+
+@pytest.mark.parametrize("index", ["n", "at", "who, at"])
+@pytest.mark.parametrize("odd", ["2024-03-01T00:00:00Z", 1709251200])
+def test_the_form_of_another_row_changes_no_order(db, index, odd):
+    db.execute("CREATE TABLE t (n, who, at DATETIME)")
+    db.execute(f"CREATE INDEX i ON t ({index})")
+    db.executemany("INSERT INTO t VALUES (?, ?, ?)", [(1, "me", DAY - timedelta(1)), (2, "me", LATER[0]), (3, "you", odd)])
+    assert db.execute("SELECT n FROM t WHERE who = 'me' AND (at, n) > (?, 0)", [DAY]).fetchall() == [(2,)]

@@ -34,6 +34,7 @@ OPENS_NATIVE, NEEDS_TRANSACTION, IS_NATIVE, IS_PARKED, SIZED_TEXT = 0x4E31, 0x4E
 # In a request, the bits below this one limit its wait for the write lock.
 LIMITS_WAIT = 0x8000
 
+_ANSWERS = {LEADER: 1, CLUSTER: 3, DUMP: 9}
 _HEADER = struct.Struct("<IBBH")
 T = TypeVar("T")
 Self = TypeVar("Self", bound="Client")
@@ -180,6 +181,8 @@ class Client:
         self.send(kind, body)
         while not (message := self.receive()).is_last():
             pass
+        if message.kind != _ANSWERS.get(kind, message.kind):
+            raise ConnectionError(f"the node has answered request {kind} with a message of type {message.kind}")
         return message.body
 
     def open(self: Self, database: str) -> Self:

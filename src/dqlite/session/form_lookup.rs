@@ -22,6 +22,9 @@ pub(super) struct Lookup {
     pub(super) column: String,
     pub(super) is_uuid: bool,
     pub(super) role: Role,
+    /// Whether it may find the time in many rows that the statement does not mean. It then stops at the first, and only a form with a
+    /// blank counts, since another one would change the order of all rows.
+    pub(super) has_ties: bool,
     /// The index of each parameter, and that of its flow.
     pub(super) parameters: Vec<(usize, usize)>,
     pub(super) narrowed_by: Vec<Narrowing>,
@@ -77,6 +80,19 @@ impl Lookup {
         let rows = rows.collect::<Vec<_>>().join(",");
         let (sent, other) = ("quorate_given.column2", "quorate_given.column3");
         let with_t = format!("replace({other},' ','T')");
+        let padded = |text: &str, len| {
+            format!("substr({text}||substr('.000000',1+(length({other})>19)),1,{len})")
+        };
+        let usual = [
+            sent.to_owned(),
+            other.to_owned(),
+            format!("substr({other},1,10)"),
+            format!("substr({other},1,16)"),
+            padded(other, 23),
+            padded(other, 26),
+            format!("{}||substr({sent},-6)", padded(other, 21)),
+            format!("{}||substr({sent},-6)", padded(other, 26)),
+        ];
         // With NOCASE, capitals are no other form.
         let mut condition = format!("{c}<>{sent}");
         let (searches, sieve) = if self.is_uuid {
@@ -91,7 +107,10 @@ impl Lookup {
                 sieve,
             )
         } else {
-            condition = format!("(typeof({c})='integer' OR julianday({c})=julianday({sent}))");
+            condition = match self.has_ties && !self.scans {
+                true => "1".to_owned(),
+                false => format!("(typeof({c})='integer' OR julianday({c})=julianday({sent}))"),
+            };
             let seconds = format!("strftime('%s',{sent})+0");
             let mut searches = vec![
                 format!("{c} BETWEEN {other} AND {other}||'Z'"),
@@ -102,13 +121,9 @@ impl Lookup {
             ];
             if self.role == Role::Stored && !self.narrowed_by.is_empty() {
                 // A range would read every row with this time, whatever the rest of its key.
-                let padded = |text: &str, len| {
-                    format!("substr({text}||substr('.000000',1+(length({other})>19)),1,{len})")
-                };
                 searches = vec![format!(
-                    "{c} IN ({sent},{other},substr({other},1,10),{},{},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds})",
-                    padded(other, 23),
-                    padded(other, 26),
+                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds})",
+                    usual.join(","),
                     padded(&with_t, 23),
                 )];
             }
@@ -141,7 +156,15 @@ impl Lookup {
                 "SELECT DISTINCT quorate_given.column1,+{c} FROM {source} WHERE {search} AND {condition}"
             )
         };
-        let selects: Vec<_> = searches.iter().map(select).collect();
+        let probe = |form| {
+            format!(
+                "SELECT quorate_given.column1,{form} FROM quorate_given WHERE (SELECT 1 FROM {table} WHERE {c}={form} AND {condition})"
+            )
+        };
+        let selects: Vec<_> = match self.has_ties && !self.scans {
+            true => usual.iter().map(probe).collect(),
+            false => searches.iter().map(select).collect(),
+        };
         format!(
             "WITH quorate_given AS (VALUES {rows}) {}",
             selects.join(" UNION ALL ")

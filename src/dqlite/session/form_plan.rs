@@ -113,7 +113,12 @@ impl DqliteSession {
             let columns: Vec<_> = columns
                 .filter_map(|(one, column)| Some((one, column?)))
                 .collect();
-            for (alone, narrowed) in lookups_in(table, &columns, &given) {
+            let known = self
+                .tables
+                .columns
+                .get(table)
+                .map_or(&[][..], Vec::as_slice);
+            for (alone, narrowed) in lookups_in(table, known, &columns, &given) {
                 found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
             }
         }
@@ -172,9 +177,10 @@ impl DqliteSession {
     }
 }
 
-/// Returns the lookups in a table: each by itself if that means the same, and narrowed by other columns.
+/// Returns the lookups in a table that has `all` columns: each by itself if that means the same, and narrowed by other columns.
 fn lookups_in(
     table: &str,
+    all: &[Column],
     columns: &[(&Meeting<'_>, Column)],
     given: &Given<'_>,
 ) -> Vec<(Option<Lookup>, Lookup)> {
@@ -199,6 +205,7 @@ fn lookups_in(
                 column: column.name.clone(),
                 is_uuid,
                 role: one.role,
+                has_ties: !is_uuid && one.role == Role::Ordered,
                 parameters: parameters.clone(),
                 narrowed_by: Vec::new(),
                 literals: Arc::clone(&given.literals),
@@ -208,7 +215,8 @@ fn lookups_in(
             let narrowed = |key: i64| {
                 let narrows = |(other, its): &&(&Meeting<'_>, Column)| {
                     let is_given = match other.role {
-                        Role::Ordered => false,
+                        // In a row value, a time counts only where the columns before it are equal.
+                        Role::Ordered => alone.has_ties && other.bare.first() < one.bare.first(),
                         Role::Stored => stores,
                         // An UPDATE leaves the rest of the key as its condition has found it.
                         Role::Equal => !stores || !given.inserts && !is_stored(&its.name),
@@ -224,7 +232,9 @@ fn lookups_in(
                     values: other.bare.clone(),
                     is_time: other.bare.iter().all(is_time),
                 };
+                let width = all.iter().filter(|its| its.keys & key != 0).count();
                 Lookup {
+                    has_ties: alone.has_ties || others.clone().count() + 1 < width,
                     is_narrowed_by_key: others.clone().any(|(_, its)| its.key == Key::Whole),
                     narrowed_by: others.map(narrowing).collect(),
                     ..alone.clone()
@@ -287,7 +297,9 @@ fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<
                         },
                     )
                 });
-                if path.wrapping <= Wrapping::Parentheses {
+                if path.wrapping <= Wrapping::Parentheses
+                    && (role != Role::Ordered || path.row.is_some())
+                {
                     one.bare.push(flow.index);
                 }
                 one.uuids.extend(is_uuid.then_some((flow.index, place)));

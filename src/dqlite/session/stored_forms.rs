@@ -235,8 +235,11 @@ impl DqliteSession {
                     continue;
                 };
                 let is_same = |given: Time<'_>| match &stored {
+                    Value::Text(text) if lookup.has_ties && text.contains('T') => false,
                     Value::Text(text) => parse_timestamp(text) == Some(given.time),
-                    Value::Int(seconds) => from_unix(*seconds) == Some(given.time),
+                    Value::Int(seconds) if !lookup.has_ties => {
+                        from_unix(*seconds) == Some(given.time)
+                    }
                     _ => false,
                 };
                 if one.time(lookup.parameters[*position].0).is_none_or(is_same) {

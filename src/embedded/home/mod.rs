@@ -156,6 +156,8 @@ impl DirectoryUser {
             })?,
         };
         name_in_errors(&address, &home.path);
+        let is_first = state.users == 0;
+        state.upgrade.note_user(config, is_first);
         state.users += 1;
         let is_applied = state.node_options.as_ref() == Some(&config.dqlite.node);
         let checks_port = config.tls.mode() != TlsMode::Disable && !state.is_port_checked;

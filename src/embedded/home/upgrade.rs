@@ -41,12 +41,20 @@ pub(super) struct Upgrade {
     host: u64,
     /// That with which this process has joined it. `None` without users, whose functions it has.
     pub(super) config: Option<Box<Config>>,
+    /// The shortest time limit that a user has configured, since the process last had none.
+    least_timeout: Option<Duration>,
     has_warned: bool,
     /// Whether this process could not start the next node.
     is_unable: bool,
 }
 
 impl Upgrade {
+    pub(super) fn note_user(&mut self, config: &Config, is_first: bool) {
+        let others = self.least_timeout.filter(|_| !is_first);
+        let limits = [others, config.timeout, config.pool.acquire_timeout];
+        self.least_timeout = limits.into_iter().flatten().min();
+    }
+
     pub(super) fn new_seat(&self) -> Option<Arc<Seat>> {
         self.seats.as_ref().map(Seats::add)
     }
@@ -108,21 +116,9 @@ impl Home {
         loop {
             // Halfway between two ticks, each process says whether it is ready.
             sleep_until(TICK / 2);
-            let may_wait = |config: &Config| {
-                config
-                    .pool
-                    .acquire_timeout
-                    .is_none_or(|limit| limit >= pause)
-            };
-            let is_ready = seats.review()
-                && can_start
-                && self
-                    .state
-                    .lock()
-                    .upgrade
-                    .config
-                    .as_deref()
-                    .is_none_or(may_wait);
+            let may_wait =
+                (self.state.lock().upgrade.least_timeout).is_none_or(|least| least >= pause);
+            let is_ready = seats.review() && can_start && may_wait;
             marks.set_ready(is_ready);
             let is_due = sleep_until(Duration::ZERO).is_multiple_of(ticks);
             let mut state = self.state.lock();

@@ -12,7 +12,7 @@ OF_0_4 = r"413025cf \S+ "
 # A program of 0.3 that was rebuilt, and lacks the option.
 REBUILT = r"237977ac (rebuilt|old-data|old-node) "
 WITHOUT_OPTION = r"237977ac (rebuilt|old-data|old-node|old-binary) "
-SUCCESS = r"(?!error|wrong|\(missing\))"
+SUCCESS = r"(?!error|wrong)"
 COERCED = r"((NULL|-1|9007199254740993|integers) in (?i:BOOLEAN)|'' in DATE(TIME)?)$"
 GO = r"parameters go \S+ \S+ "
 STRINGERS = r"(\*mail.Address|\*net.TCPAddr|url.URL|main.(embeddedTime|everything|publicError|string(Array|List|Map|Public)))$"
@@ -20,7 +20,11 @@ STRINGERS = r"(\*mail.Address|\*net.TCPAddr|url.URL|main.(embeddedTime|everythin
 CORRECTED = [
     ("was refused", ANY + r"conformance dqlite \w+ values: 'a\\0b' is refused", "passed", ".* got changed 1$"),
     ("the type of a sum depended on its value", ANY + r"conformance .* a whole float", "passed", r".* query SELECT v \+ \? "),
-    ("was refused", ANY, "error", SUCCESS),
+    # The recording of 0.4 judges what these give now.
+    ("was refused", "237977ac ", "error", SUCCESS),
+    ("was refused", ANY, "error", "right"),
+    ("was refused", OF_0_4 + r"columns \w+ c (bools?|int64|timestamps) " + COERCED, "error", "[01]$"),
+    ("was refused", OF_0_4 + "shell shop.db/main then audit.db$", "error", SUCCESS),
     ("differed from the answer for the instant, the literal or sqlite3", ANY, "wrong", "right"),
     ("a pool lost a transaction in silence", ANY + r"wrappers \w+ pool ", "wrong", "error"),
     ("a data directory was opened as an empty database", REBUILT + "shell shop.db/main then shop.db$", "", "error 2"),

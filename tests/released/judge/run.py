@@ -81,9 +81,11 @@ def judge(old: Build, new: Build, asked: argparse.Namespace, postgres: servers.P
                 if key not in after and name == "old-binary" and (source == "examples" or " python " in key):
                     continue
                 compared[name] += 1
-                if (now := after.get(key, MISSING)) == was:
+                now = after.get(key, MISSING)
+                is_still_wrong = now.startswith("wrong") and source in RECORDED and side.bindings.name == TODAY
+                if now == was and not is_still_wrong:
                     continue
-                if reason := reason_for(f"{old.name} {name} {source} {key}", was, now):
+                if reason := now not in (MISSING, was) and reason_for(f"{old.name} {name} {source} {key}", was, now):
                     listed[reason] += 1
                 faults += not reason
                 if not reason or asked.verbose:

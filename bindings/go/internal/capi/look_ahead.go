@@ -3,12 +3,16 @@ package capi
 // #include "shim.h"
 import "C"
 
-import "unsafe"
+import (
+	"time"
+	"unsafe"
+)
 
 // The most that LookAhead receives.
 const (
 	valuesAhead = 256 * 1024
 	bytesAhead  = 16 * 1024 * 1024
+	timeAhead   = time.Second / 2
 )
 
 // rowsAhead are rows that follow those in the memory of a Rows.
@@ -46,8 +50,8 @@ func (r *Rows) LookAhead(column int, fits func(*Cell) bool) (all, isWhole bool) 
 }
 
 func (r *Rows) receiveAhead() {
-	own := rowsAhead{r.place, r.count}
-	for values, bytes := 0, 0; !r.done && values < valuesAhead && bytes < bytesAhead; {
+	own, began := rowsAhead{r.place, r.count}, time.Now()
+	for values, bytes := 0, 0; !r.done && values < valuesAhead && bytes < bytesAhead && time.Since(began) < timeAhead; {
 		place, err := takeMemory()
 		if err != nil {
 			break

@@ -436,7 +436,8 @@ func (r *Rows) Close() error {
 	}
 	r.closed = true
 	var err error
-	if !r.reached {
+	// An error of a query that only LookAhead has met is about rows that the program does not want.
+	if !r.reached && (len(r.ahead) == 0 || r.outcome != Rejected) {
 		err = r.err
 	}
 	if r.handle != nil {

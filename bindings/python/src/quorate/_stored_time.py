@@ -7,6 +7,7 @@ So a date, and a time without an offset, are known by their identity. Nothing th
 from __future__ import annotations
 
 import datetime
+import re
 import sys
 from typing import Any, SupportsIndex
 
@@ -45,6 +46,7 @@ class _Objects:
         self.limit = max(self._LEAST, 2 * len(self.by_id))
 
 
+_is_plain = re.compile(r".{10}( [0-9:.]+)?").fullmatch
 _DAYS, _CLOCKS = _Objects(), _Objects()
 _BY_LENGTH = {len("2024-03-01"): _DAYS, len("2024-03-01 10:00:00"): _CLOCKS, len("2024-03-01 10:00:00.250000"): _CLOCKS}
 
@@ -63,7 +65,7 @@ def without_form(time: datetime.datetime) -> datetime.datetime:
 
 def stored_time(time: datetime.datetime, stored: str | int | None) -> datetime.datetime:
     """Return a time with its stored form. The library's pickles call this function."""
-    if type(stored) is str and (known := _BY_LENGTH.get(len(stored))) and "T" not in stored and "Z" not in stored:
+    if type(stored) is str and (known := _BY_LENGTH.get(len(stored))) and _is_plain(stored):
         known.by_id[id(time)] = time
         if len(known.by_id) >= known.limit:
             known.sweep()

@@ -27,7 +27,13 @@ DERIVED: dict[str, Callable[[datetime], datetime]] = {
     "pickled": lambda time: pickle.loads(pickle.dumps(time)),
 }
 # Each table has one row.
-TABLES = {"plain": "", "one": ", UNIQUE (at)", "two": ", UNIQUE (page, at)", "both": ", UNIQUE (at, until)"}
+TABLES = {
+    "plain": "",
+    "one": ", UNIQUE (at)",
+    "two": ", UNIQUE (page, at)",
+    "first": ", UNIQUE (at, page)",
+    "both": ", UNIQUE (at, until)",
+}
 TRUE = [
     "at = ?1",
     "at IS ?1",
