@@ -10,8 +10,9 @@ use crate::pool::driver::ExecResult;
 pub(super) struct Resting {
     /// Whether its deadlines are the driver's own, and fail no call.
     pub(super) is_patient: bool,
-    /// Whether it may have read `PRAGMA data_version`, which would miss a change on the next session.
+    /// Whether it follows `PRAGMA data_version` or `total_changes()`, which begin anew on the next session.
     has_history: bool,
+    has_called: bool,
 }
 
 impl RecoveringSession {
@@ -21,7 +22,13 @@ impl RecoveringSession {
         let Some(seat) = self.lease.as_ref().and_then(|lease| lease.peek()?.seat()) else {
             return;
         };
-        self.resting.has_history |= sql.to_ascii_lowercase().contains("data_version");
+        // Python's sqlite3 module may begin with the total, whether or not the program wants it.
+        let (sql, is_later) = (
+            sql.to_ascii_lowercase(),
+            std::mem::replace(&mut self.resting.has_called, true),
+        );
+        self.resting.has_history |=
+            sql.contains("data_version") || is_later && sql.contains("total_changes");
         let is_kept = match self.resting.is_patient {
             true => seat.wake(),
             false => seat.wake_for(call),

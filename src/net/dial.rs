@@ -18,6 +18,7 @@ use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::resolve::{Resolver, SocketAddress};
+use crate::net::seats::Hurry;
 use crate::net::socket::{Keepalive, Raw, Socket};
 use crate::net::tls::TlsConnector;
 use crate::net::waker::Waker;
@@ -63,6 +64,7 @@ pub(crate) fn wait_in_dial(done: &CancelHandle) -> Result<()> {
 pub(crate) struct Shortcut {
     pub(crate) address: Arc<str>,
     pub(crate) dial: Arc<ShortcutFn>,
+    pub(crate) hurry: Arc<Hurry>,
 }
 
 /// Returns a connected socket. Blocks until the call ends at the latest.

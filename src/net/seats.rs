@@ -17,13 +17,25 @@ const WATCHED: u8 = 1;
 const RESTING: u8 = 2;
 const TAKEN: u8 = 3;
 
+/// Whether a call had too little time to wait for the next node, since the last [`Seats::review`].
+#[derive(Default)]
+pub(crate) struct Hurry(AtomicBool);
+
+impl Hurry {
+    /// Notes a call that has to wait for a connection. The driver's own calls have a second or more.
+    pub(crate) fn note_wait(&self, call: &Call<'_>) {
+        if !call.deadline.leaves(Duration::from_millis(900)) {
+            self.0.store(true, SeqCst);
+        }
+    }
+}
+
 /// The seats of this process at one node.
 pub(crate) struct Seats {
     all: Mutex<Vec<Weak<Seat>>>,
     /// The longest time for which a call may have to wait for the next node.
     pause: Duration,
-    /// Whether a call had less time than that, since the last review.
-    has_hurried: AtomicBool,
+    hurry: Arc<Hurry>,
     is_clearing: AtomicBool,
 }
 
@@ -36,11 +48,11 @@ pub(crate) struct Seat {
 }
 
 impl Seats {
-    pub(crate) fn new(pause: Duration) -> Arc<Seats> {
+    pub(crate) fn new(pause: Duration, hurry: Arc<Hurry>) -> Arc<Seats> {
         Arc::new(Seats {
             all: Mutex::default(),
             pause,
-            has_hurried: AtomicBool::new(false),
+            hurry,
             is_clearing: AtomicBool::new(false),
         })
     }
@@ -64,7 +76,7 @@ impl Seats {
 
     /// Reports whether, since the last review, each seat has rested and each call had time for the pause.
     pub(crate) fn review(&self) -> bool {
-        let mut is_able = !self.has_hurried.swap(false, SeqCst);
+        let mut is_able = !self.hurry.0.swap(false, SeqCst);
         for seat in self.in_use() {
             is_able &= seat.change(BUSY, WATCHED) != WATCHED;
         }
@@ -83,7 +95,7 @@ impl Seats {
     }
 
     pub(crate) fn has_hurried(&self) -> bool {
-        self.has_hurried.load(SeqCst)
+        self.hurry.0.load(SeqCst)
     }
 }
 
@@ -103,7 +115,7 @@ impl Seat {
     pub(crate) fn wake_for(&self, call: &Call<'_>) -> bool {
         // A call within a transaction never waits for the next node.
         if self.state.load(SeqCst) >= RESTING && !call.deadline.leaves(self.seats.pause) {
-            self.seats.has_hurried.store(true, SeqCst);
+            self.seats.hurry.0.store(true, SeqCst);
         }
         self.wake()
     }

@@ -156,6 +156,9 @@ impl PoolInner {
         now: Moment,
         first: Result<Option<Route>>,
     ) -> Result<Lease> {
+        if let Some(shortcut) = &self.config.shortcut {
+            shortcut.hurry.note_wait(call);
+        }
         let mut first = Some(first);
         // The first route may have looked the leader up. `now` cannot tell a short time from none.
         let routed = Some(Moment::recent().since(now)).filter(|time| *time > UNUSED);

@@ -135,3 +135,14 @@ def test_the_form_of_another_row_changes_no_order(db, index, odd):
     db.execute(f"CREATE INDEX i ON t ({index})")
     db.executemany("INSERT INTO t VALUES (?, ?, ?)", [(1, "me", DAY - timedelta(1)), (2, "me", LATER[0]), (3, "you", odd)])
     assert db.execute("SELECT n FROM t WHERE who = 'me' AND (at, n) > (?, 0)", [DAY]).fetchall() == [(2,)]
+
+
+@pytest.mark.parametrize("key", ["at", "n, at", "at, n"])
+@pytest.mark.parametrize("stored", SHORT[:2])
+def test_a_foreign_key_takes_the_form_of_its_parent(db, key, stored):
+    db.execute(f"CREATE TABLE parent (n, at DATE, PRIMARY KEY ({key}))")
+    db.execute(f"CREATE TABLE child (n, at DATE UNIQUE, FOREIGN KEY ({key}) REFERENCES parent)")
+    db.execute("INSERT INTO parent VALUES (1, ?)", [stored])
+    db.execute("INSERT INTO child VALUES (?, ?)", [1, DAY])
+    assert db.execute("SELECT n FROM parent NATURAL JOIN child").fetchall() == [(1,)]
+    assert db.execute("SELECT n FROM parent WHERE (n, at) IN (VALUES (?, ?))", [1, DAY]).fetchall() == [(1,)]

@@ -16,6 +16,10 @@ use crate::value::{Value, ValueRef};
 
 /// The most other columns that narrow a lookup.
 const MOST_NARROWING: usize = 4;
+/// For each column of each foreign key: the key, the parent table, the column, and that of the parent.
+const FOREIGN_KEYS: &str = "SELECT id, lower(`table`), `from`, \
+                            coalesce(`to`, (SELECT name FROM pragma_table_info(`table`) WHERE pk = seq + 1), '') \
+                            FROM pragma_foreign_key_list(?1)";
 
 /// The parameters that meet a column of a table in the same way.
 struct Meeting<'a> {
@@ -28,6 +32,8 @@ struct Meeting<'a> {
     uuids: Vec<(usize, usize)>,
     times: Vec<(usize, usize)>,
 }
+
+type Met<'a> = (&'a Meeting<'a>, Column);
 
 /// What is known of a statement.
 struct Given<'a> {
@@ -113,16 +119,51 @@ impl DqliteSession {
             let columns: Vec<_> = columns
                 .filter_map(|(one, column)| Some((one, column?)))
                 .collect();
-            let known = self
-                .tables
-                .columns
-                .get(table)
-                .map_or(&[][..], Vec::as_slice);
-            for (alone, narrowed) in lookups_in(table, known, &columns, &given) {
-                found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
+            // A foreign key comes first, since no other form than its parent's can be stored.
+            let mut met = self.parents(table, &columns, call)?;
+            met.push((table.clone(), columns));
+            let last = met.len() - 1;
+            for (at, (name, columns)) in met.iter().enumerate() {
+                let known = self.tables.columns.get(name).map_or(&[][..], Vec::as_slice);
+                for (alone, narrowed) in lookups_in(name, known, columns, &given) {
+                    if at == last || !narrowed.is_uuid {
+                        found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
+                    }
+                }
             }
         }
         Ok(found)
+    }
+
+    /// Returns the parent table of each foreign key in which a time is stored, with its columns in place of those of `table`.
+    fn parents<'m>(
+        &mut self,
+        table: &str,
+        columns: &[Met<'m>],
+        call: &Call<'_>,
+    ) -> Result<Vec<(String, Vec<Met<'m>>)>> {
+        let has_time = |(one, _): &Met<'_>| one.role == Role::Stored && !one.times.is_empty();
+        if !columns.iter().any(has_time) {
+            return Ok(Vec::new());
+        }
+        let statement = Statement::plain(FOREIGN_KEYS, Kind::QUERY);
+        let rows: Vec<(i64, String, String, String)> =
+            self.ask_about(table, statement, &[ValueRef::Text(table)], call)?;
+        let mut found = BTreeMap::new();
+        for (id, parent, from, to) in rows {
+            for (one, _) in columns
+                .iter()
+                .filter(|(one, its)| one.role == Role::Stored && its.name == from)
+            {
+                let its = self.find_columns(&parent, &[&Target::Named(to.clone())], call)?;
+                let (_, all) = found.entry(id).or_insert((parent.clone(), Vec::new()));
+                all.extend(its.into_iter().flatten().map(|its| (*one, its)));
+            }
+        }
+        Ok(found
+            .into_values()
+            .filter(|(_, all)| all.iter().any(has_time))
+            .collect())
     }
 
     /// Returns the lookup that an index serves, or one that reads no more than the statement does of the table with these `names`.
@@ -181,7 +222,7 @@ impl DqliteSession {
 fn lookups_in(
     table: &str,
     all: &[Column],
-    columns: &[(&Meeting<'_>, Column)],
+    columns: &[Met<'_>],
     given: &Given<'_>,
 ) -> Vec<(Option<Lookup>, Lookup)> {
     let is_time = |index: &usize| {
@@ -213,7 +254,7 @@ fn lookups_in(
                 scans: false,
             };
             let narrowed = |key: i64| {
-                let narrows = |(other, its): &&(&Meeting<'_>, Column)| {
+                let narrows = |(other, its): &&Met<'_>| {
                     let is_given = match other.role {
                         // In a row value, a time counts only where the columns before it are equal.
                         Role::Ordered => alone.has_ties && other.bare.first() < one.bare.first(),
@@ -224,10 +265,11 @@ fn lookups_in(
                     is_given
                         && its.name != column.name
                         && (!stores || its.keys & key != 0)
-                        && (other.bare.len() == 1 || stores && other.bare.len() == parameters.len())
+                        && (other.bare.len() == 1
+                            || (stores || !is_uuid) && other.bare.len() == parameters.len())
                 };
                 let others = columns.iter().filter(narrows).take(MOST_NARROWING);
-                let narrowing = |(other, its): &(&Meeting<'_>, Column)| Narrowing {
+                let narrowing = |(other, its): &Met<'_>| Narrowing {
                     column: its.name.clone(),
                     values: other.bare.clone(),
                     is_time: other.bare.iter().all(is_time),
@@ -297,9 +339,12 @@ fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<
                         },
                     )
                 });
-                if path.wrapping <= Wrapping::Parentheses
-                    && (role != Role::Ordered || path.row.is_some())
-                {
+                let is_bare = match path.row {
+                    Some(_) if path.list.is_some() => path.wrapping <= Wrapping::Query,
+                    None if role == Role::Ordered => false,
+                    _ => path.wrapping <= Wrapping::Parentheses,
+                };
+                if is_bare {
                     one.bare.push(flow.index);
                 }
                 one.uuids.extend(is_uuid.then_some((flow.index, place)));

@@ -152,7 +152,9 @@ impl DqliteSession {
                         let (_, flows) = found.entry(one.item).or_insert((one, Found::new()));
                         let (highest, all) = flows.entry(flow).or_insert((lookup, Vec::new()));
                         *highest = std::cmp::max_by_key(*highest, lookup, |one| one.role);
-                        all.append(&mut forms);
+                        if all.is_empty() || lookup.role != Role::Stored {
+                            all.append(&mut forms);
+                        }
                     }
                 }
             }

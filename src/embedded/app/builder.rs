@@ -376,6 +376,7 @@ impl AppBuilder {
             client.shortcut = Some(Shortcut {
                 address: node.address().into(),
                 dial: Arc::new(move |_| Socket::new(dial_local(&local)?)),
+                hurry: Arc::default(),
             });
         }
         let bind_address = node.bind_address().to_owned();

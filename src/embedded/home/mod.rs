@@ -111,6 +111,7 @@ impl DirectoryUser {
                     state: Mutex::default(),
                     is_starting: AtomicBool::new(false),
                     replicas: Mutex::default(),
+                    hurry: Arc::default(),
                 })
             });
             Arc::clone(home)
@@ -226,6 +227,7 @@ impl DirectoryUser {
         let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
         client.shortcut = Some(Shortcut {
             address: Arc::clone(&self.address),
+            hurry: Arc::clone(&home.hurry),
             dial: Arc::new(move |call| home.dial(&config, &anchor, call)),
         });
         Ok(client)

@@ -18,6 +18,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::{Call, closed};
 use crate::net::deadline::Deadline;
+use crate::net::seats::Hurry;
 use crate::net::socket::Socket;
 use crate::net::tls::TlsMode;
 use crate::net::waker::Waker;
@@ -37,6 +38,7 @@ pub(super) struct Home {
     /// Locked while the node starts or stops.
     pub(super) state: Mutex<State>,
     pub(super) is_starting: AtomicBool,
+    pub(super) hurry: Arc<Hurry>,
     /// Those of its users.
     pub(super) replicas: Mutex<Vec<Weak<SharedPages>>>,
 }

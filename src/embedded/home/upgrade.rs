@@ -86,7 +86,8 @@ impl Home {
                 if upgrade.seats.is_none() {
                     let loading = Duration::from_secs(megabytes(&self.path) / RESTART.1);
                     let pause = ATTEMPT + RESTART.0 + loading;
-                    let (home, seats) = (Arc::clone(self), Seats::new(pause));
+                    let (home, seats) =
+                        (Arc::clone(self), Seats::new(pause, Arc::clone(&self.hurry)));
                     let own = Arc::clone(&seats);
                     let wait = move || home.await_upgrade(&own, &marks, pause);
                     start_thread("quorate-upgrade", "that replaces an older node", wait)?;
@@ -103,7 +104,7 @@ impl Home {
     }
 
     fn warn(&self, config: &Config, obstacle: &str) {
-        config.logger.warn(format_args!(
+        config.logger.warn_anyway(&format!(
             "the node of {} is of an older release of quorate, whose faults it still has, and reads may not be local. It is not \
              replaced while {obstacle}. To replace it, stop all programs that use the directory, and start them again",
             self.path.display()

@@ -44,9 +44,10 @@ const lostTransaction = "a statement has left a transaction open on a pool, whic
 	"begin with BeginTx, or hold one connection (Conn)"
 
 // LoseTransaction says that the open transaction ends with the connection, while the program may count on it.
-func (c *Conn) LoseTransaction() {
+func (c *Conn) LoseTransaction() error {
 	c.pool.hasLostTransaction.Store(true)
 	c.pool.warn(lostTransaction)
+	return Errorf(KindMisuse, "%s", lostTransaction)
 }
 
 // TakeLostTransaction fails once after LoseTransaction of any connection of the pool, unless this one has a transaction of its own.

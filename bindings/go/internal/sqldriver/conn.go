@@ -226,13 +226,15 @@ func (c *Conn) ResetSession(context.Context) error {
 // IsValid reports whether the connection is open, unchanged and in no transaction. database/sql closes one that is
 // not. It asks between two users, so this is also where session_reset=always takes effect.
 func (c *Conn) IsValid() bool {
-	c.checkReturn()
-	return !c.tainted && c.conn.ChangeUser()
+	return c.checkReturn() == nil && !c.tainted && c.conn.ChangeUser()
 }
 
 // Close ends the session on the server, with everything that belongs to it: a transaction, temporary tables,
 // settings, locks.
 func (c *Conn) Close() error {
-	c.checkReturn()
-	return c.fail(c.conn.Discard())
+	lost := c.checkReturn()
+	if err := c.conn.Discard(); err != nil {
+		return c.fail(err)
+	}
+	return c.fail(lost)
 }

@@ -71,11 +71,12 @@ func (c *Conn) checkCall(query string, originOf func() origin) error {
 }
 
 // checkReturn runs when database/sql takes the connection back.
-func (c *Conn) checkReturn() {
+func (c *Conn) checkReturn() (lost error) {
 	if c.mayBeLeftOpen && c.conn.InTransaction() && originOfCall() != byHolder {
-		c.conn.LoseTransaction()
+		lost = c.conn.LoseTransaction()
 	}
 	c.mayBeLeftOpen = false
+	return lost
 }
 
 // KeepTransactions is for a driver around this one that keeps a connection with an open transaction in the pool of
