@@ -201,3 +201,9 @@ bool quorate_make_way(struct client *client, sqlite3_stmt *statement)
 	}
 	return true;
 }
+
+void quorate_restart_without_snapshot(struct client *client)
+{
+	client->parking.seen = UINT64_MAX;
+	client->parking.restarts = true;
+}

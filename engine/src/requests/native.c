@@ -62,7 +62,8 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 	request->decoder = decoder;
 	request->parameters_bound = false;
 	exec->status = RAFT_OK;
-	return quorate_give_up_snapshot(client) ? work->work(work) : fail(exec, is_query);
+	quorate_restart_without_snapshot(client);
+	return fail(exec, is_query);
 }
 
 int quorate_step(struct client *client, struct raft_io_async_work *work)

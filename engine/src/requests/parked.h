@@ -85,6 +85,7 @@ void quorate_note_table(const char *name, bool may_read_others);
 bool quorate_make_way(struct client *client, sqlite3_stmt *statement);
 bool quorate_give_up_snapshot(struct client *client);
 bool quorate_spool_all(struct client *client);
+void quorate_restart_without_snapshot(struct client *client);
 /* Reports whether the connection has a snapshot only for parked results. */
 bool quorate_has_parked_snapshot(const struct client *client);
 /* Reports whether the loop has to judge the age of that snapshot before the next statement. */
