@@ -36,6 +36,10 @@ def numbers(rows: Any) -> list[int]:
     return [row[0] for row in rows]
 
 
+def open_on_node(db: quorate.Connection) -> int:
+    return len(db.execute("SELECT 1 FROM sqlite_stmt WHERE busy").fetchall()) - 1
+
+
 @pytest.mark.parametrize("place", ["embedded", "tcp"])
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_endless_results_take_turns(dqlite: str, place: str, in_transaction: bool) -> None:
@@ -78,6 +82,7 @@ def test_rows_are_made_when_they_are_read(db: quorate.Connection, script: str) -
         "DROP TABLE log",
         "DROP TABLE large",
         "VACUUM",
+        "PRAGMA optimize",
         "PRAGMA recursive_triggers = 1",
     ],
 )
@@ -132,13 +137,15 @@ def test_a_result_keeps_the_rows_of_a_table_that_it_hides(db: quorate.Connection
     assert sorted(numbers(cursor)) == list(range(1, ROWS + 1))
 
 
-def test_a_result_keeps_the_rows_that_a_conflict_rolls_back(db: quorate.Connection) -> None:
-    db.executescript("CREATE TABLE one (n UNIQUE); INSERT INTO one VALUES (1)")
+@pytest.mark.parametrize("insert", ["INSERT OR ROLLBACK INTO one", "INSERT INTO one", "INSERT INTO log"])
+def test_a_result_keeps_the_rows_that_a_conflict_rolls_back(db: quorate.Connection, insert: str) -> None:
+    db.executescript("CREATE TABLE one (n UNIQUE ON CONFLICT ROLLBACK); INSERT INTO one VALUES (1)")
+    db.execute("CREATE TRIGGER refuses BEFORE INSERT ON log BEGIN SELECT raise(ROLLBACK, 'no'); END")
     db.execute("BEGIN")
     db.execute("INSERT INTO large VALUES (1000)")
     cursor = db.execute(LARGE)
     with pytest.raises(quorate.IntegrityError):
-        db.execute("INSERT OR ROLLBACK INTO one VALUES (1)")
+        db.execute(f"{insert} VALUES (1)")
     db.rollback()
     assert numbers(cursor) == [*range(1, ROWS + 1), 1000]
 
@@ -163,14 +170,72 @@ def test_writes_go_on_after_a_checkpoint(db: quorate.Connection) -> None:
     assert db.execute("SELECT sum(length(n)) FROM log").fetchall() == [(20_000_000,)]
 
 
-def test_an_endless_result_that_is_in_the_way_is_left_to_sqlite(db: quorate.Connection) -> None:
-    cursor = db.execute(f"{ENDLESS} SELECT c.n, zeroblob(1000000) FROM c CROSS JOIN large ON large.n = 1")
-    db.execute("INSERT INTO large VALUES (1000)")
-    with pytest.raises(quorate.OperationalError, match="locked"):
-        db.execute("DROP TABLE other")
-    assert numbers(islice(cursor, 3)) == [1, 2, 3]
+@pytest.mark.parametrize("sql", ["DROP TABLE other", "PRAGMA foreign_keys = 1", "BEGIN", "ANALYZE"])
+def test_a_result_without_tables_stays_open(db: quorate.Connection, sql: str) -> None:
+    cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c")
+    db.execute(sql)
+    assert (open_on_node(db), numbers(cursor.fetchmany(ROWS))) == (1, list(range(1, ROWS + 1)))
+
+
+def test_a_result_stays_open_beside_harmless_statements(db: quorate.Connection) -> None:
+    db.execute("CREATE VIRTUAL TABLE search USING fts5 (word)")
+    cursor = db.execute(LARGE)
+    texts = "BEGIN IMMEDIATE; INSERT INTO search VALUES ('a'); SELECT * FROM search('a'); ROLLBACK; PRAGMA table_info(log); DELETE FROM log"
+    for sql in texts.split(";"):
+        db.execute(sql).close()
+        assert open_on_node(db) == 1, sql
+    assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
+@pytest.mark.parametrize("sql", ["PRAGMA case_sensitive_like = 1", "DELETE FROM log; PRAGMA case_sensitive_like = 1"])
+def test_a_pragma_holds_for_its_connection_alone(db: quorate.Connection, dqlite: str, sql: str) -> None:
+    db.executescript("CREATE TABLE fruit (name TEXT UNIQUE); INSERT INTO fruit VALUES ('Apple'), ('apple')")
+    cursor = db.execute(f"{ENDLESS} SELECT 'A' || n LIKE 'a%', zeroblob(100000) FROM c LIMIT {ROWS}")
+    db.executescript(sql)
+    with quorate.connect(dqlite) as other:
+        counts = [one.execute("SELECT count(*) FROM fruit WHERE name LIKE 'a%'").fetchall() for one in (db, other)]
+    assert (counts, numbers(cursor)) == ([[(1,)], [(2,)]], [1] * ROWS)
+
+
+def test_a_statement_finds_the_new_table_of_another(db: quorate.Connection, dqlite: str) -> None:
+    cursor = db.execute(LARGE)
+    with quorate.connect(dqlite, autocommit=True) as other:
+        other.execute("CREATE TABLE fresh AS SELECT 1")
+    assert (db.execute("SELECT * FROM fresh").fetchall(), numbers(cursor)) == ([(1,)], list(range(1, ROWS + 1)))
+
+
+def test_a_function_that_is_stopped_ends_no_other_result(db: quorate.Connection) -> None:
+    cursor = db.execute(LARGE)
+    db.execute(f"{ENDLESS} SELECT zeroblob(9000) FROM c WHERE n < 3 OR hex(zeroblob(9000)) || n LIKE '%x%'").close()
+    assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
+def test_a_query_pauses_between_two_rows(db: quorate.Connection) -> None:
+    cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(9000) FROM c WHERE n < 3")
+    assert open_on_node(db) == 1
+    db.timeout = 0.1
+    with pytest.raises(quorate.OperationalError, match="deadline"):
+        db.execute("VACUUM")
+    db.timeout = None
+    assert (open_on_node(db), cursor.fetchone()[0]) == (1, 1)
     cursor.close()
-    db.execute("DROP TABLE other")
+    assert open_on_node(db) == 0
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_write_that_times_out_amid_a_slow_rest_leaves_it_whole(db: quorate.Connection, in_transaction: bool) -> None:
+    if in_transaction:
+        db.execute("BEGIN")
+    db.execute("UPDATE large SET n = -n")
+    slow = "SELECT max(large.n + 0 * a.n) FROM large AS a, large AS b"
+    cursor = db.execute(f"SELECT iif(n < -60, n, ({slow})), zeroblob(100000) FROM large")
+    assert open_on_node(db) == 1
+    db.timeout = 0.2
+    with pytest.raises(quorate.OperationalError, match="deadline"):
+        db.execute(f"INSERT INTO large {ENDLESS} SELECT max(n) FROM c")
+    db.timeout = None
+    assert numbers(cursor) == list(range(-ROWS, 0))
+    db.rollback()
 
 
 @pytest.mark.parametrize("sql", ["SELECT 1", "DROP TABLE other"])
@@ -238,7 +303,6 @@ def test_a_function_is_replaced_beside_a_result() -> None:
 
 @pytest.mark.parametrize("end", ["close", "drop", "return"])
 def test_no_rest_is_left_on_the_node(dqlite: str, end: str) -> None:
-    """SQLite refuses VACUUM beside any statement that has not ended."""
     with quorate.Pool(dqlite) as pool, pool.connection(autocommit=True) as db:
         cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c")
         db.execute("SELECT 1")
@@ -247,10 +311,10 @@ def test_no_rest_is_left_on_the_node(dqlite: str, end: str) -> None:
         elif end == "drop":
             del cursor
         if end != "return":
-            db.execute("VACUUM")
+            assert open_on_node(db) == 0
         db.close()
         with pool.connection(autocommit=True) as same:
-            same.execute("VACUUM")
+            assert open_on_node(same) == 0
 
 
 def test_sqlalchemy_has_savepoints_amid_a_stream(db: quorate.Connection, dqlite: str) -> None:

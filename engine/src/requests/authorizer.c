@@ -117,7 +117,7 @@ const char *__wrap_sqlite3_errmsg(sqlite3 *db)
 	return client->refusal;
 }
 
-static bool lists(const char *names, const char *name)
+bool quorate_lists(const char *names, const char *name)
 {
 	for (size_t length; (length = strcspn(names, " ")) > 0; names += length + (names[length] == ' ')) {
 		if (sqlite3_strnicmp(names, name, (int)length) == 0 && name[length] == '\0') {
@@ -138,10 +138,10 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 		return SQLITE_IGNORE;
 	}
 	const struct rule *rule = rules;
-	while (rule < end_of_rules && (rule->kind != PRAGMA || !lists(rule->names, name))) {
+	while (rule < end_of_rules && (rule->kind != PRAGMA || !quorate_lists(rule->names, name))) {
 		rule++;
 	}
-	client->has_own_state |= rule != end_of_rules && rule->decision == ALLOWED && value != NULL && !lists(WITHOUT_STATE, name);
+	client->has_own_state |= rule != end_of_rules && rule->decision == ALLOWED && value != NULL && !quorate_lists(WITHOUT_STATE, name);
 	/* SQLite ignores a pragma that it does not have, after it has offered it to dqlite. */
 	if (rule == end_of_rules || rule->decision == ALLOWED || (value == NULL && rule->decision != NO_OP)) {
 		return SQLITE_OK;
@@ -160,10 +160,10 @@ static int authorize(void *client, int action, const char *first, const char *se
 {
 	(void)trigger;
 	if (((struct client *)client)->parking.survey != NULL) {
-		return quorate_survey(((struct client *)client)->parking.survey, action, first);
+		return quorate_survey(((struct client *)client)->parking.survey, action, first, second);
 	}
 	if (action == SQLITE_PRAGMA) {
-		return judge_pragma(client, first, second, schema);
+		return quorate_defers_pragma(client, first, second) ? SQLITE_DENY : judge_pragma(client, first, second, schema);
 	}
 	/* Each temporary object is a row in the schema of temp. */
 	((struct client *)client)->has_own_state |= action == SQLITE_INSERT && schema != NULL && sqlite3_stricmp(schema, "temp") == 0;

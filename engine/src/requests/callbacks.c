@@ -246,15 +246,6 @@ static int on_compare(void *function, int first_size, const void *first, int sec
 	return is_answered ? (answer.integer > 0) - (answer.integer < 0) : 0;
 }
 
-/* SQLite also calls this while it closes the connection, after it has freed the client. */
-static void on_rollback(void *argument)
-{
-	(void)argument;
-	if (quorate_running != NULL) {
-		quorate_running->callbacks.refuses_commit = false;
-	}
-}
-
 /* Sends the file of a new mailbox with the secret, and returns how many bytes of that have gone. The program may ignore the file. */
 static size_t offer_mailbox(struct callbacks *callbacks, void *secret, size_t size)
 {
@@ -349,11 +340,11 @@ static bool misleads_reader(struct definition one)
 void quorate_callbacks_define(struct client *client, sqlite3 *db)
 {
 	struct callbacks *callbacks = &client->callbacks;
-	sqlite3_rollback_hook(db, on_rollback, NULL);
+	sqlite3_rollback_hook(db, quorate_on_rollback, NULL);
 	client->has_own_state = client->has_own_state || misleads_reader(callbacks->next);
 	/* The program gets SQLite's code in the place of a run. */
 	int code = create(db, callbacks->next);
-	if (code == SQLITE_BUSY && quorate_spool_all(client)) {
+	if (code == SQLITE_BUSY && quorate_finish_results(client, CHANGES_ANYTHING)) {
 		code = create(db, callbacks->next);
 	}
 	struct datum answer;

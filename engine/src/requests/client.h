@@ -64,10 +64,11 @@ struct report {
 	/* If the code is not 0, the error with which the request is answered once its changes are committed. */
 	int code;
 	char *message;
-	/* parked.c: the id of the result that it leaves parked, or 0; the one that it resumes, and the bytes that are still wanted of that.
-	 */
-	uint64_t parked, window;
+	/* parked.c: the id of the result that it leaves parked, or 0; the one that it resumes, the bytes that are still wanted of that, and
+	 * until when. */
+	uint64_t parked, window, window_end;
 	struct parked *resumed;
+	bool cannot_park;
 };
 
 /* What is added to the connection of a client. It lives as long as its SQLite connection. */

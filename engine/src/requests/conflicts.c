@@ -1,145 +1,225 @@
-/* Decides which parked results are spooled before a statement, so that neither notices the other: see PROTOCOL.md.
+/* Lets a parked statement stay open only beside statements that are proved harmless to it. RESULTS.md has the proofs.
  *
- * SQLite tells what a statement reads and writes only to the authorizer, so its text is prepared once more. */
+ * SQLite tells the kind of a statement only to the authorizer, and a program that was kept may be outdated. So its text is prepared once
+ * more. */
 #include "node.h"
 #include "requests/requests.h"
 
 #include <string.h>
 
+/* With an argument, these pragmas read, or set what neither a program nor its cursors depend on. */
+#define HARMLESS_ARGUMENT                                                                                                                  \
+	"analysis_limit busy_timeout cache_size foreign_key_check foreign_key_list hard_heap_limit index_info index_list index_xinfo "     \
+	"integrity_check journal_mode journal_size_limit locking_mode max_page_count mmap_size quick_check secure_delete soft_heap_limit " \
+	"table_info table_list table_xinfo threads wal_checkpoint"
+/* Without one, all other pragmas of surface.h only read. */
+#define ACTIVE_PRAGMAS "delete_database incremental_vacuum optimize"
+/* These virtual tables read only their arguments. */
+#define PURE_MODULES "json_each json_tree jsonb_each jsonb_tree"
+
 /* What a text does. */
 struct survey {
-	struct tables reads, writes;
-	bool has_action;
-	/* BEGIN or SAVEPOINT, and ROLLBACK or ROLLBACK TO. */
-	bool begins, undoes;
-	/* It changes the schema or a setting, which ends a statement that has yet to open a table. */
-	bool is_other;
+	enum effect effect;
+	struct trees writes;
+	bool has_action, is_pragma, begins, is_opaque, is_recursive;
 };
 
-/* FNV-1a. SQLite reports some names as the text spells them. */
-static uint64_t hash(const char *text, bool ignores_case)
+/* FNV-1a. */
+static uint64_t hash(const char *text)
 {
 	uint64_t sum = UINT64_C(0xcbf29ce484222325);
 	for (; text != NULL && *text != '\0'; text++) {
-		sum = (sum ^ (uint8_t)(ignores_case ? *text | 0x20 : *text)) * UINT64_C(0x100000001b3);
+		sum = (sum ^ (uint8_t)*text) * UINT64_C(0x100000001b3);
 	}
 	return sum;
 }
 
-static bool has(const struct tables *tables, uint64_t name)
+static bool has(const struct trees *trees, struct tree tree)
 {
-	for (unsigned i = 0; i < tables->count; i++) {
-		if (tables->count > MOST_TABLES || tables->names[i] == name) {
+	for (unsigned i = 0; i < trees->count; i++) {
+		if (trees->count > MOST_TREES || (trees->all[i].root == tree.root && trees->all[i].database == tree.database)) {
 			return true;
 		}
 	}
 	return false;
 }
 
-static void add(struct tables *tables, const char *table)
+void quorate_add_tree(struct trees *trees, const void *database, unsigned root)
 {
-	uint64_t name = hash(table, true);
-	if (!has(tables, name) && tables->count++ < MOST_TABLES) {
-		tables->names[tables->count - 1] = name;
+	struct tree tree = { database, root };
+	if (!has(trees, tree) && trees->count++ < MOST_TREES) {
+		trees->all[trees->count - 1] = tree;
 	}
 }
 
-static bool overlap(const struct tables *one, const struct tables *other)
+static bool overlap(const struct trees *one, const struct trees *other)
 {
 	for (unsigned i = 0; i < one->count && other->count > 0; i++) {
-		if (one->count > MOST_TABLES || has(other, one->names[i])) {
+		if (one->count > MOST_TREES || has(other, one->all[i])) {
 			return true;
 		}
 	}
 	return false;
 }
 
-int quorate_survey(struct survey *survey, int action, const char *first)
+void quorate_note_write(const void *database, unsigned root)
 {
-	survey->has_action = true;
-	if (action == SQLITE_READ) {
-		add(&survey->reads, first);
-	} else if (IN(action, SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE)) {
-		add(&survey->writes, first);
-	} else if (IN(action, SQLITE_TRANSACTION, SQLITE_SAVEPOINT)) {
-		survey->begins = strcmp(first, "BEGIN") == 0;
-		survey->undoes = strcmp(first, "ROLLBACK") == 0;
-	} else if (!IN(action, SQLITE_SELECT, SQLITE_FUNCTION, SQLITE_RECURSIVE)) {
-		survey->is_other = true;
+	if (quorate_running != NULL && quorate_running->is_native) {
+		quorate_add_tree(&quorate_running->parking.written, database, root);
 	}
+}
+
+static enum effect effect_of_pragma(const char *name, const char *value)
+{
+	if (value == NULL ? !quorate_lists(ACTIVE_PRAGMAS, name) : quorate_lists(HARMLESS_ARGUMENT, name)) {
+		return READS;
+	}
+	return quorate_lists("case_sensitive_like encoding", name) ? CHANGES_ANYTHING : CHANGES_DATABASE;
+}
+
+static enum effect effect_of(int action, const char *first, const char *second)
+{
+	switch (action) {
+	case SQLITE_SELECT:
+	case SQLITE_READ:
+	case SQLITE_RECURSIVE:
+		return READS;
+	case SQLITE_FUNCTION:
+		return quorate_lists("optimize", second) ? WRITES_ROWS : READS;
+	case SQLITE_TRANSACTION:
+	case SQLITE_SAVEPOINT:
+		return strcmp(first, "ROLLBACK") == 0 ? UNDOES : KEEPS_WRITES;
+	case SQLITE_INSERT:
+	case SQLITE_UPDATE:
+	case SQLITE_DELETE:
+		return WRITES_ROWS;
+	case SQLITE_PRAGMA:
+		return effect_of_pragma(first, second);
+	default:
+		return CHANGES_DATABASE;
+	}
+}
+
+static void add_effect(struct survey *survey, enum effect effect)
+{
+	survey->effect = effect > survey->effect ? effect : survey->effect;
+}
+
+int quorate_survey(struct survey *survey, int action, const char *first, const char *second)
+{
+	add_effect(survey, effect_of(action, first, second));
+	survey->is_pragma |= action == SQLITE_PRAGMA && !survey->has_action;
+	survey->has_action = true;
+	survey->begins |= IN(action, SQLITE_TRANSACTION, SQLITE_SAVEPOINT) && strcmp(first, "BEGIN") == 0;
+	survey->is_recursive |= action == SQLITE_RECURSIVE;
+	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types rtreecheck", second);
 	/* A pragma takes effect when it is prepared. */
 	return action == SQLITE_PRAGMA ? SQLITE_DENY : SQLITE_OK;
 }
 
-void quorate_note_table(const char *name, bool may_read_others)
+void quorate_note_module(const char *name)
 {
 	struct survey *survey = quorate_running == NULL ? NULL : quorate_running->parking.survey;
-	if (survey != NULL && may_read_others) {
-		survey->reads.count = MOST_TABLES + 1;
-	} else if (survey != NULL) {
-		add(&survey->reads, name);
+	if (survey == NULL) {
+		return;
+	}
+	survey->is_opaque |= !quorate_lists(PURE_MODULES, name);
+	if (sqlite3_strnicmp(name, "pragma_", strlen("pragma_")) == 0) {
+		add_effect(survey, effect_of_pragma(name + strlen("pragma_"), NULL));
 	}
 }
 
-/* Returns NULL if that fails. */
+/* Returns NULL if that fails, as it does for a pragma. */
 static sqlite3_stmt *prepare_again(struct client *client, sqlite3_stmt *statement, struct survey *survey)
 {
 	sqlite3_stmt *copy = NULL;
 	*survey = (struct survey){ 0 };
 	client->parking.survey = survey;
 	if (sqlite3_prepare_v2(client->db, sqlite3_sql(statement), -1, &copy, NULL) != SQLITE_OK) {
-		survey->has_action = survey->is_other = true;
 		quorate_forget_refusal(client);
 	}
 	client->parking.survey = NULL;
+	if (copy != NULL) {
+		quorate_list_trees(copy, true, &survey->writes);
+	}
+	if (!survey->has_action || (copy == NULL && !survey->is_pragma)) {
+		add_effect(survey, CHANGES_DATABASE);
+	}
+	/* The authorizer does not learn of it. */
+	if (sqlite3_strnicmp(quorate_skip_blanks(sqlite3_sql(statement)), "VACUUM", strlen("VACUUM")) == 0) {
+		add_effect(survey, CHANGES_ANYTHING);
+	}
 	return copy;
 }
 
-sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, struct tables *reads)
+sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, struct sources *sources)
 {
 	struct survey survey;
 	sqlite3_stmt *copy = prepare_again(client, query, &survey);
-	*reads = survey.reads;
+	sqlite3 *db = client->db;
+	const struct trees *written = &client->parking.written;
+	quorate_list_trees(query, false, &sources->trees);
+	sources->is_opaque = survey.is_opaque;
+	sources->is_recursive = survey.is_recursive;
+	sources->has_database = survey.is_opaque || sqlite3_stmt_isexplain(query) || quorate_uses_database(query);
+	bool has_seen_writes =
+		survey.is_opaque ? written->count > 0 || quorate_has_written_virtual_table(db) : overlap(written, &sources->trees);
+	sources->is_uncommitted = sources->has_database && sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE &&
+				  (has_seen_writes || quorate_has_changed_schema(db));
 	return copy;
 }
 
-static bool reads_tables(const struct parked *result)
+/* `writes` is needed only for WRITES_ROWS. */
+static bool is_harmless(enum effect effect, const struct trees *writes, const struct sources *sources)
 {
-	return result->statement != NULL && result->reads.count > 0;
+	switch (effect) {
+	case READS:
+		return true;
+	case KEEPS_WRITES:
+		return !(sources->is_uncommitted && sources->is_opaque);
+	case UNDOES:
+		return !sources->is_uncommitted;
+	case WRITES_ROWS:
+		return !sources->is_uncommitted && !sources->is_opaque && !overlap(writes, &sources->trees);
+	case CHANGES_DATABASE:
+		return !sources->has_database;
+	default:
+		return false;
+	}
 }
 
-/* Spools the results that a statement with this survey would disturb. */
-static bool spool_for(struct client *client, const struct survey *survey)
+static struct parked *first_in_way(const struct client *client, enum effect effect, const struct trees *writes)
 {
-	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
-		/* VACUUM has no action, and runs beside no other statement. */
-		bool is_disturbed =
-			!survey->has_action || (reads_tables(result) && (survey->is_other || overlap(&survey->writes, &result->reads) ||
-									 (survey->undoes && result->may_see_writes)));
-		if (is_disturbed && result->statement != NULL && !quorate_spool(client, result)) {
+	struct parked *result = client->parking.first;
+	while (result != NULL && (result->statement == NULL || is_harmless(effect, writes, &result->sources))) {
+		result = result->next;
+	}
+	return result;
+}
+
+static bool finish_for(struct client *client, enum effect effect, const struct trees *writes)
+{
+	for (struct parked *result; (result = first_in_way(client, effect, writes)) != NULL;) {
+		if (!quorate_finish_result(client, result)) {
 			return false;
 		}
 	}
 	return true;
 }
 
-bool quorate_give_up_snapshot(struct client *client)
+bool quorate_finish_results(struct client *client, enum effect effect)
 {
-	if (!spool_for(client, &(struct survey){ .has_action = true, .is_other = true })) {
-		return false;
-	}
-	/* No later statement may be stale for the sake of one that has too many rows. */
-	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
-		if (reads_tables(result)) {
-			quorate_cut_short(client, result);
-		}
-	}
-	return true;
+	return finish_for(client, effect, NULL);
 }
 
-bool quorate_spool_all(struct client *client)
+bool quorate_defers_pragma(struct client *client, const char *name, const char *value)
 {
-	return spool_for(client, &(struct survey){ 0 });
+	enum effect effect = client->parking.first == NULL ? READS : effect_of_pragma(name, value);
+	bool defers = first_in_way(client, effect, NULL) != NULL;
+	if (defers) {
+		client->parking.deferred = effect;
+	}
+	return defers;
 }
 
 bool quorate_has_parked_snapshot(const struct client *client)
@@ -150,7 +230,9 @@ bool quorate_has_parked_snapshot(const struct client *client)
 
 bool quorate_may_have_missed_commit(const struct client *client)
 {
-	return quorate_has_parked_snapshot(client) && client->parking.visible != client->patches->lease.visible;
+	const struct parking *parking = &client->parking;
+	return quorate_has_parked_snapshot(client) &&
+	       (parking->seen != parking->latest || parking->visible != client->patches->lease.visible);
 }
 
 void quorate_note_own_commit(struct client *client)
@@ -158,29 +240,42 @@ void quorate_note_own_commit(struct client *client)
 	client->parking.seen = client->parking.latest = client->patches->lease.visible;
 }
 
-static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
+void quorate_restart_without_snapshot(struct client *client)
 {
-	bool only_reads = sqlite3_stmt_readonly(statement);
-	if (only_reads && sqlite3_column_count(statement) > 0) {
+	client->parking.seen = UINT64_MAX;
+	client->parking.restarts = true;
+}
+
+bool quorate_renew_snapshot(struct client *client)
+{
+	struct parking *parking = &client->parking;
+	if (parking->first == NULL) {
 		return true;
 	}
-	uint64_t text = hash(sqlite3_sql(statement), false), *harmless = &client->parking.harmless[text % REMEMBERED_WRITES];
+	quorate_clear_interrupt(client->db);
+	quorate_free_dropped(client);
+	return parking->seen == parking->latest || !quorate_has_parked_snapshot(client) || quorate_finish_results(client, CHANGES_DATABASE);
+}
+
+static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
+{
+	if (first_in_way(client, CHANGES_ANYTHING, NULL) == NULL || sqlite3_stmt_isexplain(statement)) {
+		return true;
+	}
+	uint64_t text = hash(sqlite3_sql(statement)), *harmless = &client->parking.harmless[text % REMEMBERED_TEXTS];
 	if (*harmless == text) {
 		return true;
 	}
-	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
-		result->may_see_writes &= !sqlite3_get_autocommit(client->db);
-	}
 	struct survey survey;
 	sqlite3_finalize(prepare_again(client, statement, &survey));
-	/* INSERT OR ROLLBACK. */
-	survey.undoes |= sqlite3_strlike("%rollback%", sqlite3_sql(statement), 0) == 0;
 	/* A deferred transaction would keep the snapshot to its end, and could not write after the commit of another. */
-	survey.is_other |= survey.begins && only_reads && quorate_has_parked_snapshot(client);
-	if (!spool_for(client, &survey)) {
+	if (survey.begins && sqlite3_stmt_readonly(statement) && quorate_has_parked_snapshot(client)) {
+		add_effect(&survey, CHANGES_DATABASE);
+	}
+	if (!finish_for(client, survey.effect, &survey.writes)) {
 		return false;
 	}
-	if (survey.writes.count > 0 && !survey.is_other) {
+	if (!survey.begins) {
 		*harmless = text;
 	}
 	return true;
@@ -189,21 +284,18 @@ static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
 bool quorate_make_way(struct client *client, sqlite3_stmt *statement)
 {
 	struct parking *parking = &client->parking;
-	if (parking->first != NULL) {
-		quorate_free_dropped(client);
-		bool is_outdated = parking->seen != parking->latest && quorate_has_parked_snapshot(client);
-		if ((is_outdated && !quorate_give_up_snapshot(client)) || !avoid_conflicts(client, statement)) {
-			return false;
+	bool is_outside = sqlite3_get_autocommit(client->db);
+	if (is_outside) {
+		parking->written.count = 0;
+		for (struct parked *result = parking->first; result != NULL; result = result->next) {
+			result->sources.is_uncommitted = false;
 		}
 	}
-	if (sqlite3_get_autocommit(client->db) && !quorate_has_parked_snapshot(client)) {
+	if (parking->first != NULL && !(quorate_renew_snapshot(client) && avoid_conflicts(client, statement))) {
+		return false;
+	}
+	if (is_outside && !quorate_has_parked_snapshot(client)) {
 		parking->seen = parking->latest;
 	}
 	return true;
-}
-
-void quorate_restart_without_snapshot(struct client *client)
-{
-	client->parking.seen = UINT64_MAX;
-	client->parking.restarts = true;
 }

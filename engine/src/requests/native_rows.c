@@ -101,7 +101,7 @@ static void put_row(struct client *client, sqlite3_stmt *statement, struct buffe
 	}
 }
 
-int quorate_encode_native_rows(struct client *client, sqlite3_stmt *statement, struct buffer *buffer)
+static int encode(struct client *client, sqlite3_stmt *statement, struct buffer *buffer)
 {
 	/* The first step may prepare the statement again, with other columns. */
 	int code = sqlite3_step(statement), columns = sqlite3_column_count(statement);
@@ -124,12 +124,24 @@ int quorate_encode_native_rows(struct client *client, sqlite3_stmt *statement, s
 	size_t full = buffer->offset < buffer->page_size ? buffer->page_size : 2 * buffer->offset;
 	/* Only under this mutex may the values of a row be read without a copy. */
 	sqlite3_mutex_enter(sqlite3_db_mutex(client->db));
-	for (; code == SQLITE_ROW; code = sqlite3_step(statement)) {
+	for (; code == SQLITE_ROW && !client->parking.has_paused; code = sqlite3_step(statement)) {
 		put_row(client, statement, buffer, meanings, columns);
+		client->parking.rows++;
 		if (client->has_lost_row || buffer->offset >= full) {
 			break;
 		}
 	}
 	sqlite3_mutex_leave(sqlite3_db_mutex(client->db));
+	return code;
+}
+
+int quorate_encode_native_rows(struct client *client, sqlite3_stmt *statement, struct buffer *buffer)
+{
+	struct parking *parking = &client->parking;
+	parking->encoded = statement;
+	parking->has_paused = false;
+	parking->rows = 0;
+	int code = encode(client, statement, buffer);
+	parking->encoded = NULL;
 	return code;
 }

@@ -1,4 +1,4 @@
-/* Parks the statement of a query amid its rows, resumes it, and drops it: see PROTOCOL.md.
+/* Parks the statement of a query amid its rows, resumes it, and drops it: see RESULTS.md.
  *
  * dqlite resets a statement at the end of its request. So a copy takes the place of one that is parked, and dqlite never learns of it. */
 #include "chores.h"
@@ -12,14 +12,21 @@
 #include "src/db.h"
 #include "src/protocol.h"
 
-/* The bytes of a connection's parts. A scan of a whole table has room, since the limit grows by this many times the database's size. */
-#define MOST_PART_BYTES (INT64_C(128) << 20)
-#define DATABASE_COPIES 4
-/* The bytes of the requests of its parked statements, each of which has a page at least. */
+/* The MiB from which the rest of a result is taken for endless. They grow by so many times the size of its database. Small rows take far
+ * longer for as many bytes, so each counts as LEAST_ROW_BYTES. */
+#define MOST_MIB 4096
+#define MOST_RECURSIVE_MIB 512
+#define DATABASE_COPIES 16
+#define LEAST_ROW_BYTES 64
+/* The milliseconds after which a RESUME of a part ends with its next message. Its client waits for all of them. */
+#define WINDOW_TIME 100
+/* The bytes of the requests of a connection's parked statements, each of which has a page at least. */
 #define MOST_REQUEST_BYTES (32 << 20)
 
 /* The body of the QUERY_SQL that dqlite gets for a RESUME. It is never run. */
 static const _Alignas(uint64_t) char carrier[32] = "\0\0\0\0\0\0\0\0SELECT 'parked rows'";
+/* That of the PREPARE which takes a DROP_ROWS to a thread. */
+static const _Alignas(uint64_t) char blank[16] = "\0\0\0\0\0\0\0\0 ";
 
 static size_t size_of(const struct buffer *buffer)
 {
@@ -38,21 +45,6 @@ static void end_statement(struct client *client, struct parked *result, int code
 	}
 }
 
-void quorate_cut_short(struct client *client, struct parked *result)
-{
-	end_statement(client, result, OVER_LIMIT,
-		      "the rest of this result was too large to keep while its connection ran other statements; read it on a connection "
-		      "of its own, or in a transaction");
-}
-
-static void free_first_part(struct client *client, struct parked *result)
-{
-	struct part *part = result->first;
-	result->first = part->next;
-	client->parking.part_bytes -= part->size;
-	sqlite3_free(part);
-}
-
 static void free_result(struct client *client, struct parked *result)
 {
 	struct parked **place = &client->parking.first;
@@ -61,9 +53,7 @@ static void free_result(struct client *client, struct parked *result)
 	}
 	*place = result->next;
 	end_statement(client, result, SQLITE_DONE, "");
-	while (result->first != NULL) {
-		free_first_part(client, result);
-	}
+	quorate_spool_clear(client, &result->spool);
 	free(result);
 }
 
@@ -84,17 +74,44 @@ void quorate_parking_end(struct client *client)
 	}
 }
 
+bool quorate_pauses(sqlite3_stmt *statement)
+{
+	struct client *client = quorate_running;
+	if (client == NULL || statement != client->parking.encoded) {
+		return false;
+	}
+	const struct stop *stop = &client->stop;
+	if (client->parking.is_finishing) {
+		return client->parking.has_paused = stop->is_asked;
+	}
+	/* A PARK may be sent right behind a query, whose first message is then wanted whole. */
+	return client->parking.has_paused = stop->parks && !stop->is_asked && (stop->parts > 0 || client->report.resumed != NULL) &&
+					    !client->report.cannot_park && sqlite3_stmt_readonly(statement);
+}
+
+/* Only the last message of an answer may be without rows. */
+static int go_on_unparked(struct client *client, sqlite3_stmt *statement)
+{
+	client->report.cannot_park = true;
+	if (client->parking.rows > 0) {
+		return SQLITE_ROW;
+	}
+	struct handle *request = client->gateway->req;
+	request->buffer->offset = request->body_offset;
+	return quorate_encode_rows(statement, request->buffer);
+}
+
 int quorate_park(struct client *client, struct exec *exec)
 {
 	struct parking *parking = &client->parking;
 	struct conn *connection = CONTAINER_OF(client->gateway, struct conn, gateway);
 	struct parked *result = parking->request_bytes < MOST_REQUEST_BYTES ? calloc(1, sizeof *result) : NULL;
-	sqlite3_stmt *copy = result == NULL ? NULL : quorate_copy_query(client, exec->stmt, &result->reads);
+	sqlite3_stmt *copy = result == NULL ? NULL : quorate_copy_query(client, exec->stmt, &result->sources);
 	struct buffer fresh;
 	if (copy == NULL || buffer__init(&fresh) != 0) {
 		sqlite3_finalize(copy);
 		free(result);
-		return SQLITE_ROW;
+		return go_on_unparked(client, exec->stmt);
 	}
 	for (size_t id = 0; id < client->gateway->stmts.len; id++) {
 		struct stmt *kept = stmt__registry_get(&client->gateway->stmts, id);
@@ -107,7 +124,7 @@ int quorate_park(struct client *client, struct exec *exec)
 	result->request = connection->read;
 	connection->read = fresh;
 	parking->request_bytes += size_of(&result->request);
-	result->may_see_writes = sqlite3_txn_state(client->db, NULL) == SQLITE_TXN_WRITE;
+	sqlite3_rollback_hook(client->db, quorate_on_rollback, NULL);
 	result->id = client->report.parked = ++parking->last_id;
 	result->next = parking->first;
 	parking->first = result;
@@ -118,71 +135,102 @@ int quorate_park(struct client *client, struct exec *exec)
 /* Has the statement make one message, and reports whether it has. Its error is not that of the current request. */
 static bool step(struct client *client, struct parked *result, struct buffer *buffer)
 {
+	if (result->is_undone) {
+		end_statement(client, result, SQLITE_ABORT_ROLLBACK,
+			      "the rows have ended with an error that has rolled back their transaction");
+		return false;
+	}
+	quorate_clear_interrupt(client->db);
 	sqlite3_stmt *current = client->statement;
 	client->statement = result->statement;
 	int code = quorate_encode_rows(result->statement, buffer);
 	client->statement = current;
 	if (code == SQLITE_DONE) {
 		end_statement(client, result, code, "");
-	} else if (code != SQLITE_ROW && client->stop.has_struck && result != client->report.resumed) {
-		end_statement(client, result, SQLITE_ABORT,
-			      "the rows have ended with another statement of their connection, which was stopped");
 	} else if (code != SQLITE_ROW) {
 		end_statement(client, result, sqlite3_extended_errcode(client->db), sqlite3_errmsg(client->db));
 		quorate_forget_refusal(client);
+		quorate_clear_interrupt(client->db);
+		client->report.has_failed_collation = false;
 	}
 	return IN(code, SQLITE_ROW, SQLITE_DONE);
 }
 
-static void keep_part(struct client *client, struct parked *result, const struct buffer *rows)
+/* Has a result fail behind the rows of its spool if that may not grow. */
+static void check_limits(struct client *client, struct parked *result)
 {
-	struct part *part = sqlite3_malloc64(sizeof *part + rows->offset);
-	if (part == NULL) {
+	unsigned most = result->sources.is_recursive ? MOST_RECURSIVE_MIB : MOST_MIB;
+	char cause[100], message[sizeof result->message];
+	if (quorate_spool_is_full(client, &result->spool)) {
+		snprintf(cause, sizeof cause, "the node cannot write a temporary file: %s", strerror(result->spool.error));
+	} else if (result->spooled >= ((uint64_t)most << 20) + DATABASE_COPIES * (uint64_t)client->memory.database_size) {
+		snprintf(cause, sizeof cause, "the limit is %u MiB plus %d times the database", most, DATABASE_COPIES);
+	} else {
+		return;
+	}
+	snprintf(message, sizeof message,
+		 "the rest of this result was in the way of another statement of its connection, and too large to keep (%s); "
+		 "read it on a connection of its own",
+		 cause);
+	end_statement(client, result, OVER_LIMIT, message);
+}
+
+static void spool_message(struct client *client, struct parked *result, struct buffer *rows)
+{
+	struct parking *parking = &client->parking;
+	buffer__reset(rows);
+	if (!step(client, result, rows) || (parking->has_paused && parking->rows == 0)) {
+		return;
+	}
+	if (!quorate_spool_put(client, &result->spool, rows)) {
 		quorate_forget_refusal(client);
 		return end_statement(client, result, SQLITE_NOMEM, sqlite3_errstr(SQLITE_NOMEM));
 	}
-	*part = (struct part){ .size = rows->offset };
-	memcpy(part->bytes, rows->data, part->size);
-	*(result->first == NULL ? &result->first : &result->last->next) = part;
-	result->last = part;
-	client->parking.part_bytes += part->size;
+	size_t least = (size_t)parking->rows * LEAST_ROW_BYTES;
+	result->spooled += rows->offset > least ? rows->offset : least;
+	if (result->statement != NULL) {
+		check_limits(client, result);
+	}
 }
 
-bool quorate_spool(struct client *client, struct parked *result)
+bool quorate_finish_result(struct client *client, struct parked *result)
 {
 	struct buffer rows;
 	if (buffer__init(&rows) != 0) {
 		end_statement(client, result, SQLITE_NOMEM, sqlite3_errstr(SQLITE_NOMEM));
 		return true;
 	}
-	size_t limit = (size_t)(MOST_PART_BYTES + DATABASE_COPIES * client->memory.database_size);
-	bool stops = false;
-	while (!stops && result->statement != NULL && client->parking.part_bytes < limit) {
-		buffer__reset(&rows);
-		if (step(client, result, &rows)) {
-			keep_part(client, result, &rows);
-		}
+	bool had_transaction = !sqlite3_get_autocommit(client->db), stops = false;
+	client->parking.is_finishing = true;
+	while (!stops && result->statement != NULL) {
+		spool_message(client, result, &rows);
 		quorate_look_after_rows(client);
 		stops = quorate_stops_between_rows(client) || quorate_must_abort(client);
 	}
+	client->parking.is_finishing = client->parking.has_paused = false;
+	client->stop.parts = 0;
 	buffer__close(&rows);
+	/* SQLite rolls back the transaction of a query that lacks memory. */
+	if (had_transaction && sqlite3_get_autocommit(client->db)) {
+		client->denial = TRANSACTION_ENDED;
+		return false;
+	}
 	return !stops;
 }
 
 /* Puts the next message into the buffer, and reports whether there is one. */
 static bool next_message(struct client *client, struct parked *result, struct buffer *buffer)
 {
-	if (result->first == NULL) {
+	if (quorate_spool_is_empty(&result->spool)) {
 		return result->statement != NULL && step(client, result, buffer);
 	}
-	void *place = buffer__advance(buffer, result->first->size);
-	if (place == NULL) {
-		end_statement(client, result, SQLITE_NOMEM, sqlite3_errstr(SQLITE_NOMEM));
-		return false;
+	int error = quorate_spool_take(client, &result->spool, buffer);
+	if (error != 0) {
+		char message[sizeof result->message];
+		snprintf(message, sizeof message, "the node cannot read the rest of this result, which it had kept: %s", strerror(error));
+		end_statement(client, result, SQLITE_ERROR, message);
 	}
-	memcpy(place, result->first->bytes, result->first->size);
-	free_first_part(client, result);
-	return true;
+	return error == 0;
 }
 
 int quorate_resume_rows(struct client *client, struct exec *exec)
@@ -200,13 +248,13 @@ int quorate_resume_rows(struct client *client, struct exec *exec)
 		client->has_lost_row = true;
 		quorate_refuse(client, "%s", result->message);
 	}
-	if (!has_rows || (result->first == NULL && result->code == SQLITE_DONE)) {
+	if (!has_rows || (quorate_spool_is_empty(&result->spool) && result->code == SQLITE_DONE)) {
 		free_result(client, result);
 		report->resumed = NULL;
 		return has_rows ? SQLITE_DONE : SQLITE_ERROR;
 	}
 	report->window -= request->buffer->offset < report->window ? request->buffer->offset : report->window;
-	if (!quorate_look_after_rows(client) && report->window > 0) {
+	if (!quorate_look_after_rows(client) && report->window > 0 && quorate_now() < report->window_end) {
 		return SQLITE_ROW;
 	}
 	report->parked = result->id;
@@ -224,13 +272,16 @@ static struct parked *named_result(struct client *client, struct cursor *body)
 	return result;
 }
 
+/* Reports whether it has dealt with the request. */
 static bool take(struct client *client, int type, struct cursor *body, bool may_take_long)
 {
 	struct parked *result = type == REQUEST_DROP_ROWS ? named_result(client, body) : NULL;
-	if (result != NULL && may_take_long) {
-		free_result(client, result);
-	} else if (result != NULL) {
+	if (result != NULL && !may_take_long) {
 		result->is_dropped = true;
+		return false;
+	}
+	if (result != NULL) {
+		free_result(client, result);
 	}
 	return client->is_native && IN(type, REQUEST_PARK, REQUEST_DROP_ROWS);
 }
@@ -240,15 +291,16 @@ bool quorate_parked_take(struct client *client, struct handle *request)
 	return take(client, request->type, &request->cursor, true);
 }
 
-/* SQLite clears an interrupt only when no statement runs, so it would fail each later one. */
-static void end_doomed_statements(struct client *client)
+bool quorate_is_dropping(struct gateway *gateway)
+{
+	return gateway->is_native && CONTAINER_OF(gateway, struct conn, gateway)->request.type == REQUEST_DROP_ROWS;
+}
+
+static void end_spoiled_statements(struct client *client)
 {
 	struct parking *parking = &client->parking;
-	bool is_interrupted = sqlite3_is_interrupted(client->db);
-	for (struct parked *result = parking->first; result != NULL; result = result->next) {
-		if (result->statement != NULL && is_interrupted) {
-			end_statement(client, result, SQLITE_INTERRUPT, sqlite3_errstr(SQLITE_INTERRUPT));
-		} else if (result->statement != NULL && result->reads.count > 0 && parking->is_spoiled) {
+	for (struct parked *result = parking->first; parking->is_spoiled && result != NULL; result = result->next) {
+		if (result->statement != NULL && result->sources.has_database) {
 			end_statement(client, result, SQLITE_ABORT_ROLLBACK, "the rows have ended with a commit that has failed");
 		}
 	}
@@ -275,11 +327,17 @@ bool quorate_parked_handle(struct client *client, struct request_call *call)
 	}
 	client->parking.latest = call->gateway->leader->db->read_index;
 	client->parking.visible = client->patches->lease.visible;
-	end_doomed_statements(client);
+	quorate_clear_interrupt(client->db);
+	end_spoiled_statements(client);
 	struct cursor *body = &call->request->cursor;
 	if (take(client, call->type, body, quorate_memory_held(client) <= LARGE_WORK)) {
 		quorate_read_next(CONTAINER_OF(call->gateway, struct conn, gateway));
 		return true;
+	}
+	if (call->type == REQUEST_DROP_ROWS) {
+		*body = (struct cursor){ blank, sizeof blank };
+		call->type = DQLITE_REQUEST_PREPARE;
+		call->schema = 0;
 	}
 	if (call->type != REQUEST_RESUME) {
 		return false;
@@ -290,6 +348,7 @@ bool quorate_parked_handle(struct client *client, struct request_call *call)
 		return true;
 	}
 	client->report.resumed = result;
+	client->report.window_end = client->report.window == UINT64_MAX ? UINT64_MAX : quorate_now() + WINDOW_TIME;
 	*body = (struct cursor){ carrier, sizeof carrier };
 	call->type = DQLITE_REQUEST_QUERY_SQL;
 	call->schema = 0;

@@ -1,38 +1,51 @@
-/* The results that stay open on a connection while it runs other statements: see PROTOCOL.md. */
+/* The results that stay open on a connection while it runs other statements: see RESULTS.md. */
 #ifndef QUORATE_PARKED_H
 #define QUORATE_PARKED_H
 
 #include "common.h"
+#include "requests/spool.h"
 
-#define MOST_TABLES 32
-#define REMEMBERED_WRITES 16
+#define MOST_TREES 128
+#define REMEMBERED_TEXTS 64
 
-/* Hashes of names. With a count above MOST_TABLES, it stands for all tables. */
-struct tables {
-	uint64_t names[MOST_TABLES];
+/* Tables and indexes. With a count above MOST_TREES, it stands for all. */
+struct trees {
+	struct tree {
+		const void *database;
+		unsigned root;
+	} all[MOST_TREES];
 	unsigned count;
 };
 
-/* A message of rows without its last word. */
-struct part {
-	struct part *next;
-	size_t size;
-	char bytes[];
+/* What the rows of a query depend on. */
+struct sources {
+	struct trees trees;
+	bool has_database;
+	/* It reads a virtual table, or a table that belongs to one, so its trees do not tell which writes it would see. */
+	bool is_opaque;
+	/* The open transaction has changed one of them, or the schema. */
+	bool is_uncommitted;
+	bool is_recursive;
 };
 
-/* The rest of a result: its parts, and then the rows of its statement. */
+/* The most that a statement may do. Each is harmless to fewer results than the one before. */
+enum effect { READS, KEEPS_WRITES, UNDOES, WRITES_ROWS, CHANGES_DATABASE, CHANGES_ANYTHING };
+
+/* The rest of a result: its spool, and then the rows of its statement. */
 struct parked {
 	uint64_t id;
-	struct part *first, *last;
+	/* Messages of rows without their last word, and the bytes that they count as. */
+	struct spool spool;
+	uint64_t spooled;
 	/* NULL once it has ended, with SQLITE_DONE or an error. */
 	sqlite3_stmt *statement;
 	int code;
 	char message[256];
 	/* Its parameters point into this. */
 	struct buffer request;
-	struct tables reads;
-	/* Whether it has begun in the open transaction, after that has taken the write lock. */
-	bool may_see_writes;
+	struct sources sources;
+	/* SQLite has rolled back what it reads, after an error that no statement announces. */
+	bool is_undone;
 	/* It waits for a thread that frees it. */
 	bool is_dropped;
 	struct parked *next;
@@ -42,8 +55,19 @@ struct parked {
 struct parking {
 	struct parked *first;
 	uint64_t last_id;
-	/* Of all requests, and of all parts. */
-	size_t request_bytes, part_bytes;
+	/* Of all requests. */
+	size_t request_bytes;
+	struct spools spools;
+	/* What the open transaction may have written. */
+	struct trees written;
+	/* The statement that is making a message, whether it has paused in place of a row, and the rows of that message. */
+	sqlite3_stmt *encoded;
+	bool has_paused;
+	unsigned rows;
+	/* Whether a result is being finished for the sake of the current request. */
+	bool is_finishing;
+	/* That of a pragma which the authorizer has refused because of open statements. */
+	enum effect deferred;
 	/* The entry of the database's last commit as the loop has last told it, and as it was before the connection took its snapshot. */
 	raft_index latest, seen;
 	/* The last entry of any database at that look of the loop. */
@@ -52,8 +76,8 @@ struct parking {
 	bool has_made_way, restarts;
 	/* Whether a commit has failed whose pages the snapshot has. */
 	bool is_spoiled;
-	/* Hashes of writes for which all that they disturb is spooled. */
-	uint64_t harmless[REMEMBERED_WRITES];
+	/* Hashes of texts that are harmless to all open statements. */
+	uint64_t harmless[REMEMBERED_TEXTS];
 	/* While a text is prepared only to learn what it does. */
 	struct survey *survey;
 };
@@ -64,27 +88,41 @@ bool quorate_parked_handle(struct client *client, struct request_call *call);
 bool quorate_parked_take(struct client *client, struct handle *request);
 /* Like the first, for a connection whose database has been closed. */
 bool quorate_parked_handle_closed(const struct request_call *call);
-/* For a query that has made a message of rows, and has more. Returns SQLITE_DONE if it has parked the rest, or else SQLITE_ROW. */
+/* For a query that has made a message of rows, and has more. Returns SQLITE_DONE if it has parked the rest, or else what a step does. */
 int quorate_park(struct client *client, struct exec *exec);
 /* Makes the next message for a RESUME. Returns SQLITE_ROW, SQLITE_DONE or an error. */
 int quorate_resume_rows(struct client *client, struct exec *exec);
-/* Reads the rest of a statement into parts, as far as these may grow. Returns false if the current request has to stop. */
-bool quorate_spool(struct client *client, struct parked *result);
-/* Has a result whose parts may not grow fail after these. */
-void quorate_cut_short(struct client *client, struct parked *result);
+/* Runs a statement to its end, into its spool. Returns false if the current request has to fail. The result loses nothing by that. */
+bool quorate_finish_result(struct client *client, struct parked *result);
+/* Reports whether the request of the loop is a DROP_ROWS. Its answer is not sent. */
+bool quorate_is_dropping(struct gateway *gateway);
 void quorate_free_dropped(struct client *client);
 void quorate_parking_end(struct client *client);
 
-/* conflicts.c. The first prepares a query again, and notes the tables that it reads. The second is the authorizer meanwhile. */
-sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, struct tables *reads);
-int quorate_survey(struct survey *survey, int action, const char *first);
-/* engine/changes/parked-results.change. SQLite calls this for each table of a query that it prepares. */
-void quorate_note_table(const char *name, bool may_read_others);
-/* These spool the results that a statement would disturb or that would disturb it, those that have a snapshot, and all. They return
- * false if the current request has to stop. */
+/* engine/changes/parked-results.change adds these to SQLite. The first lists what a program and its triggers open to read, or to write.
+ * SQLite itself clears an interrupt only when no statement is open. */
+void quorate_list_trees(sqlite3_stmt *statement, bool written, struct trees *trees);
+bool quorate_uses_database(sqlite3_stmt *statement);
+bool quorate_has_changed_schema(sqlite3 *db);
+void quorate_clear_interrupt(sqlite3 *db);
+/* SQLite calls these: for that list; before it writes a tree; for each virtual or shadow table of a query that it prepares, with the name
+ * of an eponymous one; and after its progress handler. If the last returns true, the step returns SQLITE_ROW without a row. */
+void quorate_add_tree(struct trees *trees, const void *database, unsigned root);
+void quorate_note_write(const void *database, unsigned root);
+void quorate_note_module(const char *name);
+bool quorate_pauses(sqlite3_stmt *statement);
+
+/* conflicts.c. The first prepares a query again, and notes what it reads. The second is the authorizer meanwhile. */
+sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, struct sources *sources);
+int quorate_survey(struct survey *survey, int action, const char *first, const char *second);
+/* These finish the results whose snapshot is outdated, also those to which a statement is not harmless, and those to which an effect other
+ * than WRITES_ROWS is not. They return false if the current request has to fail. */
+bool quorate_renew_snapshot(struct client *client);
 bool quorate_make_way(struct client *client, sqlite3_stmt *statement);
-bool quorate_give_up_snapshot(struct client *client);
-bool quorate_spool_all(struct client *client);
+bool quorate_finish_results(struct client *client, enum effect effect);
+/* Reports whether a pragma may be prepared only after results are finished for `deferred`. */
+bool quorate_defers_pragma(struct client *client, const char *name, const char *value);
+/* For a write that has the lock, and fails because the snapshot of parked results is outdated. They are finished without the lock. */
 void quorate_restart_without_snapshot(struct client *client);
 /* Reports whether the connection has a snapshot only for parked results. */
 bool quorate_has_parked_snapshot(const struct client *client);

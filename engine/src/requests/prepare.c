@@ -47,7 +47,20 @@ static int prepare(struct exec *request, struct client *client)
 
 static int prepare_on_thread(struct raft_io_async_work *work)
 {
-	return prepare(work->data, quorate_running);
+	struct client *client = quorate_running;
+	if (client == NULL || client->parking.first == NULL) {
+		return prepare(work->data, client);
+	}
+	if (quorate_is_dropping(client->gateway)) {
+		quorate_free_dropped(client);
+		return SQLITE_OK;
+	}
+	client->parking.deferred = READS;
+	int code = quorate_renew_snapshot(client) ? prepare(work->data, client) : SQLITE_INTERRUPT;
+	if (code == SQLITE_OK || client->parking.deferred == READS) {
+		return code;
+	}
+	return quorate_finish_results(client, client->parking.deferred) ? prepare(work->data, client) : SQLITE_INTERRUPT;
 }
 
 static void on_prepared(struct raft_io_async_work *work, int code)

@@ -36,7 +36,7 @@ void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
 /* native.c. The first runs a statement, or its next part, in place of `work->work`. The second is such a function for any connection. */
 int quorate_step(struct client *client, struct raft_io_async_work *work);
 int quorate_run_step(struct raft_io_async_work *work);
-/* In place of a write that has yet to ask for the lock. Spools the parked results in its way, and has it begin again. */
+/* In place of a write that has yet to ask for the lock. Finishes the parked results in its way, and has it begin again. */
 int quorate_run_before_lock(struct raft_io_async_work *work);
 #define MOST_REPORTED 4
 /* Sets `extra` in the header of an answer, and returns how many of `words` go before its body. */
@@ -86,6 +86,8 @@ void quorate_callbacks_end(struct client *client);
 /* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */
 int quorate_restrict(struct client *client, sqlite3 *db);
 __attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client, const char *format, ...);
+/* Reports whether `names`, with a blank between two, has a name in any case. */
+bool quorate_lists(const char *names, const char *name);
 /* For after a failure that is not that of the current request. */
 void quorate_forget_refusal(struct client *client);
 
@@ -96,9 +98,10 @@ int64_t quorate_memory_held(const struct client *client);
 void quorate_memory_give_back(struct client *client);
 void quorate_memory_end(struct client *client);
 
-/* writes.c. The first rolls back a write that has returned a row. The second is SQLite's commit hook. */
+/* writes.c. The first rolls back a write that has returned a row. The others are SQLite's hooks. */
 void quorate_undo_write(sqlite3_stmt *statement);
 int quorate_on_commit(void *connection);
+void quorate_on_rollback(void *argument);
 
 /* engine/changes/loop.change adds this to SQLite. */
 bool quorate_has_written_virtual_table(sqlite3 *db);

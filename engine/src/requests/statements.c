@@ -257,7 +257,9 @@ int quorate_write_answer(struct conn *connection, uv_buf_t *bytes, transport_wri
 	}
 	atomic_store_explicit(&after_write, written, memory_order_relaxed);
 	quorate_announce_turns(connection, bytes);
-	if (!quorate_complete_answer(connection, bytes)) {
+	if (quorate_is_dropping(&connection->gateway)) {
+		bytes->len = 0;
+	} else if (!quorate_complete_answer(connection, bytes)) {
 		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
 	}
 	int code = transport__write(transport, bytes, end_unsent_query);

@@ -68,6 +68,7 @@ bool quorate_stops_at_start(struct client *client, sqlite3_stmt *statement)
 {
 	struct stop *stop = &client->stop;
 	stop->ticks = stop->parts = 0;
+	stop->parks = client->parking.has_paused = false;
 	/* A COMMIT or a ROLLBACK is stopped only together with a statement before it. */
 	bool rules_transaction = sqlite3_stmt_readonly(statement) && sqlite3_column_count(statement) == 0;
 	return stop->has_struck = rules_transaction ? stop->is_asked : is_asked(client, quorate_now());
@@ -77,7 +78,7 @@ bool quorate_look_after_rows(struct client *client)
 {
 	struct stop *stop = &client->stop;
 	bool is_due = ++stop->parts <= PARTS_PER_LOOK || stop->parts % PARTS_PER_LOOK == 0;
-	return is_due && !look(client, quorate_now()) && stop->parks;
+	return client->parking.has_paused || (is_due && !look(client, quorate_now()) && stop->parks);
 }
 
 bool quorate_stops_between_rows(struct client *client)
@@ -88,7 +89,8 @@ bool quorate_stops_between_rows(struct client *client)
 bool quorate_stops_amid(struct client *client, uint64_t time)
 {
 	struct stop *stop = &client->stop;
-	if (!client->is_native || client->replica != NULL || !is_asked(client, time)) {
+	/* The INTERRUPT is not meant for a result that is being finished, which pauses instead. */
+	if (!client->is_native || client->replica != NULL || !is_asked(client, time) || client->parking.is_finishing) {
 		return false;
 	}
 	stop->ticks += time != stop->last_tick;

@@ -95,3 +95,17 @@ int quorate_on_commit(void *connection)
 	sqlite3_free(pragma[0]);
 	return code;
 }
+
+/* SQLite also calls this while it closes the connection, after it has freed the client. */
+void quorate_on_rollback(void *argument)
+{
+	(void)argument;
+	struct client *client = quorate_running;
+	if (client == NULL) {
+		return;
+	}
+	client->callbacks.refuses_commit = false;
+	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
+		result->is_undone |= result->sources.is_uncommitted;
+	}
+}
