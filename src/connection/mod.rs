@@ -14,13 +14,14 @@
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
-//! | `parked` | results that wait on the server while other statements run |
+//! | `parked` | results that wait on the server while other statements run; `ahead`: rows that are received before one |
 //! | `scan` | the rows of a Picodata table, page by page |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
 //! | `reporter` | the report of each statement, for the hook |
 //! | `drain` | what is cleaned up before the next use |
 
+pub(crate) mod ahead;
 pub(crate) mod batch;
 mod bounds;
 pub(crate) mod copy;

@@ -21,10 +21,15 @@ impl Connection {
         self.session.lease.as_mut()?.session().ok()?.parking()
     }
 
-    /// Asks that the rows in progress end soon, if their server can keep the rest. Never blocks.
-    pub(crate) fn ask_to_park(&mut self) {
+    /// Reports whether the server can keep the rest of the rows in progress.
+    pub(crate) fn can_park(&mut self) -> bool {
+        self.parking().is_some_and(Parking::can_park)
+    }
+
+    /// Asks that such rows end soon, or takes that back. Never blocks.
+    pub(crate) fn ask_to_park(&mut self, is_wanted: bool) {
         if let Some(parking) = self.parking() {
-            parking.ask_to_park();
+            parking.ask_to_park(is_wanted);
         }
     }
 

@@ -387,7 +387,9 @@ impl Channel {
         }
     }
 
-    fn receive_frame(&mut self, call: &Call<'_>) -> Result<()> {
+    /// Waits until all of the next response has arrived, and returns its header and the size of its body. The last one is gone.
+    #[inline(always)]
+    pub(super) fn await_frame(&mut self, call: &Call<'_>) -> Result<(Header, usize)> {
         self.body_len = 0;
         self.stream.fill(Header::SIZE, call)?;
         let Some(bytes) = self.stream.unread().first_chunk() else {
@@ -400,6 +402,11 @@ impl Channel {
             let at_once = STEP.max(2 * self.stream.unread().len());
             self.stream.fill(whole.min(at_once), call)?;
         }
+        Ok((header, body_len))
+    }
+
+    fn receive_frame(&mut self, call: &Call<'_>) -> Result<()> {
+        let (header, body_len) = self.await_frame(call)?;
         if matches!(header.kind, RESPONSE_RESULT | RESPONSE_FAILURE)
             && let Some(watch) = &self.watch
             && self.checked_reads != self.stream.reads()

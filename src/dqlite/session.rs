@@ -549,6 +549,10 @@ impl Results for DqliteSession {
         self.receive_part(call)
     }
 
+    fn await_rows(&mut self, call: &Call<'_>) -> Result<bool> {
+        self.await_part(call)
+    }
+
     fn cells(&self) -> &[Cell] {
         self.reading.cells()
     }

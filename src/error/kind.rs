@@ -48,7 +48,7 @@ pub enum ErrorKind {
     Database = 18,
     /// The server, the installed library or this database does not support the request.
     Unsupported = 19,
-    /// A node store could not be read or written.
+    /// A node store or a temporary file could not be read or written.
     Store = 20,
     /// An embedded node could not be created, started or stopped.
     Node = 21,

@@ -83,11 +83,14 @@ pub unsafe extern "C" fn quorate_rows_keep(
     })
 }
 
-/// Frees the connection for other statements, like `quorate_rows_keep`, but with this release's engine only about a
-/// megabyte of a query's rows is buffered. The rest waits on the node until it is read, or the rows or their connection
-/// are closed. It is lost with the session.
+/// Frees the connection for other statements, like `quorate_rows_keep`, but with little memory. With this release's
+/// engine, a large rest waits on the node until it is read, or the rows or their connection are closed. It is lost with
+/// the session. With other servers, what exceeds 16 MiB goes to a file without a name in `TMPDIR`.
 ///
-/// The call that reads past the buffered rows then uses the connection, within the default timeout, and invalidates other
+/// If this call times out, is cancelled or cannot write that file (`QUORATE_STATUS_STORE`), the rows stay on their
+/// connection. They can be read on, or set aside by another call.
+///
+/// The call that reaches a rest on the node uses the connection, within the default timeout, and invalidates other
 /// rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
 /// `cancel` may be NULL, as for `quorate_rows_keep`.
 #[unsafe(no_mangle)]

@@ -10,6 +10,7 @@
 
 mod aside;
 mod kept;
+mod overflow;
 mod rows;
 
 use std::cell::UnsafeCell;
@@ -339,6 +340,7 @@ impl State {
                 self.rows = 0;
             } else {
                 self.rest = None;
+                self.kept.drop_overflow();
                 self.finish_reading();
             }
         } else if let Some(connection) = &mut self.connection {

@@ -364,6 +364,12 @@ pub(crate) trait Results: Send {
     /// Receives more rows, after [`next_row`](Session::next_row) has returned [`NextRow::Wait`].
     fn receive_rows(&mut self, call: &Call<'_>) -> Result<()>;
 
+    /// Waits for more rows without receiving them, so they lose nothing if the call ends. Returns true if
+    /// [`receive_rows`](Results::receive_rows) then does not block.
+    fn await_rows(&mut self, _call: &Call<'_>) -> Result<bool> {
+        Ok(false)
+    }
+
     /// Returns the current row.
     // Separate from `data`, so that both results are returned in registers: this is called for every row.
     fn cells(&self) -> &[Cell];

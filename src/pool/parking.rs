@@ -14,8 +14,11 @@ pub(crate) struct Parked {
 
 /// Only [`resume`](Parking::resume) blocks.
 pub(crate) trait Parking {
-    /// Asks that the rows in progress end soon. Nothing happens if they cannot be parked.
-    fn ask_to_park(&mut self);
+    /// Reports whether the rows in progress can be parked.
+    fn can_park(&mut self) -> bool;
+
+    /// Asks that they end soon, or takes that back. Nothing happens if they cannot be parked.
+    fn ask_to_park(&mut self, is_wanted: bool);
 
     /// Returns the rest of the rows that have just ended, if there is one.
     fn take_parked(&mut self) -> Option<Parked>;

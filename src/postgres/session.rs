@@ -597,6 +597,13 @@ impl Results for PostgresSession {
         waited.map_err(|failure| self.row_error(failure))
     }
 
+    fn await_rows(&mut self, call: &Call<'_>) -> Result<bool> {
+        if self.reading.response.is_some() {
+            (self.channel.receive(call)).map_err(|failure| failure.error)?;
+        }
+        Ok(true)
+    }
+
     fn cells(&self) -> &[Cell] {
         &self.reading.cells
     }

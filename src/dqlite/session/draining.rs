@@ -20,7 +20,7 @@ use crate::net::socket::Raw;
 use crate::thread;
 
 /// After this long the connection is closed instead, which also frees its lock.
-const TIME_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// A stop that has to overtake the requests of its session.
 pub(super) struct Overtaking {
@@ -52,7 +52,12 @@ pub(super) struct Drain {
 
 impl Drain {
     /// Gives `channel` to a new thread. Without `overtaking`, the stop has been sent. After an error the channel is useless.
-    pub(super) fn start(channel: &mut Channel, overtaking: Option<Overtaking>) -> Result<Drain> {
+    /// The node has `patience` for its answers.
+    pub(super) fn start(
+        channel: &mut Channel,
+        overtaking: Option<Overtaking>,
+        patience: Duration,
+    ) -> Result<Drain> {
         let mut lent = channel.lend()?;
         let drain = Drain {
             shared: Arc::default(),
@@ -60,7 +65,7 @@ impl Drain {
         };
         let shared = Arc::clone(&drain.shared);
         let work = move || {
-            let result = match drain_channel(&mut lent, overtaking) {
+            let result = match drain_channel(&mut lent, overtaking, patience) {
                 Ok(prepared) => Ok(Drained {
                     channel: lent,
                     prepared,
@@ -118,7 +123,12 @@ fn stop_session(channel: &mut Channel, id: u64, call: &Call<'_>) -> Result<()> {
     }
 }
 
-fn drain_channel(channel: &mut Channel, overtaking: Option<Overtaking>) -> Result<Vec<u32>> {
+fn drain_channel(
+    channel: &mut Channel,
+    overtaking: Option<Overtaking>,
+    patience: Duration,
+) -> Result<Vec<u32>> {
+    let answers = Call::until(Deadline::after(patience));
     let call = Call::until(Deadline::after(TIME_LIMIT));
     if let Some(stop) = overtaking {
         let socket = stop.dialer.dial(&stop.address, &call)?;
@@ -131,6 +141,6 @@ fn drain_channel(channel: &mut Channel, overtaking: Option<Overtaking>) -> Resul
         }
     }
     let mut prepared = Vec::new();
-    channel.discard_owed(&mut prepared, &call)?;
+    channel.discard_owed(&mut prepared, &answers)?;
     Ok(prepared)
 }

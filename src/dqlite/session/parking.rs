@@ -1,4 +1,4 @@
-//! Results whose rest waits on the node, while the session does something else (`engine/src/requests/PROTOCOL.md`).
+//! Results whose rest waits on the node, while the session does something else (`engine/src/requests/RESULTS.md`).
 //!
 //! A caller may ask for that. The session also asks by itself, after the first message of a statement whose last result was
 //! closed that early. It then resumes the rows unnoticed if they are read on, and otherwise closes them without a round trip.
@@ -29,6 +29,13 @@ pub(super) struct ParkingState {
     brief: Vec<u32>,
     /// The results that were dropped while the node could not be told.
     dropped: Vec<u64>,
+}
+
+impl ParkingState {
+    /// Reports whether a caller has a result that would be lost with the session.
+    pub(super) fn has_results(&self) -> bool {
+        Arc::strong_count(&self.owner) > 1
+    }
 }
 
 impl DqliteSession {
@@ -85,6 +92,9 @@ impl DqliteSession {
         self.channel.go_on_after_pause();
         let bytes = u64::MAX;
         self.channel.queue(&Request::Resume { id, bytes })?;
+        if self.parking.is_asked {
+            self.channel.queue_unanswered(&Request::Park);
+        }
         self.channel.flush(call)
     }
 
@@ -110,12 +120,13 @@ impl DqliteSession {
 }
 
 impl Parking for DqliteSession {
-    fn ask_to_park(&mut self) {
-        if !self.may_park() {
-            return;
-        }
-        self.parking.is_asked = true;
-        if self.channel.has_unanswered() {
+    fn can_park(&mut self) -> bool {
+        self.may_park()
+    }
+
+    fn ask_to_park(&mut self, is_wanted: bool) {
+        self.parking.is_asked = is_wanted && self.may_park();
+        if self.parking.is_asked && self.channel.has_unanswered() {
             self.channel.tell(&Request::Park);
         }
     }

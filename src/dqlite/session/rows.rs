@@ -367,7 +367,10 @@ impl DqliteSession {
     pub(super) fn step_row(&mut self) -> Result<NextRow> {
         match self.reading.step(self.channel.body()) {
             Ok(RowStep::Row) => Ok(NextRow::Row),
-            Ok(RowStep::PartEnd) if self.reading.part_is_empty() => {
+            // The engine may park a result before it has another row.
+            Ok(RowStep::PartEnd)
+                if self.reading.part_is_empty() && self.channel.parked.is_none() =>
+            {
                 // The server keeps sending despite an interrupt. Only closing the connection stops it.
                 self.give_up();
                 Err(no_room())
@@ -395,6 +398,15 @@ impl DqliteSession {
     fn receive_next(&mut self, call: &Call<'_>) -> Result<()> {
         call.check()?;
         self.channel.receive(call)
+    }
+
+    /// See [`Results::await_rows`](crate::pool::driver::Results::await_rows).
+    pub(super) fn await_part(&mut self, call: &Call<'_>) -> Result<bool> {
+        self.resume_if_paused(call)?;
+        self.channel.stream.expect(ResponsePattern::Parts);
+        self.channel.await_frame(call)?;
+        // With other servers, requests follow the last part of a write.
+        Ok(self.channel.is_native() || !self.reading.are_changed_rows())
     }
 
     pub(super) fn receive_part(&mut self, call: &Call<'_>) -> Result<()> {

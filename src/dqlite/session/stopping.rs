@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use crate::dqlite::session::draining::{Drain, Overtaking};
+use crate::dqlite::session::draining::{Drain, Overtaking, TIME_LIMIT};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Prepared;
 use crate::dqlite::session::stop_state::Stake;
@@ -27,6 +27,8 @@ pub(super) const GRACE: Duration = Duration::from_millis(250);
 /// After this long without an answer, a connection may be dead although its node is not. It is replaced if that loses nothing,
 /// or once a call has run out of time on it.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The same for a session with parked results, which the node may have to finish before it rolls back.
+const PATIENCE_FOR_RESULTS: Duration = Duration::from_secs(60);
 
 impl DqliteSession {
     /// Lets the session open a second connection to its node, to stop requests that fill the first.
@@ -196,8 +198,16 @@ impl DqliteSession {
         })
     }
 
+    fn patience(&self, usual: Duration) -> Duration {
+        match self.parking.has_results() {
+            true => PATIENCE_FOR_RESULTS,
+            false => usual,
+        }
+    }
+
     fn start_drain(&mut self, overtaking: Option<Overtaking>) -> bool {
-        let started = Drain::start(&mut self.channel, overtaking);
+        let patience = self.patience(TIME_LIMIT);
+        let started = Drain::start(&mut self.channel, overtaking, patience);
         let started = started.map(|drain| self.stop.note_draining(drain));
         if let Err(error) = &started {
             let address = &self.address;
@@ -217,7 +227,8 @@ impl DqliteSession {
 
     #[cold]
     fn receive_owed(&mut self, call: &Call<'_>) -> Result<()> {
-        let is_precious = self.setup.is_changed() || self.transaction.is_open();
+        let is_precious =
+            self.setup.is_changed() || self.transaction.is_open() || self.parking.has_results();
         // The answers may have arrived long ago, and still take a moment to read.
         let patience = Deadline::after(self.stop.left_of(PATIENCE).max(GRACE));
         let waiting = if is_precious {
@@ -269,7 +280,8 @@ impl DqliteSession {
                 .with_kind(ErrorKind::Disconnected)
                 .context("reading the answer to an earlier call");
         }
-        if error.kind() != ErrorKind::Timeout || !self.stop.left_of(PATIENCE).is_zero() {
+        let left = self.stop.left_of(self.patience(PATIENCE));
+        if error.kind() != ErrorKind::Timeout || !left.is_zero() {
             return error;
         }
         self.channel.hang_up();

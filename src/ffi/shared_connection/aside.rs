@@ -1,14 +1,31 @@
-//! Rows that were set aside: the next ones are in memory, and the rest waits on the server until those are read.
+//! Rows that were set aside: the next ones are in memory, and the rest waits on the server, or else in a file.
+//!
+//! `engine/src/requests/RESULTS.md` has the design.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use crate::connection::ahead::Received;
+use crate::error::{Error, ErrorKind, Outcome};
 use crate::ffi::cancel::Bounds;
-use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State};
+use crate::ffi::shared_connection::rows::Place;
+use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::FfiResult;
-use crate::value::row::Columns;
+use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
+use crate::value::row::{Columns, Row};
 
 /// A rest of up to so many bytes is received, which frees the server of it.
 const SMALL_REST: usize = 1024 * 1024;
+/// The longest wait for it.
+const SMALL_REST_TIME: Duration = Duration::from_secs(1);
+/// How long a call that is cancelled waits for the server to park the rows, which may share its cancel handle.
+const PARKING_GRACE: Duration = Duration::from_millis(250);
+/// The bounds of a call that has none of its own.
+const UNBOUNDED: Bounds<'_> = Bounds {
+    deadline: None,
+    cancel: None,
+};
 
 /// The rest of rows that have left their connection. Dropping it tells the server.
 pub(super) struct Rest {
@@ -23,21 +40,26 @@ impl Drop for Rest {
 }
 
 impl Inside<'_> {
-    /// Takes the rows away from the connection, with as few of them in memory as the server allows.
+    /// Takes the rows away from the connection, with as few of them in memory as the server allows. After an error they
+    /// stay on it, and have lost nothing.
     pub(in crate::ffi) fn set_rows_aside(
         &mut self,
         columns: &Columns,
         bounds: &Bounds<'_>,
     ) -> FfiResult<Arc<SharedConnection>> {
         let handle_id = self.rows;
-        self.read_ahead(columns, SMALL_REST, bounds)?;
-        if self.has_received_all() {
-            return Ok(self.detach_rows(None));
+        if self.batch.is_some() {
+            self.read_ahead(columns, usize::MAX, bounds)?;
+        } else if !self.has_received_all() {
+            self.begin_keeping(columns)?;
+            if let Some(error) = self.free_connection(bounds)? {
+                if !(error.ends_call() && self.connection()?.are_rows_overdue()) {
+                    return Err(error.with_outcome(Outcome::NotSent).into());
+                }
+                // They end at their next wait, with an error of their own.
+                self.read_ahead(columns, usize::MAX, &UNBOUNDED)?;
+            }
         }
-        if self.batch.is_none() {
-            self.connection()?.ask_to_park();
-        }
-        self.read_ahead(columns, usize::MAX, bounds)?;
         let rest = self.connection()?.keep_parked(handle_id).then(|| Rest {
             source: Arc::clone(self.shared),
             handle_id,
@@ -47,6 +69,57 @@ impl Inside<'_> {
 }
 
 impl State {
+    /// Receives the rows until they end or are parked. Returns the error that has kept the call from getting so far.
+    fn free_connection(&mut self, bounds: &Bounds<'_>) -> FfiResult<Option<Error>> {
+        let connection = self.connection()?;
+        let deadline = (bounds.deadline).unwrap_or_else(|| connection.default_deadline());
+        if !connection.can_park() {
+            return self.store_rows(usize::MAX, deadline, bounds.cancel);
+        }
+        let was_overdue = connection.are_rows_overdue();
+        let soon = deadline.half().min(Deadline::after(SMALL_REST_TIME));
+        let stop = self.store_rows(SMALL_REST, soon, bounds.cancel)?;
+        if self.has_received_all() || was_overdue && stop.is_some() {
+            return Ok(stop);
+        }
+        self.connection()?.ask_to_park(true);
+        let mut stop = self.store_rows(usize::MAX, deadline, bounds.cancel)?;
+        if let Some(error) = stop.take_if(|error| error.kind() == ErrorKind::Cancelled) {
+            let grace = deadline.min(Deadline::after(PARKING_GRACE));
+            let again = self.store_rows(usize::MAX, grace, Some(&CancelHandle::new()))?;
+            stop = again.map(|_| error);
+        }
+        self.connection()?.ask_to_park(false);
+        Ok(stop)
+    }
+
+    /// Receives rows until they end or take another `max_bytes` of memory. Returns the error of the call or of the file. That of
+    /// the rows is kept for the call that reaches it.
+    fn store_rows(
+        &mut self,
+        max_bytes: usize,
+        deadline: Deadline,
+        cancel: Option<&CancelHandle>,
+    ) -> FfiResult<Option<Error>> {
+        let connection = self.connection.as_mut().ok_or_else(closed)?;
+        let (limit, mut unstored) = (self.kept.size().saturating_add(max_bytes), None);
+        let mut take = |row: &Row<'_>| {
+            self.cursor.row += 1;
+            unstored = self.kept.store(row).err();
+            unstored.is_none() && self.kept.size() < limit
+        };
+        Ok(
+            match connection.receive_ahead(deadline, cancel, &mut take) {
+                Ok(Received::Enough) => unstored,
+                Ok(Received::Stopped(error)) => Some(error),
+                ended => {
+                    (self.cursor.place, self.cursor.failure) = (Place::End, ended.err());
+                    None
+                }
+            },
+        )
+    }
+
     /// Reports whether the next row has to be received over the connection that the rows have left.
     pub(in crate::ffi) fn needs_connection(&self) -> bool {
         self.rest.is_some() && self.kept.is_finished()
@@ -73,10 +146,17 @@ impl State {
         Ok(())
     }
 
-    /// Receives the next rows for a call that has no bounds of its own.
+    /// Loads or receives the next rows, for a call that has no bounds of its own.
     #[cold]
     pub(super) fn receive_next_rows(&mut self) -> FfiResult<()> {
-        let (deadline, cancel) = (None, None);
-        self.receive_rest(1, &Bounds { deadline, cancel })
+        if !self.kept.needs_load() {
+            return self.receive_rest(1, &UNBOUNDED);
+        }
+        let Err(error) = self.kept.load() else {
+            return Ok(());
+        };
+        // No row may follow those that are lost.
+        self.close_rows()?;
+        Err(error.with_outcome(self.rows_outcome()).into())
     }
 }

@@ -1,9 +1,13 @@
 //! Copies of rows: the first ones, which the caller may read again in another form, and those that were read ahead.
 
+use crate::error::Result;
+use crate::ffi::shared_connection::overflow::Overflow;
 use crate::value::row::{Cell, Columns, Row};
 
 /// The capacity that is kept for the next result set, in bytes and in cells.
 const KEEP_SIZE: usize = 64 * 1024;
+/// The bytes of rows that stay in memory when they are set aside. That is more than two sockets hold.
+const MOST_IN_MEMORY: usize = 16 * 1024 * 1024;
 
 /// Copies of rows, and the position up to which they were read again.
 #[derive(Default)]
@@ -19,6 +23,10 @@ pub(super) struct KeptRows {
     next: usize,
     /// Whether the row before `next` is the current row.
     is_current: bool,
+    /// The rows behind these. It is never empty.
+    overflow: Option<Box<Overflow>>,
+    /// Whether there is no file to be had for them.
+    lacks_file: bool,
 }
 
 impl KeptRows {
@@ -34,6 +42,7 @@ impl KeptRows {
         self.cells.clear();
         self.data.clear();
         self.starts.clear();
+        (self.overflow, self.lacks_file) = (None, false);
         (self.before, self.next, self.is_current) = (0, 0, false);
         if self.data.capacity() > KEEP_SIZE {
             self.data.shrink_to(KEEP_SIZE);
@@ -47,7 +56,8 @@ impl KeptRows {
 
     /// Prepares for the rows after the first `passed` of a result set. Keeps the rows that lead up to them.
     pub(super) fn continue_after(&mut self, columns: &Columns, passed: u64) {
-        if self.starts.is_empty() || self.before + self.starts.len() as u64 != passed {
+        let count = self.starts.len() as u64 + self.overflow.as_ref().map_or(0, |rest| rest.rows());
+        if count == 0 || self.before + count != passed {
             self.begin(columns);
             self.before = passed;
         }
@@ -64,13 +74,53 @@ impl KeptRows {
 
     /// Returns the memory that the rows take, in bytes.
     pub(super) fn size(&self) -> usize {
-        self.data.len() + size_of_val(&*self.cells) + size_of_val(&*self.starts)
+        let unwritten = self.overflow.as_ref().map_or(0, |rest| rest.size());
+        unwritten + self.data.len() + size_of_val(&*self.cells) + size_of_val(&*self.starts)
     }
 
     /// Copies a row to the end, where it has yet to be read.
     pub(super) fn push(&mut self, row: &Row<'_>) {
+        if let Some(overflow) = &mut self.overflow {
+            return overflow.push(row);
+        }
         self.starts.push(self.data.len());
         row.copy_to(&mut self.cells, &mut self.data);
+    }
+
+    /// Like [`push`](Self::push), with a file for what exceeds [`MOST_IN_MEMORY`]. After an error, the row is kept too.
+    pub(super) fn store(&mut self, row: &Row<'_>) -> Result<()> {
+        if self.overflow.is_none() && !self.lacks_file && self.size() >= MOST_IN_MEMORY {
+            let created = Overflow::create().inspect_err(|_| self.push(row))?;
+            (self.lacks_file, self.overflow) = (created.is_none(), created.map(Box::new));
+        }
+        self.push(row);
+        self.overflow.as_mut().map_or(Ok(()), |rest| rest.write())
+    }
+
+    /// Reports whether the next row has to be loaded.
+    #[inline]
+    pub(super) fn needs_load(&self) -> bool {
+        self.overflow.is_some() && self.next == self.starts.len()
+    }
+
+    /// Replaces the rows in memory with the next ones of the file. After an error, the others are lost.
+    pub(super) fn load(&mut self) -> Result<()> {
+        let Some(mut overflow) = self.overflow.take() else {
+            return Ok(());
+        };
+        self.is_current = false;
+        self.forget_if_read();
+        overflow.pop(self.columns.len(), |cells, data| {
+            self.starts.push(self.data.len());
+            self.cells.extend_from_slice(cells);
+            self.data.extend_from_slice(data);
+        })?;
+        self.overflow = (overflow.rows() > 0).then_some(overflow);
+        Ok(())
+    }
+
+    pub(super) fn drop_overflow(&mut self) {
+        self.overflow = None;
     }
 
     /// Starts reading again at the first row. Returns false if these are not all of the first `passed` rows.
@@ -99,7 +149,7 @@ impl KeptRows {
 
     /// Reports whether no row is left to read again.
     pub(super) fn is_finished(&self) -> bool {
-        self.next == self.starts.len()
+        self.next == self.starts.len() && self.overflow.is_none()
     }
 
     /// Moves past the last row.

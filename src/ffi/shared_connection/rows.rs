@@ -85,20 +85,12 @@ impl State {
         if self.rest.is_some() {
             return self.receive_rest(max_bytes, bounds);
         }
-        let (cursor, kept) = (&mut self.cursor, &mut self.kept);
-        if cursor.place == Place::End {
+        if self.cursor.place == Place::End {
             return Ok(());
         }
+        let limit = self.begin_keeping(columns)?.saturating_add(max_bytes);
+        let (cursor, kept) = (&mut self.cursor, &mut self.kept);
         let connection = self.connection.as_mut().ok_or_else(closed)?;
-        let is_on_row = cursor.place != Place::Between;
-        kept.continue_after(columns, cursor.row - u64::from(is_on_row));
-        let limit = kept.size().saturating_add(max_bytes);
-        if is_on_row {
-            kept.push(&connection.row());
-        }
-        if cursor.place == Place::Row {
-            kept.step();
-        }
         let mut step = |row: &Row<'_>| {
             cursor.row += 1;
             kept.push(row);
@@ -116,6 +108,23 @@ impl State {
         };
         cursor.failure = read.err();
         Ok(())
+    }
+
+    /// Copies the row that the connection is on, so that later ones can be kept. Returns the size of the kept rows before it.
+    pub(super) fn begin_keeping(&mut self, columns: &Columns) -> FfiResult<usize> {
+        let (cursor, kept) = (&mut self.cursor, &mut self.kept);
+        let connection = self.connection.as_mut().ok_or_else(closed)?;
+        let is_on_row = cursor.place != Place::Between;
+        kept.continue_after(columns, cursor.row - u64::from(is_on_row));
+        let size = kept.size();
+        if is_on_row {
+            kept.push(&connection.row());
+        }
+        if cursor.place == Place::Row {
+            kept.step();
+        }
+        cursor.place = Place::Between;
+        Ok(size)
     }
 
     /// Reports whether the server has sent everything.
@@ -169,7 +178,7 @@ impl State {
         if self.kept.step() {
             return Ok(true);
         }
-        if self.rest.is_some() {
+        if self.rest.is_some() || self.kept.needs_load() {
             self.receive_next_rows()?;
             return self.next_row();
         }
@@ -246,7 +255,7 @@ impl State {
     ///
     /// If the server fails after rows were taken, the error is kept for the next call.
     fn take_rows(&mut self, mut take: impl FnMut(&Row<'_>, u64) -> Taken) -> FfiResult<()> {
-        if self.needs_connection() {
+        if self.needs_connection() || self.kept.needs_load() {
             self.receive_next_rows()?;
         }
         let mut taken = 0_u64;
@@ -260,7 +269,7 @@ impl State {
                 return Ok(());
             }
         }
-        if self.cursor.failure.is_some() && taken > 0 {
+        if self.kept.needs_load() || self.cursor.failure.is_some() && taken > 0 {
             return Ok(());
         }
         if let Some(failure) = self.cursor.failure.take() {
@@ -356,6 +365,7 @@ impl State {
     /// Ends the rows, and returns the server's error, if any.
     pub(in crate::ffi) fn close_rows(&mut self) -> FfiResult<()> {
         self.rest = None;
+        self.kept.drop_overflow();
         let failure = self.cursor.failure.take();
         let ended = self.cursor.place == Place::End || failure.is_some();
         self.cursor.place = Place::End;

@@ -352,6 +352,10 @@ impl Results for BlockSession {
         self.results_mut().receive_rows(call)
     }
 
+    fn await_rows(&mut self, call: &Call<'_>) -> Result<bool> {
+        self.results_mut().await_rows(call)
+    }
+
     fn cells(&self) -> &[Cell] {
         self.results().cells()
     }

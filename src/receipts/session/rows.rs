@@ -107,9 +107,13 @@ impl ReceiptSession {
 
 /// Only a query that writes nothing is parked, and that has no receipt.
 impl Parking for ReceiptSession {
-    fn ask_to_park(&mut self) {
+    fn can_park(&mut self) -> bool {
+        self.inner_parking().is_some_and(Parking::can_park)
+    }
+
+    fn ask_to_park(&mut self, is_wanted: bool) {
         if let Some(inner) = self.inner_parking() {
-            inner.ask_to_park();
+            inner.ask_to_park(is_wanted);
         }
     }
 
@@ -173,6 +177,10 @@ impl Results for ReceiptSession {
             Own::RowsEnded => self.end_rows(call),
             _ => (self.inner()?.receive_rows(call)).map_err(|error| self.of_rows(error)),
         }
+    }
+
+    fn await_rows(&mut self, call: &Call<'_>) -> Result<bool> {
+        Ok(self.own != Own::RowsEnded && self.inner()?.await_rows(call)?)
     }
 
     fn cells(&self) -> &[Cell] {

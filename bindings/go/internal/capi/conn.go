@@ -66,11 +66,14 @@ func (c *Conn) lock(ctx context.Context) (bounds, error) {
 	return b, err
 }
 
-// setAside frees a connection of the rows that are being read on it. They can be read on, and keep their own error.
+// setAside frees a connection of the rows that are being read on it. They can be read on, and keep their own error. If the
+// call ends first, or the disk is full, they stay on the connection.
 func setAside(open **C.quorate_rows, b *bounds) error {
 	var native *C.quorate_error
 	status := C.quorate_rows_set_aside(*open, b.timeout, b.handle(), &native)
-	*open = nil
+	if status != C.QUORATE_STATUS_TIMEOUT && status != C.QUORATE_STATUS_CANCELLED && status != C.QUORATE_STATUS_STORE {
+		*open = nil
+	}
 	b.renew()
 	return failed(b.ctx, status, native)
 }
@@ -138,7 +141,7 @@ func (c *Conn) Exec(ctx context.Context, sql string, args []value.Value) (Result
 }
 
 // Query runs one statement and returns its rows. If the connection is used for something else, the
-// engine keeps a large rest of them. Any other rest is first received into memory.
+// engine keeps a large rest of them. Any other rest is first received, into a temporary file if it is large.
 func (c *Conn) Query(ctx context.Context, sql string, args []value.Value) (*Rows, error) {
 	return c.read(ctx, sql, args, false)
 }

@@ -102,7 +102,7 @@ class Reader:
     @property
     def awaits_commit(self) -> bool:
         """Whether the statement is committed, or fails, only after rows that have yet to arrive."""
-        return self.is_final and self._handle is not None
+        return self.is_final and self._handle is not None and not self.is_aside
 
     def read_ahead(self, operation: str, is_dqlite: bool, timeout: int) -> None:
         """Have the library receive the rows of a statement outside of a transaction, unless it is known to write
@@ -161,14 +161,15 @@ class Reader:
         return None
 
     @property
-    def can_wait(self) -> bool:
-        """Whether the node can keep the remaining rows while the connection does something else."""
-        return self._handle is not None and self.is_native and self.outcome == Outcome.REJECTED
+    def has_rest(self) -> bool:
+        """Whether the library has more rows."""
+        return self._handle is not None
 
     def set_aside(self, timeout: int) -> Error | None:
-        """Like `keep`, but leave a large rest to the node."""
-        self._first_count, self.is_aside, self.is_cancelled = -1, True, False
+        """Like `keep`, but leave a large rest to the node or to a file. If this raises, they may still be on the connection."""
+        self._first_count, self.is_cancelled = -1, False
         invoke_interruptible(library.quorate_rows_set_aside, self._handle, timeout, None)
+        self.is_aside = True
         try:
             invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 0, timeout, None, byref(c_bool()))
         except Error as error:

@@ -68,9 +68,12 @@ class UnreadRows:
             # With another server, the library may give up a connection with much left to read, and lose the transaction.
             self._discard(opened, reader.close if reader.is_native or not self._has_transaction() else reader.drop)
             return
-        if reader.can_wait and not in_memory:
+        # The rows of a write are counted for `rowcount`.
+        if reader.has_rest and not in_memory and not self._read(opened.operation).writes:
             self._query.forget_last_rows()
+            self._open = opened
             error = reader.set_aside(self._timeout())
+            self._open = None
         else:
             error = reader.keep()
         try:

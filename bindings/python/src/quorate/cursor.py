@@ -54,7 +54,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
     Rows are fetched when they are requested. If another statement is run on the connection before that, the engine
-    keeps a large rest of a query. Any other rest is first read into memory.
+    keeps a large rest of a query. Any other rest is first received, into a temporary file if it is large.
     """
 
     arraysize: int = 1
