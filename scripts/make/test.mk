@@ -155,6 +155,14 @@ sessions:
 	$(PYTHON) tests/sessions/run.py $(SESSIONS)
 	$(PYTHON) tests/sessions/interleaved/run.py $(INTERLEAVED)
 
+# Statements beside open results: tests/results/README.md.
+.PHONY: open-results
+open-results: debug-library
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh go
+	$(WITH_DEBUG_LIBRARY) GOTOOLCHAIN=go1.27.5+auto $(PYTHON) tests/results/run.py --first $(SEED) $(OPTIONS)
+	$(PYTHON) tests/results/memory.py 200 2000
+
 # Connections that wait while their database or cluster changes: tests/bystanders/README.md.
 .PHONY: bystanders soak
 bystanders: PROGRAM = run.py --all --seeds 3 --seed $(SEED)

@@ -101,6 +101,7 @@ PARTS = {
     "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),
     "sessions": targets("sessions"),
+    "open-results": targets("open-results"),
     "sessions-go": targets("sessions-go"),
     "logins": targets("test-logins"),
     "fuzz": Part([campaign("fuzz")]),
