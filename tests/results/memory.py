@@ -1,4 +1,4 @@
-"""Prints what a large result takes beside a statement that conflicts with it, and fails unless that is little and is given back."""
+"""Prints what a large result takes beside a conflicting statement, and fails unless that is little and is given back."""
 
 from __future__ import annotations
 
@@ -37,12 +37,17 @@ def measure(url: str, wide: str, megabytes: int, processes: dict[str, int]) -> N
     def report(moment: str) -> None:
         for name, process in processes.items():
             memory, files = usage(process)
-            print(f"{url.split(':')[0]}, {megabytes} MB, {moment}: {name} {memory - before[name]:+} MB, {files} MB in files", flush=True)
+            print(
+                f"{url.split(':')[0]}, {megabytes} MB, {moment}: {name} {memory - before[name]:+} MB, {files} MB in files",
+                flush=True,
+            )
             assert memory - before[name] < MOST_MEGABYTES
 
     count = megabytes * 10**6 // ROW
     with quorate.connect(url, autocommit=True, timeout=600) as db:
-        db.execute(f"CREATE TABLE t AS WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < {count}) SELECT n FROM c")
+        db.execute(
+            f"CREATE TABLE t AS WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT {count}) SELECT n FROM c"
+        )
         before = {name: usage(process)[0] for name, process in processes.items()}
         rows, began = db.execute(f"SELECT n, {wide} FROM t"), time.monotonic()
         db.execute("DROP TABLE t")
@@ -69,7 +74,9 @@ def main() -> None:
         assert server.stdout is not None
         address = server.stdout.readline().partition("@")[2].partition("/")[0]
         for size in sizes:
-            measure(f"postgres://postgres@{address}/postgres?topology=off", f"repeat('x', {ROW})", size, {"client": os.getpid()})
+            measure(
+                f"postgres://postgres@{address}/postgres?topology=off", f"repeat('x', {ROW})", size, {"client": os.getpid()}
+            )
 
 
 if __name__ == "__main__":

@@ -64,10 +64,13 @@ QUERIES = [
     "SELECT n, value, {wide} FROM item, json_each(json_array(price))",
     ENDLESS + " SELECT n, 'A' || n LIKE 'a%', {wide} FROM c LIMIT 300",
 ]
+# A stop finds it between two rows.
+SLOW = "SELECT n, (SELECT sum(a.price + item.n) FROM item AS a, item AS b WHERE b.n < 16), {wide} FROM item"
 REPRICE = "UPDATE item SET price = price + 1"
 PRELUDES = [
     *[[]] * 4,
     ["BEGIN"],
+    *[["BEGIN", "SAVEPOINT s", "INSERT INTO item (price) SELECT price FROM item LIMIT 50"]] * 2,
     ["BEGIN IMMEDIATE", "SAVEPOINT s", "INSERT INTO log VALUES (1)"],
     ["SAVEPOINT s", "CREATE TABLE IF NOT EXISTS fresh (n)"],
     *[["BEGIN", "SAVEPOINT s", REPRICE, "UPDATE draft SET n = n + 1", "INSERT INTO search VALUES ('item')"]] * 3,
@@ -139,7 +142,13 @@ ENDLESS_WRITES = [
 ]
 # Their rows tell the name of the database, or how the connection has been used.
 UNJUDGED = {"data_version", "database_list", "module_list"}
-ARGUMENTS = {"encoding": "utf8", "journal_mode": "wal", "locking_mode": "normal", "max_page_count": "100000", "optimize": "65538"}
+ARGUMENTS = {
+    "encoding": "utf8",
+    "journal_mode": "wal",
+    "locking_mode": "normal",
+    "max_page_count": "100000",
+    "optimize": "65538",
+}
 
 ROLLBACK = Step("script", "ROLLBACK", is_judged=False)
 # It has a row for each result that is open on the node.
@@ -182,11 +191,17 @@ ROUND = -(-len(ACTIONS) // SCENES)
 def scene(number: int, chance: random.Random) -> Iterator[Step]:
     prelude = chance.choice(PRELUDES)
     yield from map(statement, prelude)
+    action = ACTIONS[number % len(ACTIONS)]
+    is_slow = any(step.verb in ("timeout", "cancel") for step in action) and chance.random() < 0.5
     results = "ab"[: chance.choice([1, 1, 2])]
     for result in results:
-        yield Step("open", chance.choice(QUERIES).format(wide=f"zeroblob({chance.choice(WIDTHS)})"), result=result)
+        yield Step(
+            "open",
+            (SLOW if is_slow else chance.choice(QUERIES)).format(wide=f"zeroblob({chance.choice(WIDTHS)})"),
+            result=result,
+        )
         yield Step("fetch", result=result, rows=chance.choice([1, 1, 40]))
-    if chance.random() < 0.8:
+    if chance.random() < (0.3 if is_slow else 0.8):
         yield PROBE
     if len(results) > 1 and chance.random() < 0.5:
         yield Step(chance.choice(["close", "drop"]), result="b")
@@ -196,7 +211,7 @@ def scene(number: int, chance: random.Random) -> Iterator[Step]:
         if chance.random() < 0.5:
             yield Step("run", f"CREATE TABLE new{number} (n)", "other")
             yield Step("run", f"SELECT * FROM new{number}")
-    yield from ACTIONS[number % len(ACTIONS)]
+    yield from action
     yield STATE
     if chance.random() < 0.3:
         yield Step("fetch", result="a", rows=60)

@@ -1,4 +1,4 @@
-"""Runs each generated program twice, once with each result read to its end at once, and fails if a step differs. See README.md."""
+"""Runs each generated program twice, once with each result read to its end at once, and compares the steps. See README.md."""
 
 from __future__ import annotations
 
@@ -58,7 +58,8 @@ def started(command: list[str], place: str) -> Iterator[tuple[Player, str]]:
             assert process.stdout is not None
             print(json.dumps(step._asdict()), file=process.stdin, flush=True)
             answer: Answer = json.loads(process.stdout.readline())
-            return answer
+            # Some pragmas list a hash table, whose size depends on the allocator.
+            return sorted(answer) if isinstance(answer, list) and step.text.startswith("PRAGMA") else answer
 
         require(play, Step("connect", f"dqlite://{node}/watched", "keeper"), Step("script", FRUIT, "keeper"))
         yield play, f"dqlite://{node}"
@@ -127,7 +128,7 @@ def judge(seed: int, play: Player, node: str, counts: Counter[str]) -> Iterator[
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--programs", type=int, default=ROUND, help="for each language and place; the default has each statement")
+    parser.add_argument("--programs", type=int, default=ROUND, help="for each language and place")
     parser.add_argument("--languages", nargs="+", choices=["python", "go"], default=["python", "go"])
     parser.add_argument("--places", nargs="+", choices=["embedded", "tcp"], default=["embedded", "tcp"])
     parser.add_argument("--checkout", type=Path, default=ROOT, help="whose bindings play")

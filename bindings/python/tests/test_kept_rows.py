@@ -16,8 +16,8 @@ from dqlite_testing import DqliteNodes
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and prlimit")
 
 # 24 MB, with each type that the library decodes.
-LARGE = """SELECT n, repeat('x', 40000), n % 2 = 0, -n / 4.0::float8, NULL, '\\xff00'::bytea, -n / 8.0, md5(n::text)::uuid, to_json(n),
-           date '1969-01-01' + n, to_timestamp(-n) FROM generate_series(1, 600) AS n"""
+LARGE = """SELECT n, repeat('x', 40000), n % 2 = 0, -n / 4.0::float8, NULL, '\\xff00'::bytea, -n / 8.0, md5(n::text)::uuid,
+           to_json(n), date '1969-01-01' + n, to_timestamp(-n) FROM generate_series(1, 600) AS n"""
 
 
 @pytest.fixture
@@ -75,7 +75,9 @@ def test_a_timeout_that_waits_for_the_rest_does_not_end_it(picodata: str) -> Non
     with quorate.connect(picodata) as db, quorate.connect(picodata) as other:
         other.execute("SELECT pg_advisory_xact_lock(900)")
         db.begin()
-        cursor = db.execute("SELECT n, repeat('x', 1000), pg_advisory_xact_lock(n / 900 * 900) FROM generate_series(1, 1000) AS n")
+        cursor = db.execute(
+            "SELECT n, repeat('x', 1000), pg_advisory_xact_lock(n / 900 * 900) FROM generate_series(1, 1000) AS n"
+        )
         db.timeout = 0.1
         with pytest.raises(quorate.OperationalError, match="deadline"):
             db.execute("SELECT 1")
@@ -87,11 +89,14 @@ def test_a_timeout_that_waits_for_the_rest_does_not_end_it(picodata: str) -> Non
 
 @pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 def test_a_node_whose_file_is_full_says_so_behind_the_rows(tmp_path: Path) -> None:
-    with DqliteNodes(tmp_path, loopback(), 1) as nodes, quorate.connect(f"dqlite://{nodes.address(0)}/test", autocommit=True) as db:
+    nodes = DqliteNodes(tmp_path, loopback(), 1)
+    with nodes, quorate.connect(f"dqlite://{nodes.address(0)}/test", autocommit=True) as db:
         node = nodes.processes[0]
         assert node is not None
         resource.prlimit(node.pid, resource.RLIMIT_FSIZE, (16 << 20, 16 << 20))
-        db.execute("CREATE TABLE t AS WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 3000) SELECT n FROM c")
+        db.execute(
+            "CREATE TABLE t AS WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 3000) SELECT n FROM c"
+        )
         cursor, count = db.execute("SELECT n, zeroblob(100000) FROM t"), 0
         db.execute("DELETE FROM t")
         with pytest.raises(quorate.OperationalError, match="the node cannot write a temporary file"):

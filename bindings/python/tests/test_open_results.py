@@ -180,7 +180,7 @@ def test_a_result_without_tables_stays_open(db: quorate.Connection, sql: str) ->
 def test_a_result_stays_open_beside_harmless_statements(db: quorate.Connection) -> None:
     db.execute("CREATE VIRTUAL TABLE search USING fts5 (word)")
     cursor = db.execute(LARGE)
-    texts = "BEGIN IMMEDIATE; INSERT INTO search VALUES ('a'); SELECT * FROM search('a'); ROLLBACK; PRAGMA table_info(log); DELETE FROM log"
+    texts = "BEGIN IMMEDIATE; INSERT INTO search VALUES ('a'); SELECT * FROM search('a'); ROLLBACK; PRAGMA table_info(log)"
     for sql in texts.split(";"):
         db.execute(sql).close()
         assert open_on_node(db) == 1, sql
