@@ -45,8 +45,7 @@ impl DqliteSession {
 
     /// Reports whether the node keeps the rest of any result.
     pub(super) fn has_rest_on_node(&self) -> bool {
-        self.channel.parked.or(self.parking.ended).is_some()
-            || Arc::strong_count(&self.parking.owner) > 1
+        self.channel.parked.or(self.parking.ended).is_some() || self.parking.has_results()
     }
 
     /// Notes that the rows in progress are closed while the node has more.

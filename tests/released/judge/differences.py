@@ -17,7 +17,11 @@ COERCED = r"((NULL|-1|9007199254740993|integers) in (?i:BOOLEAN)|'' in DATE(TIME
 GO = r"parameters go \S+ \S+ "
 STRINGERS = r"(\*mail.Address|\*net.TCPAddr|url.URL|main.(embeddedTime|everything|publicError|string(Array|List|Map|Public)))$"
 
+# Answers that are wrong in each release, as docs/types.md says: a time with a T is compared as a string.
+LIMITS = re.compile(r"use \S+T\S+ .*(in both: |: (at|\?1|NOT|page|\(at, n\)|\(page, at\)) )")
+
 CORRECTED = [
+    ("a pool lost a transaction in silence", ANY + r"wrappers \w+ Conn goroutine validates=false", "right", "error"),
     ("was refused", ANY + r"conformance dqlite \w+ values: 'a\\0b' is refused", "passed", ".* got changed 1$"),
     ("the type of a sum depended on its value", ANY + r"conformance .* a whole float", "passed", r".* query SELECT v \+ \? "),
     # The recording of 0.4 judges what these give now.

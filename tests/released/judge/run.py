@@ -16,7 +16,7 @@ from builds import ROOT, TODAY, Build, Side
 sys.path += [str(ROOT / folder) for folder in ("tests/conformance", "tests/manual", "bindings/testing")]
 
 import servers
-from differences import reason_for
+from differences import LIMITS, reason_for
 from dqlite_testing import DqliteNodes
 from sources import SOURCES, World
 
@@ -83,7 +83,7 @@ def judge(old: Build, new: Build, asked: argparse.Namespace, postgres: servers.P
                 compared[name] += 1
                 now = after.get(key, MISSING)
                 is_still_wrong = now.startswith("wrong") and source in RECORDED and side.bindings.name == TODAY
-                if now == was and not is_still_wrong:
+                if now == was and (not is_still_wrong or LIMITS.match(key)):
                     continue
                 if reason := now not in (MISSING, was) and reason_for(f"{old.name} {name} {source} {key}", was, now):
                     listed[reason] += 1
