@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing, suppress
 from itertools import islice
 from typing import Any
@@ -187,6 +188,103 @@ def test_a_result_stays_open_beside_harmless_statements(db: quorate.Connection) 
     assert numbers(cursor) == list(range(1, ROWS + 1))
 
 
+SEARCH = "CREATE VIRTUAL TABLE search USING fts5 (n); INSERT INTO search SELECT n FROM large"
+
+
+def run(db: quorate.Connection, texts: str) -> None:
+    for sql in filter(None, texts.split(";")):
+        db.execute(sql).close()
+
+
+@pytest.mark.parametrize(
+    ("before", "table", "texts"),
+    [
+        ("", "large", "BEGIN; SELECT * FROM log; INSERT INTO log VALUES (1); COMMIT; SAVEPOINT s; DELETE FROM log; ROLLBACK"),
+        ("", "large", "CREATE TABLE made AS SELECT 1; CREATE INDEX by_n ON log (n); CREATE VIEW seen AS SELECT 1; DROP VIEW seen"),
+        ("", "large", "CREATE TABLE IF NOT EXISTS large (n); DROP TABLE IF EXISTS missing"),
+        ("", "large", "BEGIN; ALTER TABLE log ADD more; ALTER TABLE log RENAME TO renamed; DELETE FROM other; COMMIT"),
+        ("", "large", f"CREATE TEMP TABLE draft (n); {SEARCH}; ANALYZE; REINDEX; PRAGMA optimize"),
+        ("", "large", "PRAGMA foreign_keys = 1; PRAGMA user_version = 2; PRAGMA synchronous = 1; PRAGMA encoding = utf8"),
+        ("ATTACH ':memory:' AS side", "large", "DETACH side; ATTACH ':memory:' AS side"),
+        (SEARCH, "large", "DROP TABLE other; DROP TABLE search"),
+        ("BEGIN; INSERT INTO large VALUES (0)", "large", "INSERT INTO log VALUES (1); COMMIT"),
+        ("BEGIN; INSERT INTO large VALUES (0)", "large", "SAVEPOINT s; INSERT INTO log VALUES (1); ROLLBACK TO s"),
+        ("BEGIN; CREATE TABLE made AS SELECT * FROM large", "made", "INSERT INTO log VALUES (1); COMMIT"),
+        ("", "(SELECT n, n AS rowid FROM large, pragma_table_info('log'))", "INSERT INTO log VALUES (1)"),
+        (SEARCH, "search", "BEGIN; INSERT INTO log VALUES (1); ROLLBACK; CREATE TEMP TABLE made (n); PRAGMA foreign_keys = 1"),
+    ],
+)
+def test_an_endless_result_over_a_table_goes_on(db: quorate.Connection, before: str, table: str, texts: str) -> None:
+    run(db, before)
+    # It opens the table again for each row.
+    cursor = db.execute(f"{ENDLESS} SELECT (SELECT n FROM {table} WHERE rowid = c.n), zeroblob(100000) FROM c")
+    run(db, texts)
+    assert open_on_node(db) > 0
+    assert numbers(cursor.fetchmany(ROWS)) == list(range(1, ROWS + 1))
+
+
+@pytest.mark.parametrize("end", ["", "fetchall", "close"])
+@pytest.mark.parametrize("has_read", [False, True])
+def test_a_transaction_has_the_snapshot_of_its_first_read(db: quorate.Connection, dqlite: str, end: str, has_read: bool) -> None:
+    cursor = db.execute(LARGE)
+    run(db, "BEGIN; SELECT * FROM log" if has_read else "BEGIN; SELECT 1")
+    if end:
+        getattr(cursor, end)()
+    with quorate.connect(dqlite, autocommit=True) as other:
+        other.execute("INSERT INTO log VALUES (1)")
+        assert numbers(db.execute("SELECT n FROM log")) == ([] if has_read else [1])
+        other.execute("INSERT INTO log VALUES (2)")
+        assert numbers(db.execute("SELECT n FROM log")) == ([] if has_read else [1])
+
+
+def test_the_first_write_of_a_transaction_waits_for_the_lock(db: quorate.Connection, dqlite: str) -> None:
+    cursor = db.execute(LARGE)
+    with quorate.connect(dqlite, autocommit=True) as other, ThreadPoolExecutor() as threads:
+        run(other, "BEGIN; DELETE FROM large")
+        write = threads.submit(run, db, "BEGIN; INSERT INTO log SELECT count(*) FROM large; COMMIT")
+        wait([write], 0.5)
+        other.commit()
+        write.result()
+    assert (numbers(db.execute("SELECT n FROM log")), numbers(cursor)) == ([0], list(range(1, ROWS + 1)))
+
+
+@pytest.mark.parametrize(
+    ("before", "texts"),
+    [
+        ("", "BEGIN; CREATE TABLE made (n); ROLLBACK"),
+        ("", "SAVEPOINT s; DROP TABLE log; ROLLBACK TO s"),
+        ("CREATE TABLE one (n NOT NULL)", "BEGIN; CREATE TABLE made (n); INSERT OR ROLLBACK INTO one VALUES (NULL) RETURNING n"),
+        ("SAVEPOINT s; UPDATE large SET n = -n", "SAVEPOINT s; ROLLBACK TO s; RELEASE s; ROLLBACK TO s"),
+        ("PRAGMA auto_vacuum = 1; VACUUM; DROP TABLE log", "DROP TABLE other"),
+    ],
+)
+def test_a_result_outlasts_what_ends_the_cursors_of_sqlite(db: quorate.Connection, before: str, texts: str) -> None:
+    run(db, before)
+    wanted, cursor = numbers(db.execute("SELECT n FROM large")), db.execute(LARGE)
+    with suppress(quorate.IntegrityError):
+        run(db, texts)
+    assert numbers(cursor) == wanted
+    db.rollback()
+
+
+def test_a_result_keeps_the_rows_that_a_trigger_on_a_shadow_table_deletes(db: quorate.Connection) -> None:
+    run(db, SEARCH)
+    db.execute("CREATE TRIGGER empties AFTER INSERT ON search_content BEGIN DELETE FROM large; END")
+    cursor = db.execute(LARGE)
+    db.execute("INSERT INTO search VALUES (0)")
+    assert (numbers(cursor), numbers(db.execute(LARGE))) == (list(range(1, ROWS + 1)), [])
+
+
+def test_a_result_outlives_the_schema_of_its_generated_column(db: quorate.Connection, dqlite: str) -> None:
+    run(db, "CREATE TEMP TABLE typed (n INT, same INT AS (n || '')) STRICT; INSERT INTO typed SELECT n FROM large")
+    cursor = db.execute("SELECT same, zeroblob(100000) FROM temp.typed")
+    db.execute("SELECT 1")
+    with quorate.connect(dqlite, autocommit=True) as other:
+        other.executescript(";".join(f"CREATE TABLE made{n} (a BLOB, b BLOB) STRICT" for n in range(20)))
+    db.execute("SELECT * FROM made0")
+    assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
 @pytest.mark.parametrize("sql", ["PRAGMA case_sensitive_like = 1", "DELETE FROM log; PRAGMA case_sensitive_like = 1"])
 def test_a_pragma_holds_for_its_connection_alone(db: quorate.Connection, dqlite: str, sql: str) -> None:
     db.executescript("CREATE TABLE fruit (name TEXT UNIQUE); INSERT INTO fruit VALUES ('Apple'), ('apple')")
@@ -238,7 +336,7 @@ def test_a_write_that_times_out_amid_a_slow_rest_leaves_it_whole(db: quorate.Con
     db.rollback()
 
 
-@pytest.mark.parametrize("sql", ["SELECT 1", "DROP TABLE other"])
+@pytest.mark.parametrize("sql", ["SELECT 1", "DROP TABLE large"])
 def test_an_error_stays_behind_the_rows(db: quorate.Connection, sql: str) -> None:
     cursor = db.execute(f"SELECT n, zeroblob(100000), abs(-9223372036854775807 - (n = {ROWS})) FROM large")
     db.execute(sql)

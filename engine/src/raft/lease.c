@@ -172,7 +172,8 @@ static bool leads(struct lease *lease, struct raft *raft)
  * gives up its vote may leave a lone voter, which needs none. */
 static bool may_be_replaced_at_once(const struct lease *lease, const struct raft *raft)
 {
-	return raft->commit_index <= lease->transfer_index || configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n;
+	return raft->commit_index <= lease->transfer_index ||
+	       configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n;
 }
 
 /* Returns the time before which no other node can have committed an entry that this one has not applied, or 0. */
@@ -258,7 +259,11 @@ static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *ent
 /* A transaction keeps the snapshot that it has. That of a parked result counts as new for each statement beside it. */
 bool quorate_may_begin_reading(sqlite3 *db)
 {
-	return sqlite3_get_autocommit(db) || sqlite3_txn_state(db, "main") == SQLITE_TXN_NONE;
+	if (sqlite3_get_autocommit(db) || sqlite3_txn_state(db, "main") == SQLITE_TXN_NONE) {
+		return true;
+	}
+	const struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
+	return client != NULL && quorate_has_parked_snapshot(client);
 }
 
 /* Reports whether the request may take a new snapshot of a database. */

@@ -5,6 +5,7 @@
 #include "node.h"
 #include "requests/requests.h"
 
+#include <limits.h>
 #include <string.h>
 
 /* With an argument, these pragmas read, or set what neither a program nor its cursors depend on. */
@@ -15,13 +16,22 @@
 /* Without one, all other pragmas of surface.h only read. */
 #define ACTIVE_PRAGMAS "delete_database incremental_vacuum optimize"
 /* These virtual tables read only their arguments. */
-#define PURE_MODULES "json_each json_tree jsonb_each jsonb_tree"
+#define PURE_MODULES "fts3tokenize json_each json_tree jsonb_each jsonb_tree"
+/* These read only their shadow tables, and a table of content. */
+#define STORED_MODULES "fts3 fts4 fts5 rtree rtree_i32"
+/* No write of rows changes these. */
+#define SCHEMA_MODULES                                                                                                                     \
+	"pragma_compile_options pragma_foreign_key_list pragma_index_info pragma_index_list pragma_index_xinfo "                           \
+	"pragma_pragma_list pragma_table_info pragma_table_list pragma_table_xinfo"
 
 /* What a text does. */
 struct survey {
+	sqlite3 *db;
 	enum effect effect;
 	struct trees writes;
-	bool has_action, is_pragma, begins, is_opaque, is_recursive;
+	/* The depth of the savepoint to which it rolls back, or 0. */
+	unsigned savepoint;
+	bool has_action, is_pragma, has_module, lists_schema, is_opaque, is_recursive;
 };
 
 /* FNV-1a. */
@@ -52,6 +62,11 @@ void quorate_add_tree(struct trees *trees, const void *database, unsigned root)
 	}
 }
 
+void quorate_add_all_trees(struct trees *trees)
+{
+	trees->count = MOST_TREES + 1;
+}
+
 static bool overlap(const struct trees *one, const struct trees *other)
 {
 	for (unsigned i = 0; i < one->count && other->count > 0; i++) {
@@ -62,22 +77,88 @@ static bool overlap(const struct trees *one, const struct trees *other)
 	return false;
 }
 
+/* No program shows what the statements write that SQLite runs within it, as for `optimize`, or a trigger on a shadow table. */
 void quorate_note_write(const void *database, unsigned root)
 {
-	if (quorate_running != NULL && quorate_running->is_native) {
-		quorate_add_tree(&quorate_running->parking.written, database, root);
+	struct client *client = quorate_running;
+	if (client == NULL || !client->is_native) {
+		return;
+	}
+	struct parking *parking = &client->parking;
+	quorate_add_tree(&parking->written, database, root);
+	parking->savepoints = UINT_MAX;
+	for (struct parked *result = parking->first; result != NULL && parking->stepped == NULL; result = result->next) {
+		if (result->statement != NULL && !result->sources.is_opaque &&
+		    has(&result->sources.trees, (struct tree){ database, root })) {
+			quorate_finish_amid(client, result);
+		}
 	}
 }
 
-static enum effect effect_of_pragma(const char *name, const char *value)
+void quorate_note_read(void)
+{
+	if (quorate_running != NULL && quorate_running->parking.stepped == NULL) {
+		quorate_running->parking.borrows_snapshot = false;
+	}
+}
+
+/* SQLite ends all cursors when it rolls back a transaction that has changed the schema, or a part of one. */
+static bool sees_rollback(sqlite3 *db, const struct sources *sources, unsigned savepoint)
+{
+	return (sources->is_uncommitted && (savepoint <= sources->savepoints || sources->is_opaque)) ||
+	       (sources->has_database && quorate_has_changed_schema(db));
+}
+
+void quorate_before_rollback(sqlite3 *db)
+{
+	struct client *client = quorate_running;
+	/* Only beside a write does the end of a query commit nothing. */
+	if (client == NULL || client->db != db || client->parking.first == NULL || !sqlite3_stmt_busy(client->statement) ||
+	    sqlite3_stmt_readonly(client->statement)) {
+		return;
+	}
+	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
+		if (result->statement != NULL && sees_rollback(db, &result->sources, 0)) {
+			quorate_finish_amid(client, result);
+		}
+	}
+}
+
+int quorate_count_parked_readers(sqlite3 *db)
+{
+	const struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
+	int count = 0;
+	for (struct parked *result = client == NULL ? NULL : client->parking.first; result != NULL; result = result->next) {
+		count += result->statement != NULL && !result->sources.is_opaque && quorate_uses_database(result->statement);
+	}
+	return count;
+}
+
+static bool uses_attached_database(sqlite3 *db)
+{
+	for (int i = 2; sqlite3_db_name(db, i) != NULL; i++) {
+		if (sqlite3_txn_state(db, sqlite3_db_name(db, i)) != SQLITE_TXN_NONE) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static enum effect effect_of_pragma(sqlite3 *db, const char *name, const char *value)
 {
 	if (value == NULL ? !quorate_lists(ACTIVE_PRAGMAS, name) : quorate_lists(HARMLESS_ARGUMENT, name)) {
 		return READS;
 	}
-	return quorate_lists("case_sensitive_like encoding", name) ? CHANGES_ANYTHING : CHANGES_DATABASE;
+	if (quorate_lists("encoding", name)) {
+		return quorate_has_fixed_encoding(db) ? READS : CHANGES_ANYTHING;
+	}
+	if (quorate_lists("case_sensitive_like", name)) {
+		return CHANGES_ANYTHING;
+	}
+	return quorate_lists("delete_database", name) ? CHANGES_DATABASE : DEFINES;
 }
 
-static enum effect effect_of(int action, const char *first, const char *second)
+static enum effect effect_of(sqlite3 *db, int action, const char *first, const char *second)
 {
 	switch (action) {
 	case SQLITE_SELECT:
@@ -85,7 +166,7 @@ static enum effect effect_of(int action, const char *first, const char *second)
 	case SQLITE_RECURSIVE:
 		return READS;
 	case SQLITE_FUNCTION:
-		return quorate_lists("optimize", second) ? WRITES_ROWS : READS;
+		return quorate_lists("optimize", second) ? DISTURBS_MODULES : READS;
 	case SQLITE_TRANSACTION:
 	case SQLITE_SAVEPOINT:
 		return strcmp(first, "ROLLBACK") == 0 ? UNDOES : KEEPS_WRITES;
@@ -94,9 +175,18 @@ static enum effect effect_of(int action, const char *first, const char *second)
 	case SQLITE_DELETE:
 		return WRITES_ROWS;
 	case SQLITE_PRAGMA:
-		return effect_of_pragma(first, second);
+		return effect_of_pragma(db, first, second);
+	case SQLITE_DETACH:
+		return uses_attached_database(db) ? CHANGES_DATABASE : DEFINES;
+	case SQLITE_ALTER_TABLE:
+	case SQLITE_DROP_INDEX:
+	case SQLITE_DROP_TABLE:
+	case SQLITE_DROP_TEMP_INDEX:
+	case SQLITE_DROP_TEMP_TABLE:
+	case SQLITE_DROP_VTABLE:
+		return DISTURBS_MODULES;
 	default:
-		return CHANGES_DATABASE;
+		return DEFINES;
 	}
 }
 
@@ -107,10 +197,12 @@ static void add_effect(struct survey *survey, enum effect effect)
 
 int quorate_survey(struct survey *survey, int action, const char *first, const char *second)
 {
-	add_effect(survey, effect_of(action, first, second));
+	add_effect(survey, effect_of(survey->db, action, first, second));
 	survey->is_pragma |= action == SQLITE_PRAGMA && !survey->has_action;
 	survey->has_action = true;
-	survey->begins |= IN(action, SQLITE_TRANSACTION, SQLITE_SAVEPOINT) && strcmp(first, "BEGIN") == 0;
+	if (action == SQLITE_SAVEPOINT) {
+		survey->savepoint = quorate_savepoint_depth(survey->db, second);
+	}
 	survey->is_recursive |= action == SQLITE_RECURSIVE;
 	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types rtreecheck", second);
 	/* A pragma takes effect when it is prepared. */
@@ -123,9 +215,17 @@ void quorate_note_module(const char *name)
 	if (survey == NULL) {
 		return;
 	}
+	if (name == NULL || quorate_lists(STORED_MODULES, name)) {
+		survey->has_module = true;
+		return;
+	}
+	if (quorate_lists(SCHEMA_MODULES, name)) {
+		survey->lists_schema = true;
+		return;
+	}
 	survey->is_opaque |= !quorate_lists(PURE_MODULES, name);
 	if (sqlite3_strnicmp(name, "pragma_", strlen("pragma_")) == 0) {
-		add_effect(survey, effect_of_pragma(name + strlen("pragma_"), NULL));
+		add_effect(survey, effect_of_pragma(survey->db, name + strlen("pragma_"), NULL));
 	}
 }
 
@@ -133,7 +233,7 @@ void quorate_note_module(const char *name)
 static sqlite3_stmt *prepare_again(struct client *client, sqlite3_stmt *statement, struct survey *survey)
 {
 	sqlite3_stmt *copy = NULL;
-	*survey = (struct survey){ 0 };
+	*survey = (struct survey){ .db = client->db };
 	client->parking.survey = survey;
 	if (sqlite3_prepare_v2(client->db, sqlite3_sql(statement), -1, &copy, NULL) != SQLITE_OK) {
 		quorate_forget_refusal(client);
@@ -142,8 +242,10 @@ static sqlite3_stmt *prepare_again(struct client *client, sqlite3_stmt *statemen
 	if (copy != NULL) {
 		quorate_list_trees(copy, true, &survey->writes);
 	}
-	if (!survey->has_action || (copy == NULL && !survey->is_pragma)) {
+	if (copy == NULL && !survey->is_pragma) {
 		add_effect(survey, CHANGES_DATABASE);
+	} else if (!survey->has_action) {
+		add_effect(survey, DEFINES);
 	}
 	/* The authorizer does not learn of it. */
 	if (sqlite3_strnicmp(quorate_skip_blanks(sqlite3_sql(statement)), "VACUUM", strlen("VACUUM")) == 0) {
@@ -159,9 +261,15 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 	sqlite3 *db = client->db;
 	const struct trees *written = &client->parking.written;
 	quorate_list_trees(query, false, &sources->trees);
-	sources->is_opaque = survey.is_opaque;
+	/* A module may have writes in its memory, which it stores at any later statement. */
+	survey.is_opaque |= survey.has_module && (sources->trees.count > MOST_TREES || quorate_has_written_virtual_table(db));
+	/* The program of EXPLAIN points into the schema. */
+	sources->is_opaque = survey.is_opaque || sqlite3_stmt_isexplain(query);
+	sources->has_module = survey.has_module;
+	sources->lists_schema = survey.lists_schema;
+	sources->savepoints = client->parking.savepoints;
 	sources->is_recursive = survey.is_recursive;
-	sources->has_database = survey.is_opaque || sqlite3_stmt_isexplain(query) || quorate_uses_database(query);
+	sources->has_database = sources->is_opaque || survey.lists_schema || quorate_uses_database(query);
 	bool has_seen_writes =
 		survey.is_opaque ? written->count > 0 || quorate_has_written_virtual_table(db) : overlap(written, &sources->trees);
 	sources->is_uncommitted = sources->has_database && sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE &&
@@ -169,18 +277,23 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 	return copy;
 }
 
-/* `writes` is needed only for WRITES_ROWS. */
-static bool is_harmless(enum effect effect, const struct trees *writes, const struct sources *sources)
+static bool is_harmless(const struct survey *survey, const struct sources *sources)
 {
-	switch (effect) {
+	bool spares_rows = !sources->is_opaque && !overlap(&survey->writes, &sources->trees);
+	switch (survey->effect) {
 	case READS:
 		return true;
 	case KEEPS_WRITES:
 		return !(sources->is_uncommitted && sources->is_opaque);
 	case UNDOES:
-		return !sources->is_uncommitted;
+		return !sees_rollback(survey->db, sources, survey->savepoint);
 	case WRITES_ROWS:
-		return !sources->is_uncommitted && !sources->is_opaque && !overlap(writes, &sources->trees);
+		return spares_rows;
+	case DEFINES:
+		return spares_rows && !sources->lists_schema;
+	case DISTURBS_MODULES:
+		return spares_rows && !sources->lists_schema && !sources->has_module &&
+		       !(sources->has_database && survey->writes.count > MOST_TREES);
 	case CHANGES_DATABASE:
 		return !sources->has_database;
 	default:
@@ -188,18 +301,23 @@ static bool is_harmless(enum effect effect, const struct trees *writes, const st
 	}
 }
 
-static struct parked *first_in_way(const struct client *client, enum effect effect, const struct trees *writes)
+static struct parked *first_in_way(const struct client *client, const struct survey *survey)
 {
 	struct parked *result = client->parking.first;
-	while (result != NULL && (result->statement == NULL || is_harmless(effect, writes, &result->sources))) {
+	while (result != NULL && (result->statement == NULL || is_harmless(survey, &result->sources))) {
 		result = result->next;
 	}
 	return result;
 }
 
-static bool finish_for(struct client *client, enum effect effect, const struct trees *writes)
+static bool has_any_in_way(const struct client *client, enum effect effect)
 {
-	for (struct parked *result; (result = first_in_way(client, effect, writes)) != NULL;) {
+	return first_in_way(client, &(struct survey){ .db = client->db, .effect = effect }) != NULL;
+}
+
+static bool finish_for(struct client *client, const struct survey *survey)
+{
+	for (struct parked *result; (result = first_in_way(client, survey)) != NULL;) {
 		if (!quorate_finish_result(client, result)) {
 			return false;
 		}
@@ -209,13 +327,13 @@ static bool finish_for(struct client *client, enum effect effect, const struct t
 
 bool quorate_finish_results(struct client *client, enum effect effect)
 {
-	return finish_for(client, effect, NULL);
+	return finish_for(client, &(struct survey){ .db = client->db, .effect = effect });
 }
 
 bool quorate_defers_pragma(struct client *client, const char *name, const char *value)
 {
-	enum effect effect = client->parking.first == NULL ? READS : effect_of_pragma(name, value);
-	bool defers = first_in_way(client, effect, NULL) != NULL;
+	enum effect effect = client->parking.first == NULL ? READS : effect_of_pragma(client->db, name, value);
+	bool defers = has_any_in_way(client, effect);
 	if (defers) {
 		client->parking.deferred = effect;
 	}
@@ -224,7 +342,7 @@ bool quorate_defers_pragma(struct client *client, const char *name, const char *
 
 bool quorate_has_parked_snapshot(const struct client *client)
 {
-	return client->parking.first != NULL && sqlite3_get_autocommit(client->db) &&
+	return client->parking.first != NULL && (sqlite3_get_autocommit(client->db) || client->parking.borrows_snapshot) &&
 	       sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ;
 }
 
@@ -259,7 +377,7 @@ bool quorate_renew_snapshot(struct client *client)
 
 static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
 {
-	if (first_in_way(client, CHANGES_ANYTHING, NULL) == NULL || sqlite3_stmt_isexplain(statement)) {
+	if (!has_any_in_way(client, CHANGES_ANYTHING) || sqlite3_stmt_isexplain(statement)) {
 		return true;
 	}
 	uint64_t text = hash(sqlite3_sql(statement)), *harmless = &client->parking.harmless[text % REMEMBERED_TEXTS];
@@ -268,34 +386,42 @@ static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
 	}
 	struct survey survey;
 	sqlite3_finalize(prepare_again(client, statement, &survey));
-	/* A deferred transaction would keep the snapshot to its end, and could not write after the commit of another. */
-	if (survey.begins && sqlite3_stmt_readonly(statement) && quorate_has_parked_snapshot(client)) {
-		add_effect(&survey, CHANGES_DATABASE);
-	}
-	if (!finish_for(client, survey.effect, &survey.writes)) {
+	if (!finish_for(client, &survey)) {
 		return false;
 	}
-	if (!survey.begins) {
+	if (survey.effect >= DEFINES) {
+		memset(client->parking.harmless, 0, sizeof client->parking.harmless);
+	} else if (survey.effect != UNDOES) {
 		*harmless = text;
 	}
 	return true;
 }
 
-bool quorate_make_way(struct client *client, sqlite3_stmt *statement)
+/* Notes which writes and savepoints the earlier statements have left. */
+static void follow_transaction(struct client *client)
 {
 	struct parking *parking = &client->parking;
 	bool is_outside = sqlite3_get_autocommit(client->db);
-	if (is_outside) {
-		parking->written.count = 0;
-		for (struct parked *result = parking->first; result != NULL; result = result->next) {
-			result->sources.is_uncommitted = false;
-		}
+	unsigned depth = quorate_savepoint_depth(client->db, NULL);
+	parking->written.count = is_outside ? 0 : parking->written.count;
+	parking->savepoints = depth < parking->savepoints ? depth : parking->savepoints;
+	for (struct parked *result = parking->first; result != NULL; result = result->next) {
+		struct sources *sources = &result->sources;
+		sources->is_uncommitted &= !is_outside;
+		sources->savepoints = depth < sources->savepoints ? depth : sources->savepoints;
 	}
+}
+
+bool quorate_make_way(struct client *client, sqlite3_stmt *statement)
+{
+	struct parking *parking = &client->parking;
+	follow_transaction(client);
 	if (parking->first != NULL && !(quorate_renew_snapshot(client) && avoid_conflicts(client, statement))) {
 		return false;
 	}
-	if (is_outside && !quorate_has_parked_snapshot(client)) {
-		parking->seen = parking->latest;
+	if (sqlite3_get_autocommit(client->db) || parking->borrows_snapshot) {
+		parking->borrows_snapshot = quorate_has_parked_snapshot(client);
+		parking->seen = parking->borrows_snapshot ? parking->seen : parking->latest;
 	}
 	return true;
 }

@@ -40,6 +40,9 @@ static void end_statement(struct client *client, struct parked *result, int code
 	if (result->statement != NULL) {
 		sqlite3_finalize(result->statement);
 		result->statement = NULL;
+		if (client->parking.borrows_snapshot) {
+			quorate_release_snapshot(client->db);
+		}
 		client->parking.request_bytes -= size_of(&result->request);
 		buffer__close(&result->request);
 	}
@@ -82,7 +85,7 @@ bool quorate_pauses(sqlite3_stmt *statement)
 	}
 	const struct stop *stop = &client->stop;
 	if (client->parking.is_finishing) {
-		return client->parking.has_paused = stop->is_asked;
+		return client->parking.has_paused = stop->is_asked && !client->parking.is_amid;
 	}
 	/* A PARK may be sent right behind a query, whose first message is then wanted whole. */
 	return client->parking.has_paused = stop->parks && !stop->is_asked && (stop->parts > 0 || client->report.resumed != NULL) &&
@@ -108,7 +111,7 @@ int quorate_park(struct client *client, struct exec *exec)
 	struct parked *result = parking->request_bytes < MOST_REQUEST_BYTES ? calloc(1, sizeof *result) : NULL;
 	sqlite3_stmt *copy = result == NULL ? NULL : quorate_copy_query(client, exec->stmt, &result->sources);
 	struct buffer fresh;
-	if (copy == NULL || buffer__init(&fresh) != 0) {
+	if (copy == NULL || !quorate_part_from_schema(exec->stmt) || buffer__init(&fresh) != 0) {
 		sqlite3_finalize(copy);
 		free(result);
 		return go_on_unparked(client, exec->stmt);
@@ -124,7 +127,7 @@ int quorate_park(struct client *client, struct exec *exec)
 	result->request = connection->read;
 	connection->read = fresh;
 	parking->request_bytes += size_of(&result->request);
-	sqlite3_rollback_hook(client->db, quorate_on_rollback, NULL);
+	sqlite3_rollback_hook(client->db, quorate_on_rollback, client->db);
 	result->id = client->report.parked = ++parking->last_id;
 	result->next = parking->first;
 	parking->first = result;
@@ -141,9 +144,12 @@ static bool step(struct client *client, struct parked *result, struct buffer *bu
 		return false;
 	}
 	quorate_clear_interrupt(client->db);
+	quorate_forget_expiry(result->statement);
 	sqlite3_stmt *current = client->statement;
 	client->statement = result->statement;
+	client->parking.stepped = result;
 	int code = quorate_encode_rows(result->statement, buffer);
+	client->parking.stepped = NULL;
 	client->statement = current;
 	if (code == SQLITE_DONE) {
 		end_statement(client, result, code, "");
@@ -205,7 +211,7 @@ bool quorate_finish_result(struct client *client, struct parked *result)
 	while (!stops && result->statement != NULL) {
 		spool_message(client, result, &rows);
 		quorate_look_after_rows(client);
-		stops = quorate_stops_between_rows(client) || quorate_must_abort(client);
+		stops = (!client->parking.is_amid && quorate_stops_between_rows(client)) || quorate_must_abort(client);
 	}
 	client->parking.is_finishing = client->parking.has_paused = false;
 	client->stop.parts = 0;
@@ -216,6 +222,37 @@ bool quorate_finish_result(struct client *client, struct parked *result)
 		return false;
 	}
 	return !stops;
+}
+
+void quorate_finish_amid(struct client *client, struct parked *result)
+{
+	/* The write may be making a message, or failing. */
+	struct parking *parking = &client->parking;
+	sqlite3_stmt *encoded = parking->encoded;
+	unsigned rows = parking->rows;
+	int denial = client->denial;
+	bool has_lost_row = client->has_lost_row, has_failed_collation = client->report.has_failed_collation;
+	bool has_struck = client->stop.has_struck, is_interrupted = sqlite3_is_interrupted(client->db);
+	char refusal[sizeof client->refusal];
+	memcpy(refusal, client->refusal, sizeof refusal);
+	quorate_forget_refusal(client);
+	client->stop.has_struck = client->report.has_failed_collation = false;
+
+	parking->is_amid = true;
+	is_interrupted |= !quorate_finish_result(client, result);
+	parking->is_amid = false;
+	result->is_undone = result->statement != NULL;
+
+	parking->encoded = encoded;
+	parking->rows = rows;
+	client->denial = denial;
+	client->has_lost_row = has_lost_row;
+	client->report.has_failed_collation = has_failed_collation;
+	client->stop.has_struck = has_struck;
+	memcpy(client->refusal, refusal, sizeof refusal);
+	if (is_interrupted) {
+		sqlite3_interrupt(client->db);
+	}
 }
 
 /* Puts the next message into the buffer, and reports whether there is one. */

@@ -21,15 +21,21 @@ struct trees {
 struct sources {
 	struct trees trees;
 	bool has_database;
-	/* It reads a virtual table, or a table that belongs to one, so its trees do not tell which writes it would see. */
+	/* It reads a table of FTS or R*Tree, whose module runs statements of its own. */
+	bool has_module;
+	/* It lists tables, columns or the like through a pragma. */
+	bool lists_schema;
+	/* Its trees do not tell which writes it would see. */
 	bool is_opaque;
 	/* The open transaction has changed one of them, or the schema. */
 	bool is_uncommitted;
+	/* At most so many of the savepoints are older than that change. */
+	unsigned savepoints;
 	bool is_recursive;
 };
 
 /* The most that a statement may do. Each is harmless to fewer results than the one before. */
-enum effect { READS, KEEPS_WRITES, UNDOES, WRITES_ROWS, CHANGES_DATABASE, CHANGES_ANYTHING };
+enum effect { READS, KEEPS_WRITES, UNDOES, WRITES_ROWS, DEFINES, DISTURBS_MODULES, CHANGES_DATABASE, CHANGES_ANYTHING };
 
 /* The rest of a result: its spool, and then the rows of its statement. */
 struct parked {
@@ -58,14 +64,19 @@ struct parking {
 	/* Of all requests. */
 	size_t request_bytes;
 	struct spools spools;
-	/* What the open transaction may have written. */
+	/* What the open transaction may have written, and how many of its savepoints are older than the last write, at most. */
 	struct trees written;
+	unsigned savepoints;
+	/* Whether that transaction began with the snapshot of parked results, and has yet to read. */
+	bool borrows_snapshot;
 	/* The statement that is making a message, whether it has paused in place of a row, and the rows of that message. */
 	sqlite3_stmt *encoded;
 	bool has_paused;
 	unsigned rows;
-	/* Whether a result is being finished for the sake of the current request. */
-	bool is_finishing;
+	/* The result whose statement is running, or NULL. */
+	const struct parked *stepped;
+	/* Whether a result is being finished for the sake of the current request, and whether amid its statement, which allows no pause. */
+	bool is_finishing, is_amid;
 	/* That of a pragma which the authorizer has refused because of open statements. */
 	enum effect deferred;
 	/* The entry of the database's last commit as the loop has last told it, and as it was before the connection took its snapshot. */
@@ -94,6 +105,8 @@ int quorate_park(struct client *client, struct exec *exec);
 int quorate_resume_rows(struct client *client, struct exec *exec);
 /* Runs a statement to its end, into its spool. Returns false if the current request has to fail. The result loses nothing by that. */
 bool quorate_finish_result(struct client *client, struct parked *result);
+/* The same from within a step of a write, for which no stop counts meanwhile. */
+void quorate_finish_amid(struct client *client, struct parked *result);
 /* Reports whether the request of the loop is a DROP_ROWS. Its answer is not sent. */
 bool quorate_is_dropping(struct gateway *gateway);
 void quorate_free_dropped(struct client *client);
@@ -105,9 +118,22 @@ void quorate_list_trees(sqlite3_stmt *statement, bool written, struct trees *tre
 bool quorate_uses_database(sqlite3_stmt *statement);
 bool quorate_has_changed_schema(sqlite3 *db);
 void quorate_clear_interrupt(sqlite3 *db);
-/* SQLite calls these: for that list; before it writes a tree; for each virtual or shadow table of a query that it prepares, with the name
- * of an eponymous one; and after its progress handler. If the last returns true, the step returns SQLITE_ROW without a row. */
+bool quorate_has_fixed_encoding(sqlite3 *db);
+/* Returns 1 for the oldest savepoint, and 0 for an unknown one. NULL stands for the newest. */
+unsigned quorate_savepoint_depth(sqlite3 *db, const char *name);
+/* Ends the reading of the main database, also within a transaction, unless a statement is open. */
+void quorate_release_snapshot(sqlite3 *db);
+/* These let a query outlive its schema. The first copies what it uses of that, and returns false without memory. */
+bool quorate_part_from_schema(sqlite3_stmt *statement);
+void quorate_forget_expiry(sqlite3_stmt *statement);
+/* SQLite calls these: when a statement begins to use the main database, before it rolls back a transaction, and before it drops a tree. */
+void quorate_note_read(void);
+void quorate_before_rollback(sqlite3 *db);
+int quorate_count_parked_readers(sqlite3 *db);
+/* And these: two for the list of trees; before it writes one; with the module of each virtual table of a query that it prepares, or NULL
+ * for a shadow table; and after its progress handler. If the last returns true, the step returns SQLITE_ROW without a row. */
 void quorate_add_tree(struct trees *trees, const void *database, unsigned root);
+void quorate_add_all_trees(struct trees *trees);
 void quorate_note_write(const void *database, unsigned root);
 void quorate_note_module(const char *name);
 bool quorate_pauses(sqlite3_stmt *statement);
@@ -115,8 +141,8 @@ bool quorate_pauses(sqlite3_stmt *statement);
 /* conflicts.c. The first prepares a query again, and notes what it reads. The second is the authorizer meanwhile. */
 sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, struct sources *sources);
 int quorate_survey(struct survey *survey, int action, const char *first, const char *second);
-/* These finish the results whose snapshot is outdated, also those to which a statement is not harmless, and those to which an effect other
- * than WRITES_ROWS is not. They return false if the current request has to fail. */
+/* These finish the results whose snapshot is outdated, also those to which a statement is not harmless, and those to which an effect
+ * without writes is not. They return false if the current request has to fail. */
 bool quorate_renew_snapshot(struct client *client);
 bool quorate_make_way(struct client *client, sqlite3_stmt *statement);
 bool quorate_finish_results(struct client *client, enum effect effect);

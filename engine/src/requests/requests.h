@@ -110,7 +110,7 @@ void quorate_memory_end(struct client *client);
 /* writes.c. The first rolls back a write that has returned a row. The others are SQLite's hooks. */
 void quorate_undo_write(sqlite3_stmt *statement);
 int quorate_on_commit(void *connection);
-void quorate_on_rollback(void *argument);
+void quorate_on_rollback(void *connection);
 
 /* engine/changes/loop.change adds this to SQLite. */
 bool quorate_has_written_virtual_table(sqlite3 *db);

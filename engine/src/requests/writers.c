@@ -134,7 +134,8 @@ static void set_expiry(struct client *client, uint64_t now)
 	struct writer *writer = &client->writer;
 	uint64_t of_node = writer->writers->db->config->busy_timeout;
 	/* The owner's commit would leave such a transaction with an old snapshot. SQLite does not let it wait either. */
-	bool has_read = sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ && !sqlite3_get_autocommit(client->db);
+	bool has_read = sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ && !sqlite3_get_autocommit(client->db) &&
+			!quorate_has_parked_snapshot(client);
 	writer->is_patient = !writer->has_limit && !has_read;
 	writer->expires_at = now + (writer->has_limit && !has_read && writer->limit > of_node ? writer->limit : of_node);
 	/* Such a client could not tell which statement has failed, and would run the others again. */

@@ -97,10 +97,9 @@ int quorate_on_commit(void *connection)
 }
 
 /* SQLite also calls this while it closes the connection, after it has freed the client. */
-void quorate_on_rollback(void *argument)
+void quorate_on_rollback(void *connection)
 {
-	(void)argument;
-	struct client *client = quorate_running;
+	struct client *client = sqlite3_get_clientdata(connection, CLIENT_DATA);
 	if (client == NULL) {
 		return;
 	}
