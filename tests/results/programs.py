@@ -60,6 +60,9 @@ QUERIES = [
     "SELECT n, {wide} FROM draft JOIN item USING (n) ORDER BY n",
     "SELECT n, {wide} FROM draft",
     "SELECT rowid, name, {wide} FROM search WHERE search MATCH 'item'",
+    "SELECT rowid, name, {wide} FROM older WHERE older MATCH 'item'",
+    "SELECT n, (SELECT count(*) FROM pragma_table_info(iif(n % 2, 'spare', 'log'))), {wide} FROM item",
+    "SELECT n, (SELECT count(*) FROM sqlite_schema WHERE rootpage < n), {wide} FROM item",
     "SELECT id, c0, {wide} FROM search_content",
     "SELECT n, value, {wide} FROM item, json_each(json_array(price))",
     ENDLESS + " SELECT n, 'A' || n LIKE 'a%', {wide} FROM c LIMIT 300",
@@ -75,6 +78,8 @@ PRELUDES = [
     ["SAVEPOINT s", "CREATE TABLE IF NOT EXISTS fresh (n)"],
     *[["BEGIN", "SAVEPOINT s", REPRICE, "UPDATE draft SET n = n + 1", "INSERT INTO search VALUES ('item')"]] * 3,
 ]
+# Most results stay open beside these, which change what the next statement does to them.
+INTERLUDES = [["SAVEPOINT s"], ["SAVEPOINT s", "CREATE TABLE IF NOT EXISTS later (n)"], ["SAVEPOINT s", "DELETE FROM spare"]]
 OTHERS = ["INSERT INTO log VALUES (2)", REPRICE, "CREATE INDEX IF NOT EXISTS by_log ON log (n)", "ALTER TABLE log ADD more"]
 STATEMENTS = f"""
 SELECT count(*), sum(price) FROM item
@@ -211,6 +216,8 @@ def scene(number: int, chance: random.Random) -> Iterator[Step]:
         if chance.random() < 0.5:
             yield Step("run", f"CREATE TABLE new{number} (n)", "other")
             yield Step("run", f"SELECT * FROM new{number}")
+    if chance.random() < 0.3:
+        yield from map(statement, chance.choice(INTERLUDES))
     yield from action
     yield STATE
     if chance.random() < 0.3:
