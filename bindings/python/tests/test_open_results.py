@@ -206,6 +206,7 @@ def run(db: quorate.Connection, texts: str) -> None:
         ("", "large", f"CREATE TEMP TABLE draft (n); {SEARCH}; ANALYZE; REINDEX; PRAGMA optimize"),
         ("", "large", "PRAGMA foreign_keys = 1; PRAGMA user_version = 2; PRAGMA synchronous = 1; PRAGMA encoding = utf8"),
         ("ATTACH ':memory:' AS side", "large", "DETACH side; ATTACH ':memory:' AS side"),
+        ("", "large", "BEGIN; CREATE TABLE made (n); SAVEPOINT s; DROP TABLE log; ROLLBACK TO s; ROLLBACK"),
         (SEARCH, "large", "DROP TABLE other; DROP TABLE search"),
         ("BEGIN; INSERT INTO large VALUES (0)", "large", "INSERT INTO log VALUES (1); COMMIT"),
         ("BEGIN; INSERT INTO large VALUES (0)", "large", "SAVEPOINT s; INSERT INTO log VALUES (1); ROLLBACK TO s"),
@@ -221,6 +222,18 @@ def test_an_endless_result_over_a_table_goes_on(db: quorate.Connection, before: 
     run(db, texts)
     assert open_on_node(db) > 0
     assert numbers(cursor.fetchmany(ROWS)) == list(range(1, ROWS + 1))
+
+
+@pytest.mark.parametrize("sql", ["ALTER TABLE log ADD more DEFAULT 0 CHECK (more)", "INSERT INTO other VALUES (?)"])
+def test_a_result_stays_open_beside_a_statement_that_fails(db: quorate.Connection, sql: str) -> None:
+    for n in range(3):
+        db.execute("INSERT INTO other VALUES (?)", [n])
+    run(db, "INSERT INTO log VALUES (1)")
+    cursor = db.execute(LARGE)
+    run(db, "DROP TABLE other")
+    with pytest.raises(quorate.DatabaseError, match=r"CHECK|no such table"):
+        db.execute(sql, [1] * sql.count("?"))
+    assert (open_on_node(db), numbers(cursor)) == (1, list(range(1, ROWS + 1)))
 
 
 @pytest.mark.parametrize("end", ["", "fetchall", "close"])
@@ -252,7 +265,7 @@ def test_the_first_write_of_a_transaction_waits_for_the_lock(db: quorate.Connect
     ("before", "texts"),
     [
         ("", "BEGIN; CREATE TABLE made (n); ROLLBACK"),
-        ("", "SAVEPOINT s; DROP TABLE log; ROLLBACK TO s"),
+        ("BEGIN; SAVEPOINT s; CREATE TEMP TABLE large AS SELECT -n AS n FROM large", "ROLLBACK TO s"),
         ("CREATE TABLE one (n NOT NULL)", "BEGIN; CREATE TABLE made (n); INSERT OR ROLLBACK INTO one VALUES (NULL) RETURNING n"),
         ("SAVEPOINT s; UPDATE large SET n = -n", "SAVEPOINT s; ROLLBACK TO s; RELEASE s; ROLLBACK TO s"),
         ("PRAGMA auto_vacuum = 1; VACUUM; DROP TABLE log", "DROP TABLE other"),
@@ -306,6 +319,21 @@ def test_a_function_that_is_stopped_ends_no_other_result(db: quorate.Connection)
     cursor = db.execute(LARGE)
     db.execute(f"{ENDLESS} SELECT zeroblob(9000) FROM c WHERE n < 3 OR hex(zeroblob(9000)) || n LIKE '%x%'").close()
     assert numbers(cursor) == list(range(1, ROWS + 1))
+
+
+def test_a_result_keeps_the_counts_of_its_beginning(db: quorate.Connection) -> None:
+    cursor = db.execute("SELECT last_insert_rowid(), changes(), zeroblob(100000) FROM large")
+    db.execute("INSERT INTO log (rowid) VALUES (77)")
+    assert {row[:2] for row in cursor} == {(ROWS, ROWS)}
+    assert db.execute("SELECT last_insert_rowid(), changes()").fetchall() == [(77, 1)]
+
+
+@pytest.mark.parametrize("count", [ROWS, ROWS + 1])
+def test_rows_that_are_made_do_not_wait_for_a_slow_one(db: quorate.Connection, count: int) -> None:
+    cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c WHERE n <= {count}")
+    db.execute("SELECT 1")
+    assert numbers(islice(cursor, count)) == list(range(1, count + 1))
+    assert open_on_node(db) == 1
 
 
 def test_a_query_pauses_between_two_rows(db: quorate.Connection) -> None:

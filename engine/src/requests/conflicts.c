@@ -102,14 +102,14 @@ void quorate_note_read(void)
 	}
 }
 
-/* SQLite ends all cursors when it rolls back a transaction that has changed the schema, or a part of one. */
 static bool sees_rollback(sqlite3 *db, const struct sources *sources, unsigned savepoint)
 {
+	bool needs_schema = sources->is_opaque || sources->has_module || sources->lists_schema;
 	return (sources->is_uncommitted && (savepoint <= sources->savepoints || sources->is_opaque)) ||
-	       (sources->has_database && quorate_has_changed_schema(db));
+	       (needs_schema && quorate_has_changed_schema(db));
 }
 
-void quorate_before_rollback(sqlite3 *db)
+void quorate_before_rollback(sqlite3 *db, bool is_nested)
 {
 	struct client *client = quorate_running;
 	/* Only beside a write does the end of a query commit nothing. */
@@ -118,7 +118,9 @@ void quorate_before_rollback(sqlite3 *db)
 		return;
 	}
 	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
-		if (result->statement != NULL && sees_rollback(db, &result->sources, 0)) {
+		/* A statement that fails within another one then ends all cursors. */
+		bool may_be_ended = is_nested && result->sources.has_database && quorate_has_changed_schema(db);
+		if (result->statement != NULL && (may_be_ended || sees_rollback(db, &result->sources, 0))) {
 			quorate_finish_amid(client, result);
 		}
 	}
@@ -154,6 +156,10 @@ static enum effect effect_of_pragma(sqlite3 *db, const char *name, const char *v
 	}
 	if (quorate_lists("case_sensitive_like", name)) {
 		return CHANGES_ANYTHING;
+	}
+	/* With a schema that is read anew, a module's own statements would reach another instance of its table. */
+	if (quorate_lists("schema_version writable_schema", name)) {
+		return DISTURBS_MODULES;
 	}
 	return quorate_lists("delete_database", name) ? CHANGES_DATABASE : DEFINES;
 }
@@ -389,9 +395,9 @@ static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
 	if (!finish_for(client, &survey)) {
 		return false;
 	}
-	if (survey.effect >= DEFINES) {
+	if (survey.effect >= DEFINES || survey.effect == UNDOES) {
 		memset(client->parking.harmless, 0, sizeof client->parking.harmless);
-	} else if (survey.effect != UNDOES) {
+	} else {
 		*harmless = text;
 	}
 	return true;

@@ -18,7 +18,7 @@
 #define MOST_RECURSIVE_MIB 512
 #define DATABASE_COPIES 16
 #define LEAST_ROW_BYTES 64
-/* The milliseconds after which a RESUME of a part ends with its next message. Its client waits for all of them. */
+/* The milliseconds after which a RESUME of a part ends, once it has a row. Its client waits for all of them. */
 #define WINDOW_TIME 100
 /* The bytes of the requests of a connection's parked statements, each of which has a page at least. */
 #define MOST_REQUEST_BYTES (32 << 20)
@@ -87,9 +87,12 @@ bool quorate_pauses(sqlite3_stmt *statement)
 	if (client->parking.is_finishing) {
 		return client->parking.has_paused = stop->is_asked && !client->parking.is_amid;
 	}
+	const struct report *report = &client->report;
+	bool is_late = report->resumed != NULL && (stop->parts > 0 || client->parking.rows > 0) && quorate_now() >= report->window_end;
 	/* A PARK may be sent right behind a query, whose first message is then wanted whole. */
-	return client->parking.has_paused = stop->parks && !stop->is_asked && (stop->parts > 0 || client->report.resumed != NULL) &&
-					    !client->report.cannot_park && sqlite3_stmt_readonly(statement);
+	bool parks = stop->parks && (stop->parts > 0 || report->resumed != NULL);
+	return client->parking.has_paused =
+		       (is_late || parks) && !stop->is_asked && !report->cannot_park && sqlite3_stmt_readonly(statement);
 }
 
 /* Only the last message of an answer may be without rows. */
@@ -124,6 +127,8 @@ int quorate_park(struct client *client, struct exec *exec)
 	}
 	result->statement = exec->stmt;
 	exec->stmt = client->statement = copy;
+	result->row_id = sqlite3_last_insert_rowid(client->db);
+	result->changes = sqlite3_changes64(client->db);
 	result->request = connection->read;
 	connection->read = fresh;
 	parking->request_bytes += size_of(&result->request);
@@ -133,6 +138,15 @@ int quorate_park(struct client *client, struct exec *exec)
 	parking->first = result;
 	memset(parking->harmless, 0, sizeof parking->harmless);
 	return SQLITE_DONE;
+}
+
+static void swap_counts(sqlite3 *db, struct parked *result)
+{
+	sqlite3_int64 row_id = sqlite3_last_insert_rowid(db), changes = sqlite3_changes64(db);
+	sqlite3_set_last_insert_rowid(db, result->row_id);
+	quorate_set_changes(db, result->changes);
+	result->row_id = row_id;
+	result->changes = changes;
 }
 
 /* Has the statement make one message, and reports whether it has. Its error is not that of the current request. */
@@ -148,7 +162,9 @@ static bool step(struct client *client, struct parked *result, struct buffer *bu
 	sqlite3_stmt *current = client->statement;
 	client->statement = result->statement;
 	client->parking.stepped = result;
+	swap_counts(client->db, result);
 	int code = quorate_encode_rows(result->statement, buffer);
+	swap_counts(client->db, result);
 	client->parking.stepped = NULL;
 	client->statement = current;
 	if (code == SQLITE_DONE) {

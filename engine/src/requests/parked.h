@@ -50,6 +50,8 @@ struct parked {
 	/* Its parameters point into this. */
 	struct buffer request;
 	struct sources sources;
+	/* What last_insert_rowid() and changes() give in its rows. */
+	sqlite3_int64 row_id, changes;
 	/* SQLite has rolled back what it reads, after an error that no statement announces. */
 	bool is_undone;
 	/* It waits for a thread that frees it. */
@@ -126,9 +128,10 @@ void quorate_release_snapshot(sqlite3 *db);
 /* These let a query outlive its schema. The first copies what it uses of that, and returns false without memory. */
 bool quorate_part_from_schema(sqlite3_stmt *statement);
 void quorate_forget_expiry(sqlite3_stmt *statement);
-/* SQLite calls these: when a statement begins to use the main database, before it rolls back a transaction, and before it drops a tree. */
+/* SQLite calls these: when a statement begins to use the main database, before it rolls back a transaction, and before it drops a tree or
+ * ends cursors. */
 void quorate_note_read(void);
-void quorate_before_rollback(sqlite3 *db);
+void quorate_before_rollback(sqlite3 *db, bool is_nested);
 int quorate_count_parked_readers(sqlite3 *db);
 /* And these: two for the list of trees; before it writes one; with the module of each virtual table of a query that it prepares, or NULL
  * for a shadow table; and after its progress handler. If the last returns true, the step returns SQLITE_ROW without a row. */
