@@ -162,6 +162,19 @@ def test_no_statement_is_stale_beside_an_endless_result(db: quorate.Connection, 
             assert row[0] == n
 
 
+@pytest.mark.parametrize(("before", "after"), [("SELECT 1", ""), ("BEGIN; SELECT 1", "ROLLBACK")])
+def test_an_endless_result_is_read_on_after_the_commit_of_another(
+    db: quorate.Connection, dqlite: str, before: str, after: str
+) -> None:
+    # It searches for ever behind its last row, so it cannot be finished.
+    cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c CROSS JOIN large USING (n)")
+    run(db, before)
+    with quorate.connect(dqlite, autocommit=True) as other:
+        other.execute("DELETE FROM large")
+    run(db, after)
+    assert numbers(islice(cursor, ROWS)) == list(range(1, ROWS + 1))
+
+
 def test_writes_go_on_after_a_checkpoint(db: quorate.Connection) -> None:
     cursor = db.execute(LARGE)
     # The node forces one after 2,000 pages.

@@ -370,7 +370,19 @@ void quorate_restart_without_snapshot(struct client *client)
 	client->parking.restarts = true;
 }
 
-bool quorate_renew_snapshot(struct client *client)
+static bool may_use_snapshot(const char *sql)
+{
+	static const char *const verbs[] = { "COMMIT", "END", "RELEASE", "ROLLBACK", "SAVEPOINT" };
+	sql = quorate_skip_blanks(sql);
+	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
+		if (sqlite3_strnicmp(sql, verbs[i], (int)strlen(verbs[i])) == 0) {
+			return false;
+		}
+	}
+	return *sql != '\0';
+}
+
+bool quorate_renew_snapshot(struct client *client, const char *sql)
 {
 	struct parking *parking = &client->parking;
 	if (parking->first == NULL) {
@@ -378,7 +390,8 @@ bool quorate_renew_snapshot(struct client *client)
 	}
 	quorate_clear_interrupt(client->db);
 	quorate_free_dropped(client);
-	return parking->seen == parking->latest || !quorate_has_parked_snapshot(client) || quorate_finish_results(client, CHANGES_DATABASE);
+	return parking->seen == parking->latest || !quorate_has_parked_snapshot(client) || !may_use_snapshot(sql) ||
+	       quorate_finish_results(client, CHANGES_DATABASE);
 }
 
 static bool avoid_conflicts(struct client *client, sqlite3_stmt *statement)
@@ -422,7 +435,7 @@ bool quorate_make_way(struct client *client, sqlite3_stmt *statement)
 {
 	struct parking *parking = &client->parking;
 	follow_transaction(client);
-	if (parking->first != NULL && !(quorate_renew_snapshot(client) && avoid_conflicts(client, statement))) {
+	if (parking->first != NULL && !(quorate_renew_snapshot(client, sqlite3_sql(statement)) && avoid_conflicts(client, statement))) {
 		return false;
 	}
 	if (sqlite3_get_autocommit(client->db) || parking->borrows_snapshot) {

@@ -146,7 +146,7 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 int quorate_survey(struct survey *survey, int action, const char *first, const char *second);
 /* These finish the results whose snapshot is outdated, also those to which a statement is not harmless, and those to which an effect
  * without writes is not. They return false if the current request has to fail. */
-bool quorate_renew_snapshot(struct client *client);
+bool quorate_renew_snapshot(struct client *client, const char *sql);
 bool quorate_make_way(struct client *client, sqlite3_stmt *statement);
 bool quorate_finish_results(struct client *client, enum effect effect);
 /* Reports whether a pragma may be prepared only after results are finished for `deferred`. */

@@ -48,7 +48,7 @@ static int prepare(struct exec *request, struct client *client)
 static int prepare_on_thread(struct raft_io_async_work *work)
 {
 	struct client *client = quorate_running;
-	if (client == NULL || client->parking.first == NULL) {
+	if (client == NULL || client->parking.first == NULL || client->report.resumed != NULL) {
 		return prepare(work->data, client);
 	}
 	if (quorate_is_dropping(client->gateway)) {
@@ -56,7 +56,8 @@ static int prepare_on_thread(struct raft_io_async_work *work)
 		return SQLITE_OK;
 	}
 	client->parking.deferred = READS;
-	int code = quorate_renew_snapshot(client) ? prepare(work->data, client) : SQLITE_INTERRUPT;
+	const struct exec *request = work->data;
+	int code = quorate_renew_snapshot(client, request->sql) ? prepare(work->data, client) : SQLITE_INTERRUPT;
 	if (code == SQLITE_OK || client->parking.deferred == READS) {
 		return code;
 	}
