@@ -213,7 +213,11 @@ def run(db: quorate.Connection, texts: str) -> None:
     ("before", "table", "texts"),
     [
         ("", "large", "BEGIN; SELECT * FROM log; INSERT INTO log VALUES (1); COMMIT; SAVEPOINT s; DELETE FROM log; ROLLBACK"),
-        ("", "large", "CREATE TABLE made AS SELECT 1; CREATE INDEX by_n ON log (n); CREATE VIEW seen AS SELECT 1; DROP VIEW seen"),
+        (
+            "",
+            "large",
+            "CREATE TABLE made AS SELECT 1; CREATE INDEX by_n ON log (n); CREATE VIEW seen AS SELECT 1; DROP VIEW seen",
+        ),
         ("", "large", "CREATE TABLE IF NOT EXISTS large (n); DROP TABLE IF EXISTS missing"),
         ("", "large", "BEGIN; ALTER TABLE log ADD more; ALTER TABLE log RENAME TO renamed; DELETE FROM other; COMMIT"),
         ("", "large", f"CREATE TEMP TABLE draft (n); {SEARCH}; ANALYZE; REINDEX; PRAGMA optimize"),
@@ -251,7 +255,9 @@ def test_a_result_stays_open_beside_a_statement_that_fails(db: quorate.Connectio
 
 @pytest.mark.parametrize("end", ["", "fetchall", "close"])
 @pytest.mark.parametrize("has_read", [False, True])
-def test_a_transaction_has_the_snapshot_of_its_first_read(db: quorate.Connection, dqlite: str, end: str, has_read: bool) -> None:
+def test_a_transaction_has_the_snapshot_of_its_first_read(
+    db: quorate.Connection, dqlite: str, end: str, has_read: bool
+) -> None:
     cursor = db.execute(LARGE)
     run(db, "BEGIN; SELECT * FROM log" if has_read else "BEGIN; SELECT 1")
     if end:
@@ -279,7 +285,10 @@ def test_the_first_write_of_a_transaction_waits_for_the_lock(db: quorate.Connect
     [
         ("", "BEGIN; CREATE TABLE made (n); ROLLBACK"),
         ("BEGIN; SAVEPOINT s; CREATE TEMP TABLE large AS SELECT -n AS n FROM large", "ROLLBACK TO s"),
-        ("CREATE TABLE one (n NOT NULL)", "BEGIN; CREATE TABLE made (n); INSERT OR ROLLBACK INTO one VALUES (NULL) RETURNING n"),
+        (
+            "CREATE TABLE one (n NOT NULL)",
+            "BEGIN; CREATE TABLE made (n); INSERT OR ROLLBACK INTO one VALUES (NULL) RETURNING n",
+        ),
         ("SAVEPOINT s; UPDATE large SET n = -n", "SAVEPOINT s; ROLLBACK TO s; RELEASE s; ROLLBACK TO s"),
         ("PRAGMA auto_vacuum = 1; VACUUM; DROP TABLE log", "DROP TABLE other"),
     ],
