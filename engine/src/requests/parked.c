@@ -18,7 +18,7 @@
 #define MOST_RECURSIVE_MIB 512
 #define DATABASE_COPIES 16
 #define LEAST_ROW_BYTES 64
-/* The milliseconds after which a RESUME of a part ends with its next message. Its client waits for all of them. */
+/* The milliseconds after which a RESUME of a part ends, once it has a row. Its client waits for all of them. */
 #define WINDOW_TIME 100
 /* The bytes of the requests of a connection's parked statements, each of which has a page at least. */
 #define MOST_REQUEST_BYTES (32 << 20)
@@ -40,6 +40,9 @@ static void end_statement(struct client *client, struct parked *result, int code
 	if (result->statement != NULL) {
 		sqlite3_finalize(result->statement);
 		result->statement = NULL;
+		if (client->parking.borrows_snapshot) {
+			quorate_release_snapshot(client->db);
+		}
 		client->parking.request_bytes -= size_of(&result->request);
 		buffer__close(&result->request);
 	}
@@ -82,11 +85,14 @@ bool quorate_pauses(sqlite3_stmt *statement)
 	}
 	const struct stop *stop = &client->stop;
 	if (client->parking.is_finishing) {
-		return client->parking.has_paused = stop->is_asked;
+		return client->parking.has_paused = stop->is_asked && !client->parking.is_amid;
 	}
+	const struct report *report = &client->report;
+	bool is_late = report->resumed != NULL && (stop->parts > 0 || client->parking.rows > 0) && quorate_now() >= report->window_end;
 	/* A PARK may be sent right behind a query, whose first message is then wanted whole. */
-	return client->parking.has_paused = stop->parks && !stop->is_asked && (stop->parts > 0 || client->report.resumed != NULL) &&
-					    !client->report.cannot_park && sqlite3_stmt_readonly(statement);
+	bool parks = stop->parks && (stop->parts > 0 || report->resumed != NULL);
+	return client->parking.has_paused =
+		       (is_late || parks) && !stop->is_asked && !report->cannot_park && sqlite3_stmt_readonly(statement);
 }
 
 /* Only the last message of an answer may be without rows. */
@@ -108,7 +114,7 @@ int quorate_park(struct client *client, struct exec *exec)
 	struct parked *result = parking->request_bytes < MOST_REQUEST_BYTES ? calloc(1, sizeof *result) : NULL;
 	sqlite3_stmt *copy = result == NULL ? NULL : quorate_copy_query(client, exec->stmt, &result->sources);
 	struct buffer fresh;
-	if (copy == NULL || buffer__init(&fresh) != 0) {
+	if (copy == NULL || !quorate_part_from_schema(exec->stmt) || buffer__init(&fresh) != 0) {
 		sqlite3_finalize(copy);
 		free(result);
 		return go_on_unparked(client, exec->stmt);
@@ -121,15 +127,26 @@ int quorate_park(struct client *client, struct exec *exec)
 	}
 	result->statement = exec->stmt;
 	exec->stmt = client->statement = copy;
+	result->row_id = sqlite3_last_insert_rowid(client->db);
+	result->changes = sqlite3_changes64(client->db);
 	result->request = connection->read;
 	connection->read = fresh;
 	parking->request_bytes += size_of(&result->request);
-	sqlite3_rollback_hook(client->db, quorate_on_rollback, NULL);
+	sqlite3_rollback_hook(client->db, quorate_on_rollback, client->db);
 	result->id = client->report.parked = ++parking->last_id;
 	result->next = parking->first;
 	parking->first = result;
 	memset(parking->harmless, 0, sizeof parking->harmless);
 	return SQLITE_DONE;
+}
+
+static void swap_counts(sqlite3 *db, struct parked *result)
+{
+	sqlite3_int64 row_id = sqlite3_last_insert_rowid(db), changes = sqlite3_changes64(db);
+	sqlite3_set_last_insert_rowid(db, result->row_id);
+	quorate_set_changes(db, result->changes);
+	result->row_id = row_id;
+	result->changes = changes;
 }
 
 /* Has the statement make one message, and reports whether it has. Its error is not that of the current request. */
@@ -141,9 +158,14 @@ static bool step(struct client *client, struct parked *result, struct buffer *bu
 		return false;
 	}
 	quorate_clear_interrupt(client->db);
+	quorate_forget_expiry(result->statement);
 	sqlite3_stmt *current = client->statement;
 	client->statement = result->statement;
+	client->parking.stepped = result;
+	swap_counts(client->db, result);
 	int code = quorate_encode_rows(result->statement, buffer);
+	swap_counts(client->db, result);
+	client->parking.stepped = NULL;
 	client->statement = current;
 	if (code == SQLITE_DONE) {
 		end_statement(client, result, code, "");
@@ -205,7 +227,7 @@ bool quorate_finish_result(struct client *client, struct parked *result)
 	while (!stops && result->statement != NULL) {
 		spool_message(client, result, &rows);
 		quorate_look_after_rows(client);
-		stops = quorate_stops_between_rows(client) || quorate_must_abort(client);
+		stops = (!client->parking.is_amid && quorate_stops_between_rows(client)) || quorate_must_abort(client);
 	}
 	client->parking.is_finishing = client->parking.has_paused = false;
 	client->stop.parts = 0;
@@ -216,6 +238,37 @@ bool quorate_finish_result(struct client *client, struct parked *result)
 		return false;
 	}
 	return !stops;
+}
+
+void quorate_finish_amid(struct client *client, struct parked *result)
+{
+	/* The write may be making a message, or failing. */
+	struct parking *parking = &client->parking;
+	sqlite3_stmt *encoded = parking->encoded;
+	unsigned rows = parking->rows;
+	int denial = client->denial;
+	bool has_lost_row = client->has_lost_row, has_failed_collation = client->report.has_failed_collation;
+	bool has_struck = client->stop.has_struck, is_interrupted = sqlite3_is_interrupted(client->db);
+	char refusal[sizeof client->refusal];
+	memcpy(refusal, client->refusal, sizeof refusal);
+	quorate_forget_refusal(client);
+	client->stop.has_struck = client->report.has_failed_collation = false;
+
+	parking->is_amid = true;
+	is_interrupted |= !quorate_finish_result(client, result);
+	parking->is_amid = false;
+	result->is_undone = result->statement != NULL;
+
+	parking->encoded = encoded;
+	parking->rows = rows;
+	client->denial = denial;
+	client->has_lost_row = has_lost_row;
+	client->report.has_failed_collation = has_failed_collation;
+	client->stop.has_struck = has_struck;
+	memcpy(client->refusal, refusal, sizeof refusal);
+	if (is_interrupted) {
+		sqlite3_interrupt(client->db);
+	}
 }
 
 /* Puts the next message into the buffer, and reports whether there is one. */
