@@ -3751,6 +3751,16 @@ quorate_outcome quorate_rows_outcome(const struct quorate_rows *rows);
 quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection *connection);
 
 /**
+ * Replaces the timeout of the query whose rows are being read on the connection by one that begins now, so that the
+ * time between your reads need not count. Also begins the grace period of the query's cancel handle anew. Never blocks.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_connection_renew_timeout(const struct quorate_connection *connection,
+                                                int64_t timeout_ms,
+                                                struct quorate_error **out_error);
+
+/**
  * Buffers rows in memory, until there are no more or another `max_bytes` bytes are buffered. They are then read as
  * usual, and the current row stays current. `out_ended` says whether the statement has completed, and so was
  * acknowledged.
@@ -4846,6 +4856,18 @@ quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask,
 quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel,
                                   uint32_t delay_ms,
                                   struct quorate_error **out_error);
+
+/**
+ * Puts off the `ask` callback of a handle from `quorate_cancel_new_interrupt` until `grace_ms` have passed since a
+ * function was last given the handle. A shorter call then ends before the application handles a signal, so that the
+ * handler can use its connection. `quorate_cancel_ask` is not put off. Use such a handle for one call at a time. Does
+ * nothing for a handle without that callback.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_cancel_set_grace(const struct quorate_cancel *cancel,
+                                        uint32_t grace_ms,
+                                        struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same object: firing one fires both.

@@ -186,6 +186,7 @@ static void use_cancel(void)
         void *token = one_in(2) ? new_token() : NULL;
         if (token) CHECK(WORKS(quorate_cancel_new_interrupt, answer_no, token, destroy_token, handle));
         else CHECK(WORKS(quorate_cancel_new, handle));
+        CHECK(WORKS(quorate_cancel_set_grace, *handle, (uint32_t)index));
         if (!token) must(S(MISUSE));
         CHECK(WORKS(quorate_cancel_ask, *handle, (uint32_t)index) == (token != NULL));
         all.cancels[index].group = ++all.groups % (sizeof all.fired / sizeof *all.fired);

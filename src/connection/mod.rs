@@ -236,6 +236,14 @@ impl Connection {
         self.cancel.lent = cancel.cloned();
     }
 
+    /// Replaces the deadline of the rows that are being read. With `None`, each read has its own timeout.
+    pub(crate) fn renew_reading(&mut self, deadline: Option<Deadline>) {
+        (self.deadline, self.reading) = (deadline, deadline);
+        if let Some(cancel) = &self.cancel.lent {
+            cancel.begin_grace();
+        }
+    }
+
     /// Removes the deadline and the cancel handle that the connection was checked out with.
     pub(crate) fn release_bounds(&mut self) {
         self.deadline = None;

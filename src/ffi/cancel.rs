@@ -58,6 +58,9 @@ pub(super) unsafe fn bounds<'a>(
     };
     // SAFETY: guaranteed by the caller.
     let cancel = unsafe { cancel.as_ref() }.map(|cancel| &cancel.handle);
+    if let Some(cancel) = cancel {
+        cancel.begin_grace();
+    }
     Ok(Bounds { deadline, cancel })
 }
 
@@ -119,6 +122,23 @@ pub unsafe extern "C" fn quorate_cancel_ask(
             ));
         }
         handle.ask_at(Deadline::after(Duration::from_millis(delay_ms.into())));
+        Ok(())
+    })
+}
+
+/// Puts off the `ask` callback of a handle from `quorate_cancel_new_interrupt` until `grace_ms` have passed since a
+/// function was last given the handle. A shorter call then ends before the application handles a signal, so that the
+/// handler can use its connection. `quorate_cancel_ask` is not put off. Use such a handle for one call at a time. Does
+/// nothing for a handle without that callback.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cancel_set_grace(
+    cancel: *const quorate_cancel,
+    grace_ms: u32,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let handle = &borrow(cancel, "cancel")?.handle;
+        handle.set_grace(Duration::from_millis(grace_ms.into()));
         Ok(())
     })
 }

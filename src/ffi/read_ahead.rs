@@ -5,7 +5,7 @@
 //! that such a failure is known early, or so that the connection is free for another statement.
 
 use std::ffi::c_char;
-use std::ptr::null_mut;
+use std::ptr::{null, null_mut};
 
 use crate::error::ErrorKind;
 use crate::ffi::boundary::{Out, answer, borrow, boundary, give};
@@ -36,6 +36,22 @@ pub unsafe extern "C" fn quorate_connection_rows_outcome(
 ) -> quorate_outcome {
     answer(quorate_outcome::Unknown, || {
         Some(connection.as_ref()?.enter().ok()?.rows_outcome().into())
+    })
+}
+
+/// Replaces the timeout of the query whose rows are being read on the connection by one that begins now, so that the
+/// time between your reads need not count. Also begins the grace period of the query's cancel handle anew. Never blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_renew_timeout(
+    connection: *const quorate_connection,
+    timeout_ms: i64,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let deadline = bounds(timeout_ms, null())?.deadline;
+        inside.connection()?.renew_reading(deadline);
+        Ok(())
     })
 }
 

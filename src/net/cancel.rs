@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
@@ -57,6 +58,25 @@ struct Ask {
     function: Box<dyn Fn() -> bool + Send + Sync>,
     /// When the program wants an extra call of it.
     due: Mutex<Option<Deadline>>,
+    grace: Mutex<Grace>,
+}
+
+/// The beginning of each call, in which the function is called only at the program's request.
+#[derive(Default)]
+struct Grace {
+    length: Duration,
+    end: Option<Deadline>,
+    /// Whether the function has to be called at that end.
+    is_owed: bool,
+}
+
+impl Ask {
+    fn next(&self) -> Option<Deadline> {
+        let due = *self.due.lock();
+        let grace = self.grace.lock();
+        let owed = grace.end.filter(|_| grace.is_owed);
+        due.into_iter().chain(owed).reduce(Deadline::min)
+    }
 }
 
 impl fmt::Debug for Ask {
@@ -88,6 +108,7 @@ impl CancelHandle {
         let ask = Ask {
             function: Box::new(ask),
             due: Mutex::new(None),
+            grace: Mutex::default(),
         };
         CancelHandle::with(true, false, Some(ask))
     }
@@ -122,8 +143,8 @@ impl CancelHandle {
     }
 
     /// Returns that time, once.
-    pub(crate) fn take_waited(&self) -> std::time::Duration {
-        std::time::Duration::from_nanos(self.state.waited.swap(0, Ordering::Relaxed))
+    pub(crate) fn take_waited(&self) -> Duration {
+        Duration::from_nanos(self.state.waited.swap(0, Ordering::Relaxed))
     }
 
     /// Cancels the handle. Never blocks. Any thread may call this, any number of times.
@@ -157,9 +178,32 @@ impl CancelHandle {
         self.state.ask.is_some()
     }
 
-    /// Calls the interrupt function, between two waits, and cancels the handle if it returns true.
+    /// Sets for how long after [`begin_grace`](CancelHandle::begin_grace) the interrupt function is put off.
+    pub(crate) fn set_grace(&self, length: Duration) {
+        if let Some(ask) = &self.state.ask {
+            ask.grace.lock().length = length;
+        }
+    }
+
+    /// Notes that the host begins a call, and so has had the chance to handle earlier signals.
+    pub(crate) fn begin_grace(&self) {
+        if let Some(ask) = &self.state.ask {
+            let mut grace = ask.grace.lock();
+            grace.end = (!grace.length.is_zero()).then(|| Deadline::after(grace.length));
+            grace.is_owed = false;
+        }
+    }
+
+    /// Calls the interrupt function, between two waits, and cancels the handle if it returns true. Within the grace
+    /// period, makes that due at its end instead.
     pub(crate) fn ask(&self) {
-        if self.state.ask.as_ref().is_some_and(|ask| (ask.function)()) {
+        let Some(ask) = &self.state.ask else { return };
+        let is_early = {
+            let mut grace = ask.grace.lock();
+            grace.is_owed = grace.end.is_some_and(|end| !end.has_passed());
+            grace.is_owed
+        };
+        if !is_early && (ask.function)() {
             self.cancel();
         }
     }
@@ -177,16 +221,19 @@ impl CancelHandle {
 
     /// Calls the interrupt function if that time has come. Returns the time of the next such call.
     pub(crate) fn ask_if_due(&self) -> Option<Deadline> {
-        let due = &self.state.ask.as_ref()?.due;
-        let time = (*due.lock())?;
+        let ask = self.state.ask.as_ref()?;
+        let time = ask.next()?;
         if !time.has_passed() {
             return Some(time);
         }
-        *due.lock() = None;
-        self.ask();
+        ask.due.lock().take_if(|due| due.has_passed());
+        ask.grace.lock().is_owed = false;
+        if (ask.function)() {
+            self.cancel();
+        }
         // The function may have made calls of its own, which consume the wake-ups of this thread.
         Waker::current().wake();
-        *due.lock()
+        ask.next()
     }
 
     /// Reports whether other code could cancel the handle.

@@ -586,6 +586,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "depends on the statements: steps.c",
     ),
     (
+        "quorate_connection_renew_timeout",
+        "the model has no deadlines of rows: steps.c",
+    ),
+    (
         "quorate_rows_keep",
         "the model has no rows in memory: steps.c",
     ),
