@@ -2,7 +2,7 @@
 
 The library returns rows as a pickle, which the interpreter's own compiled code converts to tuples: a value costs no
 call and no step of Python code. That is why the package needs no compiled part. The pickles are made in this process,
-and never come from a server.
+and never come from a server. But they contain stored values, so decoding can reach only the constructors listed here.
 """
 
 from __future__ import annotations
@@ -10,17 +10,20 @@ from __future__ import annotations
 import datetime
 import decimal
 import io
+import json
 import pickle
 import re
 import uuid
 from collections.abc import Callable, Iterator
 from ctypes import c_char
-from functools import lru_cache
+from functools import lru_cache, partial
+from types import SimpleNamespace
 from typing import Any, NamedTuple, Union
 
 from quorate import _declarations as c
 from quorate._errors import DataError, Error, Outcome
 from quorate._server_types import READERS
+from quorate._stored_time import stored_time
 
 UNFIT = (OverflowError, ValueError, RecursionError, decimal.InvalidOperation)
 """The exceptions for a value that Python cannot represent: a year after 9999, a document that is nested too deeply,
@@ -44,6 +47,30 @@ _TYPES: dict[int, type] = {
     c.TYPE_JSON: dict,
 }
 
+# What a pickle may name; see src/ffi/pickle/answer.rs. It could also set attributes, which the first ones do not allow.
+_IMMUTABLE: dict[tuple[str, str], Any] = {
+    ("datetime", "datetime"): datetime.datetime,
+    ("datetime", "date"): datetime.date,
+    ("datetime", "timezone"): datetime.timezone,
+    ("datetime", "timezone.utc"): datetime.timezone.utc,
+    ("datetime", "timedelta"): datetime.timedelta,
+    ("decimal", "Decimal"): decimal.Decimal,
+}
+_MUTABLE: dict[tuple[str, str], Callable[..., Any]] = {
+    ("uuid", "UUID"): uuid.UUID,
+    ("json", "loads"): json.loads,
+    ("quorate._stored_time", "stored_time"): stored_time,
+}
+
+
+class Decoder(pickle.Unpickler):
+    def find_class(self, module: str, name: str) -> Any:
+        if (module, name) in _IMMUTABLE:
+            return _IMMUTABLE[module, name]
+        if (module, name) in _MUTABLE:
+            return partial(_MUTABLE[module, name])
+        raise pickle.UnpicklingError(f"no value of a row is made by {module}.{name}")
+
 
 class Answer(NamedTuple):
     """The contents of a buffer that the library has filled; see src/ffi/pickle.rs."""
@@ -59,7 +86,7 @@ class Answer(NamedTuple):
 
 
 class Buffer:
-    """Memory that the library fills with rows. Only one thread at a time may use it."""
+    """Memory that the library fills with rows. A call owns it until it has decoded them."""
 
     # In bytes. Larger buffers are not faster, and do not stay in the processor's cache.
     FIRST, USUAL = 1 << 14, 1 << 17
@@ -68,6 +95,15 @@ class Buffer:
 
     def __init__(self) -> None:
         self.resize(self.FIRST)
+        # An unpickler works on what `peek` returns, without a copy, and calls `read` only to skip that. Any other file would
+        # copy the whole buffer for one row. A pickle that asks for more gets a number or None, and fails.
+        self._unread: dict[None, Any] = {}
+        self._file: Any = SimpleNamespace(peek=partial(self._unread.pop, None), read=self._unread.get, readline=bytes)
+
+    def load(self, decoder: type[Decoder] = Decoder) -> Any:
+        """Return the items of the Answer in the buffer."""
+        self._unread[None] = self.memory
+        return decoder(self._file).load()
 
     def resize(self, size: int) -> None:
         """Replace the memory with a new buffer of `size` bytes."""
@@ -113,7 +149,7 @@ def adapt(rows: list[Row], readers: Readers) -> list[Row]:
 def columns_of(pickled: bytes) -> Columns:
     """Return the columns that a result set describes. Few programs have many different ones, and each result
     describes its own."""
-    reader: Any = pickle.Unpickler(io.BytesIO(pickled))
+    reader: Any = Decoder(io.BytesIO(pickled))
     found = reader.load()
     return Columns(found, reader.memo.copy().get(0))
 
@@ -136,7 +172,7 @@ def _guarded(make: Callable[..., Any]) -> Callable[..., Any]:
     return made
 
 
-class _TolerantUnpickler(pickle.Unpickler):
+class _TolerantDecoder(Decoder):
     """Reads a pickle that contains values that Python cannot represent."""
 
     def find_class(self, module: str, name: str) -> Any:
@@ -148,7 +184,7 @@ def runs(buffer: Buffer, before: int, outcome: Outcome) -> tuple[Answer, Iterato
     """Return the contents of a buffer with values that Python cannot represent: the rows between those with such a
     value, and the error of each of the latter. `before` is the number of earlier rows, and `outcome` that of the
     statement."""
-    answer = Answer(*_TolerantUnpickler(io.BytesIO(buffer.memory)).load())
+    answer = Answer(*buffer.load(_TolerantDecoder))
     return answer, _runs(answer.rows, columns_of(answer.columns), before, outcome)
 
 

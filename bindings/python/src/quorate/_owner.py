@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from ctypes import PYFUNCTYPE, c_void_p, py_object, pythonapi
 from functools import partial
+from operator import itemgetter
 from types import MethodType
 from typing import Any, NoReturn, SupportsIndex
 
 from quorate._library import library
 
+_first = itemgetter(0)
 _untrack = PYFUNCTYPE(None, py_object)(("PyObject_GC_UnTrack", pythonapi))
 
 
@@ -30,9 +32,10 @@ class Handle(c_void_p):
 
     def free(self) -> None:
         """Free the object that the handle refers to. Further calls do nothing."""
-        address, self.value = self.value, None
-        if address:
-            self._free(address)
+        # No other code runs within one call of chained built-ins, so the address is neither freed twice nor lost.
+        one, name = (self,), ("value",)
+        taken = zip(map(getattr, one, name), map(setattr, one, name, (None,)))
+        next(map(self._free, filter(None, map(_first, taken))), None)
 
     def __del__(self) -> None:
         self.free()

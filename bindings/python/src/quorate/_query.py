@@ -1,7 +1,8 @@
 """The foreign call that runs a statement and also returns its first rows.
 
 Objects that stay the same from call to call, such as the buffer and the places for results, are reused. For a query
-that gets its reply at once, creating them would cost more than the call.
+that gets its reply at once, creating them would cost more than the call. A call takes them for itself, because a
+finalizer or a signal handler may run another statement at any step of it.
 """
 
 from __future__ import annotations
@@ -15,8 +16,8 @@ from quorate import _declarations as c
 from quorate._decode import Buffer
 from quorate._interrupt import check_call
 from quorate._library import library
-from quorate._owner import CancelHandle, ConnectionHandle, RowsHandle
-from quorate._rows import Reader, whole_result
+from quorate._owner import CancelHandle, RowsHandle
+from quorate._rows import Reader, Spare, whole_result
 
 # The maximum number of rows that are returned with a result.
 FIRST_ROWS = 64
@@ -55,77 +56,76 @@ def _is_utf8(text: str) -> bool:
     return True
 
 
-class Query:
-    """Runs the statements of a connection. Only one thread at a time may use it.
+class _Call:
+    """What one call reads and writes. It is not used again if that call is cut short."""
 
-    A signal handler may raise between any two steps. So the field that records a value is cleared before the value is
-    set again.
-    """
+    def __init__(self) -> None:
+        self.asked = c.PickledQuery(size=sizeof(c.PickledQuery), max_rows=FIRST_ROWS)
+        self.buffer, self.error = Buffer(), c_void_p()
+        self.cancel: object = None
+        self.timeout: int | None = None
+        self.renew(Buffer.FIRST)
+
+    def renew(self, size: int) -> None:
+        """Create a place for the remaining rows of the next result, and have a buffer of this size."""
+        if self.buffer.size != size:
+            self.buffer.resize(size)
+        self.asked.buffer, self.asked.buffer_len = addressof(self.buffer.memory), size
+        rest = RowsHandle()
+        self.places = rest, weakref.ref(rest), byref(self.asked), byref(rest), byref(self.error)
+
+
+class Query:
+    """Runs the statements of a connection. Only one thread at a time may use it."""
 
     def __init__(self) -> None:
         self.count = 0
         """How many statements were run."""
-        self._buffer = Buffer()
-        self._asked = c.PickledQuery(size=sizeof(c.PickledQuery), max_rows=FIRST_ROWS)
-        self._cancel: object = None
-        self._timeout: int | None = None
-        self._memory: Any = None
-        self._error = c_void_p()
-        self._last_rows: weakref.ref[RowsHandle] | None = None
-        self._renew()
+        self.rows: weakref.ref[RowsHandle] | None = None
+        """The remaining rows of the last statement, from the moment at which the library returns them."""
+        self.are_rows_taken = False
+        self._calls: list[_Call] = []
+        self._spare: Spare = []
 
-    def _renew(self) -> None:
-        """Create a place for the remaining rows of the next result."""
-        rest = RowsHandle()
-        self._rest = rest, byref(self._asked), byref(rest), byref(self._error)
-
-    def run(
-        self, connection: ConnectionHandle | None, operation: str, values: Any, timeout: int, cancel: CancelHandle | None
-    ) -> Reader:
+    def run(self, connection: Any, operation: str, values: Any, timeout: int, cancel: CancelHandle | None) -> Reader:
         """Run a statement. `values` is the result of `marshalled` or of `encode`."""
-        asked, buffer = self._asked, self._buffer
-        if cancel is not self._cancel or timeout != self._timeout:
-            self._timeout = None
-            asked.cancel, asked.timeout_ms, self._cancel = cancel, timeout, cancel
-            self._timeout = timeout
-        if buffer.memory is not self._memory:
-            self._memory = None
-            if buffer.size > Buffer.LARGEST:
-                buffer.resize(Buffer.USUAL)
-            # The library keeps a copy of the first rows, so a large one is left to a fetch.
-            asked.buffer, asked.buffer_len = addressof(buffer.memory), min(buffer.size, Buffer.USUAL)
-            self._memory = buffer.memory
-        rest, query, out_rows, out_error = self._rest
-        if rest:
-            # A handler raised before the rows could be taken.
-            rest.free()
+        try:
+            call = self._calls.pop()
+        except IndexError:
+            call = _Call()
+        asked = call.asked
+        if cancel is not call.cancel or timeout != call.timeout:
+            asked.cancel = call.cancel = cancel
+            asked.timeout_ms = call.timeout = timeout
+        rest, self.rows, query, out_rows, out_error = call.places
+        self.are_rows_taken = False
+        self.count += 1
         if type(values) is bytes:
-            self.count += 1
             status = library.quorate_connection_query_marshal(connection, query, values, len(values), out_rows, out_error)
         else:
             text = operation.encode()
             asked.sql, asked.sql_len, asked.params, asked.params_len = text, len(text), values or None, len(values)
-            self.count += 1
             status = library.quorate_connection_query_pickle(connection, query, out_rows, out_error)
             asked.params = _NO_VALUES
         if status:
-            check_call(status, self._error)
-        if not rest:
-            return whole_result(buffer) or Reader(None, buffer, connection)
-        self._last_rows = weakref.ref(rest)
-        self._renew()
-        return Reader(rest, buffer, connection)
+            error = c_void_p(call.error.value)
+            self.rows = None
+            self._calls.append(call)
+            check_call(status, error)
+        if rest or (reader := whole_result(call.buffer)) is None:
+            reader = Reader(rest or None, call.buffer, connection, self._spare)
+            # The library keeps a copy of the first rows, so a larger one is left to a fetch.
+            call.renew(Buffer.USUAL)
+        else:
+            self.rows = None
+        self._calls.append(call)
+        return reader
 
     def forget_last_rows(self) -> None:
         """Leave the rows of the last statement to their reader."""
-        self._last_rows = None
+        self.are_rows_taken = True
 
     def free_last_rows(self) -> None:
-        """Free the rows of the last statement, whether a reader has taken them or not."""
-        self.free()
-        if self._last_rows is not None and (rows := self._last_rows()) is not None:
+        """Free the rows of the last statement, unless they were left to their reader."""
+        if not self.are_rows_taken and (rows := self.rows and self.rows()):
             rows.free()
-
-    def free(self) -> None:
-        """Free rows that were not taken."""
-        self._rest[0].free()

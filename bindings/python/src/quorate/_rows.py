@@ -6,7 +6,6 @@ import sys
 from collections import deque
 from contextlib import suppress
 from ctypes import byref, c_bool, c_void_p
-from pickle import loads
 from typing import Any
 
 from quorate import _declarations as c
@@ -21,6 +20,8 @@ from quorate._statements import read
 MAX_ROWS = 4096
 # How many bytes of rows are received at once to learn whether their statement is committed.
 _READ_AHEAD = 1 << 20
+Spare = list[Buffer]
+"""Buffers that no call is using."""
 
 
 def is_of_row(error: Error) -> bool:
@@ -36,6 +37,8 @@ class Reader:
     """The number of rows that have arrived."""
     _first_count = 0
     """The number of rows that arrived with the result; -1 if they can no longer be read in another way."""
+    _room = 0
+    """The size of the buffer that the next fetch needs."""
     _held: deque[Run] | None = None
     """Rows that have arrived but were not requested yet."""
     done = False
@@ -53,17 +56,19 @@ class Reader:
     is_final = False
     """Whether the statement may write outside of a transaction, and had not ended when it returned its first rows."""
 
-    def __init__(self, handle: RowsHandle | None, buffer: Buffer, filled_by: ConnectionHandle | None = None) -> None:
+    def __init__(
+        self, handle: RowsHandle | None, buffer: Buffer, filled_by: ConnectionHandle | None = None, spare: Spare | None = None
+    ) -> None:
         """Create a reader. If the connection `filled_by` has put the first rows into the buffer, `handle` is for the
-        remaining ones."""
+        remaining ones. Each fetch borrows a buffer from `spare`. Without that, the reader owns `buffer`."""
         self._handle = handle
-        self._buffer = buffer
+        self._spare = [buffer] if spare is None else spare
         self._columns: Columns
         if handle is not None:
             self.outcome = Outcome(library.quorate_rows_outcome(handle))
         if filled_by is None:
-            check_call(*self._fill(0))
-        self.first = self._take_in(filled_by)
+            check_call(*self._fill(buffer, 0))
+        self.first = self._take_in(buffer, filled_by)
         """The rows that arrived with the result. `fetch` does not return them."""
         if filled_by is not None:
             self._first_count = self._count
@@ -221,7 +226,9 @@ class Reader:
         all are held."""
         while True:
             try:
-                status, error = self._fill(max(1, min(rows, MAX_ROWS)))
+                buffer = self._borrow()
+                status, error = self._fill(buffer, max(1, min(rows, MAX_ROWS)))
+                found = [] if status else self._take_in(buffer)
             except BaseException:
                 # The rows of this call may be lost, so those after them are not returned.
                 lost = OperationalError("fetching the rows was interrupted; run the statement again")
@@ -233,29 +240,42 @@ class Reader:
                 if status == c.STATUS_CONVERSION and self._pass_over():
                     self._hold(take(error, status))
                     return []
+                if status == c.STATUS_MISUSE:
+                    # Another call may be using the handle; see `close`.
+                    self._handle = None
                 self.done = self._held is None
                 self.free()
                 check_call(status, error)
-            found = self._take_in()
+            if buffer.size <= Buffer.LARGEST or self._handle is not None:
+                self._spare.append(buffer)
             if found or self._handle is None or self._held is not None:
                 return found
-            # The buffer had no room for the next row, and has it now.
+            # The buffer had no room for the next row, and the next one has.
 
-    def _fill(self, rows: int) -> tuple[int, c_void_p]:
+    def _borrow(self) -> Buffer:
+        try:
+            buffer = self._spare.pop()
+        except IndexError:
+            buffer = Buffer()
+        if buffer.size < self._room:
+            buffer.resize(self._room)
+        return buffer
+
+    def _fill(self, buffer: Buffer, rows: int) -> tuple[int, c_void_p]:
         """Have the library put rows into the buffer."""
-        error, memory = c_void_p(), self._buffer.memory
+        error, memory = c_void_p(), buffer.memory
         status = library.quorate_rows_fetch_pickle(self._handle, rows, memory, len(memory), byref(error))
         return status, error
 
-    def _take_in(self, filled_by: ConnectionHandle | None = None) -> list[Row]:
+    def _take_in(self, buffer: Buffer, filled_by: ConnectionHandle | None = None) -> list[Row]:
         """Read what the library has put into the buffer."""
         try:
-            pickled, found, done, needed, self.rows_affected, self.last_insert_id = loads(self._buffer.memory)
+            pickled, found, done, needed, self.rows_affected, self.last_insert_id = buffer.load()
             if not pickled:
                 # There was no room for the names of the columns.
-                self._buffer.resize(needed)
-                check_call(*self._fill(0))
-                return self._take_in()
+                buffer.resize(needed)
+                check_call(*self._fill(buffer, 0))
+                return self._take_in(buffer)
             self._columns = columns = columns_of(pickled)
             if columns.readers:
                 found = adapt(found, columns.readers)
@@ -263,20 +283,17 @@ class Reader:
         except UNFIT:
             if filled_by is not None:
                 self.outcome = Outcome(library.quorate_connection_rows_outcome(filled_by))
-            columns, found, done, needed = self._take_in_runs()
+            columns, found, done, needed = self._take_in_runs(buffer)
         if done or not columns.count:
             self.done, self.total = self._held is None, self._count
             if self._handle is not None:
                 self.free()
-        elif needed > self._buffer.size:
-            self._buffer.resize(needed)
-        elif self._buffer.size < Buffer.USUAL and found:
-            # There are more than a few rows.
-            self._buffer.resize(Buffer.USUAL)
+        else:
+            self._room = max(needed, buffer.size, Buffer.USUAL if found else 0)
         return found  # type: ignore[no-any-return]
 
-    def _take_in_runs(self) -> tuple[Columns, list[Row], bool, int]:
-        answer, found = runs(self._buffer, self._count, self.outcome)
+    def _take_in_runs(self, buffer: Buffer) -> tuple[Columns, list[Row], bool, int]:
+        answer, found = runs(buffer, self._count, self.outcome)
         self._columns = columns = columns_of(answer.columns)
         self._count += len(answer.rows)
         for run in found:
@@ -295,14 +312,14 @@ class Reader:
     def close(self) -> None:
         """End the reading early, and raise the error that the server reports."""
         self._held, self._first_count, self.done = None, -1, True
-        if self._handle is None or self.is_aside:
-            # An error that was met on the way is that of rows which nobody has asked for.
-            self.free()
-            return
-        error = c_void_p()
-        status = library.quorate_rows_close(self._handle, byref(error))
-        self.free()
-        check_call(status, error)
+        # A fetch may be waiting beneath a signal handler, or on another thread. So the handle is freed with its last reference.
+        handle, self._handle = self._handle, None
+        # An error that was met on the way aside is that of rows which nobody has asked for.
+        if handle is not None and not self.is_aside:
+            error = c_void_p()
+            status = library.quorate_rows_close(handle, byref(error))
+            del handle
+            check_call(status, error)
 
     def take_handle(self) -> RowsHandle | None:
         """Hand over the handle for the rows after the first ones. The reader is then at its end."""
@@ -322,7 +339,7 @@ def whole_result(buffer: Buffer) -> Reader | None:
     is more to do, which the constructor of Reader does."""
     reader: Reader = _Whole()
     try:
-        pickled, rows, _, _, reader.rows_affected, reader.last_insert_id = loads(buffer.memory)
+        pickled, rows, _, _, reader.rows_affected, reader.last_insert_id = buffer.load()
         if not pickled:
             return None
         reader._columns = columns = columns_of(pickled)

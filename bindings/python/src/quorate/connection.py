@@ -146,7 +146,6 @@ class Connection(SqliteMethods):
             error = c_void_p()
             status = library.quorate_connection_close(handle, byref(error))
             self._free_transaction()
-            self._query.free()
             handle.free()
         try:
             if not self.inherited:
