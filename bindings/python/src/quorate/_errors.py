@@ -115,8 +115,6 @@ class Error(Exception):
     code: int | None = None
     """The server's numeric error code (dqlite: SQLite's extended result code)."""
     _code_message: str | None = None
-    # How many sets of an `executemany` had run before the one that failed, if its own transaction was never committed.
-    _sets_undone: int = 0
     sqlstate: str | None = None
     """The five-character SQLSTATE code, if the server sent one."""
     diag: Diagnostic = Diagnostic()

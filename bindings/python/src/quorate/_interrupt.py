@@ -3,7 +3,8 @@
 Python runs its signal handlers on the main thread, between two steps of Python code; a foreign call is one long step.
 So calls of the main thread carry a cancel handle with a callback, which the library uses to ask whether to continue:
 when a signal has interrupted the wait for the server, and every half a second. The callback runs the handlers, and an
-exception from them ends the call. A call that gets its reply at once hardly ever asks.
+exception from them ends the call. A call that gets its reply at once hardly ever asks. A connection's call
+does not ask within its grace period, so that a handler finds the connection free after a short statement.
 
 The alternative is a helper thread that makes the call while the main thread waits on a lock. It costs a point query
 38 % more CPU, this one 3 %. `signal.set_wakeup_fd` belongs to the program.
@@ -24,9 +25,10 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from functools import partial
+from sys import _getframe
 from time import monotonic
-from types import MethodType
-from typing import TYPE_CHECKING, Any, TypeVar
+from types import FrameType, MethodType
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from quorate import _declarations as c
 from quorate import _gevent, _hold
@@ -263,18 +265,37 @@ def _record(work: Callable[[], T], answers: list[T], failures: list[BaseExceptio
         failures.append(error)
 
 
-def _stay(kind: object, error: object, trace: object) -> None:
-    """The `__exit__` of an inner block."""
+class Host(Protocol):
+    """The connection of a lock."""
+
+    def _repair(self) -> None:
+        """Runs first in the call after one that was cut short."""
+
+    def _admit_guest(self) -> Callable[[], None]:
+        """Make room for a guest, or raise. Return what to do when it leaves."""
+
+    def _explain(self, error: Error) -> None:
+        """Raise a better error for a call that has lacked a handle, if there is one."""
+
+
+class _Visit(NamedTuple):
+    """What is restored when a guest leaves."""
+
+    state: tuple[Any, ...]
+    leave: Callable[[], object]
 
 
 class ConnectionLock:
     """Lets one thread at a time use a connection, while others wait, and lets any thread end the call in progress.
     The thread that is inside may enter again. It is only for the `with` statement, which cannot leave it held; see
-    `_hold`. Whatever else a call leaves behind is put right when the next one begins."""
+    `_hold`. Whatever else a call leaves behind is put right when the next one begins.
 
-    def __init__(self, wait_limit: Callable[[], float | None], repair: Callable[[], None] | None = None) -> None:
-        """Both arguments are methods of the connection, which is not kept alive. `wait_limit` returns the seconds that a thread
-        may wait; None is no limit. `repair` runs first in the call after one that was cut short."""
+    A *guest* is a call that the program makes in the middle of another call of the same thread: from a signal handler, a
+    finalizer or a generator. It has a deadline and a cancel handle of its own; `_guests` has the rest."""
+
+    def __init__(self, wait_limit: Callable[[], float | None], host: Host | None = None, grace: float = 0) -> None:
+        """`wait_limit` is a method of the connection, which is not kept alive. It returns the seconds that a thread may wait;
+        None is no limit. For the first `grace` seconds of a call of the library, signal handlers wait."""
         self.busy = threading.Lock()
         """Held by the thread inside."""
         if _gevent.gevent:
@@ -283,7 +304,14 @@ class ConnectionLock:
         self.began = 0.0
         """The time at which the thread inside began its call, by the monotonic clock."""
         self._wait_limit = weakref.WeakMethod(wait_limit)
-        self._repair = repair and weakref.WeakMethod(repair)
+        self._host: Callable[[], Host | None] = (lambda: None) if host is None else weakref.ref(host)
+        self._grace = milliseconds(grace)
+        # The id of the frame that has taken the lock, or that of its innermost guest.
+        self._holder = 0
+        self.visits: dict[int, _Visit] = {}
+        """The guests, by the ids of their frames."""
+        self.afterwards: Callable[[], None] | None = None
+        """Is run once, when the thread inside has left."""
         self._is_whole = True
         self._process = os.getpid()
         self.owners: _hold.Owners = {}
@@ -332,6 +360,11 @@ class ConnectionLock:
             self.watch()
 
     @property
+    def is_mine(self) -> bool:
+        """Whether this thread is inside."""
+        return get_ident() in self.owners
+
+    @property
     def is_cancelled(self) -> bool:
         """Whether the call of the thread inside was cancelled."""
         return bool(_is_fired(self.handle))
@@ -347,7 +380,7 @@ class ConnectionLock:
             # The statement fetches this before it calls `__enter__`. The result must get no name here.
             thread = get_ident()
             if thread in self.owners:
-                return _stay
+                return self._leave_inner
             user, _, release = self._user
             if user != thread:
                 _, _, release = self._new_user(thread)
@@ -356,6 +389,7 @@ class ConnectionLock:
     def __enter__(self) -> None:
         thread, owners = get_ident(), self.owners
         if thread in owners:
+            self._enter_again(thread)
             return
         if end.last_thread is not None:
             end.delay_thread()
@@ -366,12 +400,7 @@ class ConnectionLock:
         take_lock()
         if thread not in owners:
             self._wait(thread)
-        asker = _main.asker() if thread == _main.thread else None
-        handle = self._handles.get(asker)
-        # A handle that was fired stays fired.
-        if handle is None or _is_fired(handle):
-            handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
-        self.handle, self.began = handle, began
+        self.handle, self.began, self._holder = self._handle_of(thread), began, id(_getframe(1))
         if self._errands is not None:
             known = _inside.locks
             if len(known) != 1 or known[0]() is not self:
@@ -381,8 +410,36 @@ class ConnectionLock:
         was_whole, self._is_whole = self._is_whole, False
         if not was_whole and thread in owners:
             self.watch = None
-            if repair := self._repair and self._repair():
-                repair()
+            self.visits.clear()
+            if (host := self._host()) is not None:
+                host._repair()
+
+    def _handle_of(self, thread: int) -> CancelHandle:
+        asker = _main.asker() if thread == _main.thread else None
+        handle = self._handles.get(asker)
+        # A handle that was fired stays fired.
+        if handle is None or _is_fired(handle):
+            handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
+            invoke(library.quorate_cancel_set_grace, handle, self._grace)
+        return handle
+
+    def _enter_again(self, thread: int) -> None:
+        if _is_called_by(_getframe(2), self._holder) or (host := self._host()) is None:
+            return
+        state, guest = (self.handle, self.rows_handle, self.began, self._holder), id(_getframe(2))
+        try:
+            self.handle, self.began, self._holder = self._handle_of(thread), monotonic(), guest
+            self.visits[guest] = _Visit(state, host._admit_guest())
+        except BaseException:
+            self.handle, self.rows_handle, self.began, self._holder = state
+            raise
+
+    def _leave_inner(self, kind: object, error: object, trace: object) -> None:
+        if self.visits and (visit := self.visits.pop(id(_getframe(1)), None)):
+            try:
+                visit.leave()
+            finally:
+                self.handle, self.rows_handle, self.began, self._holder = visit.state
 
     def _new_handle(self) -> CancelHandle:
         if self._errands is None or end.last_thread not in (None, threading.get_ident()):
@@ -416,19 +473,26 @@ class ConnectionLock:
                 del error
 
     def _leave(self, release: Callable[[], None], kind: type[BaseException] | None, error: object, trace: object) -> None:
-        # See check_call.
-        del error, trace
-        thread = get_ident()
+        thread, afterwards = get_ident(), None
         if thread in self.owners:
-            self._is_whole = kind is None or issubclass(kind, Error)
+            self._is_whole, self._holder = kind is None or issubclass(kind, Error), 0
+            afterwards, self.afterwards = self.afterwards, None
         release()
-        if end.last_thread is not None:
-            end.delay_thread()
-        if thrown and thread in thrown:
-            raise thrown.pop(thread)
-        if _raised and kind is None:
-            # The reply may have arrived already when a handler raised.
-            raise_pending()
+        try:
+            if afterwards is not None:
+                afterwards()
+            if end.last_thread is not None:
+                end.delay_thread()
+            if thrown and thread in thrown:
+                raise thrown.pop(thread)
+            if _raised and (kind is None or issubclass(kind, Error)):
+                # The reply may have arrived already when a handler raised.
+                raise_pending()
+            if kind is not None and isinstance(error, Error) and error.kind == "null_pointer" and (host := self._host()):
+                host._explain(error)
+        finally:
+            # See check_call.
+            del error, trace
 
     def cancel(self) -> bool:
         """End the call of the thread inside. Return false if there is none."""
@@ -438,6 +502,18 @@ class ConnectionLock:
             if handle is not None:
                 invoke(library.quorate_cancel_fire, handle)
         return True
+
+
+def _is_called_by(frame: FrameType | None, caller: int) -> bool:
+    """Return whether only code of this package lies between a frame and the one with the id `caller`."""
+    while frame is not None and frame.f_code.co_filename.startswith(_PACKAGE):
+        if id(frame) == caller:
+            return True
+        frame = frame.f_back
+    return False
+
+
+_PACKAGE = os.path.join(os.path.dirname(_is_called_by.__code__.co_filename), "")
 
 
 def _end_calls() -> None:

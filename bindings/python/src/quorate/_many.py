@@ -15,6 +15,7 @@ from typing import Any, Union
 from quorate import _declarations as c
 from quorate._batch import Batch
 from quorate._errors import Error, Outcome, mark_unknown
+from quorate._guests import Ticket
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._row_outcomes import first_written
@@ -32,10 +33,6 @@ _PART_SIZE = 4 * 1024 * 1024
 _PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 # The parameters that are sent at once, and what is sent.
 _Part = tuple[list[Parameters], Union[Batch, bytes]]
-
-
-class PlainPart(list[Parameters]):
-    """The sets of one round trip, at least one, of which the caller knows that they `are_plain`."""
 
 
 class Many:
@@ -66,43 +63,54 @@ class Many:
         """Run the statements, several hundred in one round trip."""
         connection, sets = self.connection, seq_of_parameters
         # No code of the program runs between the rows of a list.
-        is_list = type(sets) in (list, tuple, PlainPart)
+        is_list = type(sets) in (list, tuple)
         parts = self._parts(iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite))
-        if type(sets) is PlainPart and not self._answers_rows:
-            parts = iter([(sets, _dumps(list(sets)))])
         current = next(parts, None)
         if current is None:
             return
-        # One statement is a transaction by itself.
-        own = len(current[0]) > 1 and connection._autocommit and connection._begins_with(self.operation)
         with connection._inside():
-            self._all.rolls_back = own
-            if own:
-                connection.begin()
+            # One statement is a transaction by itself.
+            own = len(current[0]) > 1 and connection._autocommit and connection._begins_with(self.operation)
+            own = self._all.rolls_back = own and connection._with_ticket(connection._begin_unless_open, None)
+            was_loading = connection._is_loading
             try:
-                if not own:
-                    connection._keep_open_rows()
-                    connection._prepare(self.operation)
-                connection._may_write = True
-                while current is not None:
-                    self._write(*current)
-                    current = self._next(parts)
+                connection._is_loading = was_loading or own
+                connection._with_ticket(self._write_first, current)
+                while (current := self._next(parts)) is not None:
+                    connection._with_ticket(self._write, *current)
             except BaseException as error:
+                connection._is_loading = was_loading
                 connection._note_failure(error)
                 self._failed(error, own)
                 raise
             finally:
                 connection._written = connection._written or self.rows > 0
             if own:
-                connection.commit()
+                try:
+                    connection.commit()
+                finally:
+                    connection._is_loading = was_loading
+
+    def _write_first(self, ticket: Ticket, part: _Part) -> None:
+        self.connection._keep_open_rows()
+        self.connection._prepare(ticket, self.operation)
+        self.connection._may_write = True
+        self._write(ticket, *part)
+
+    def write(self, sets: list[Parameters], are_plain: bool, ticket: Ticket) -> None:
+        """Run the statements in a transaction that the caller looks after."""
+        for part in [(sets, _dumps(sets))] if are_plain and not self._answers_rows else self._parts(iter(sets)):
+            self._write(ticket, *part)
+
+    @property
+    def succeeded(self) -> int:
+        """How many statements have run before the one that has failed."""
+        return max(0, int(self._all.failed) - 1)
 
     def _failed(self, error: BaseException, own: bool) -> None:
         """End the transaction if it is that of this call, and give an error the outcome of the whole call."""
         if not self.connection.pool.has_transactions:
             self._tell_rows(error)
-        failure = error if isinstance(error, Error) else error.__cause__
-        if own and self._is_sending and isinstance(failure, Error):
-            failure._sets_undone = max(0, self._all.failed - 1)
         if not isinstance(error, Error):
             if own:
                 with suppress(Error):
@@ -142,12 +150,12 @@ class Many:
             turn.began = time.monotonic() - (used if found is None else 0)
         return found
 
-    def _write(self, sets: list[Parameters], part: Batch | bytes) -> None:
+    def _write(self, ticket: Ticket, sets: list[Parameters], part: Batch | bytes) -> None:
         self.connection._keep_open_rows()
         if isinstance(part, Batch):
-            self._send(part)
-        elif not self._send_pickled(part):
-            self._send(self._queued(sets))
+            self._send(ticket, part)
+        elif not self._send_pickled(ticket, part):
+            self._send(ticket, self._queued(sets))
 
     def _parts(self, sets: Iterator[Parameters]) -> Iterator[_Part]:
         """Yield what each round trip sends."""
@@ -175,11 +183,12 @@ class Many:
             batch.queue(self.operation, self._text, one)
         return batch
 
-    def _send_pickled(self, pickled: bytes) -> bool:
+    def _send_pickled(self, ticket: Ticket, pickled: bytes) -> bool:
         """Send statements whose results are not read one by one. Return false if nothing was sent, because the library
         does not read one of the values from a pickle."""
         try:
-            self._invoke(library.quorate_connection_exec_many_pickle, self._text, len(self._text), pickled, len(pickled))
+            send = library.quorate_connection_exec_many_pickle
+            self._invoke(ticket, send, self._text, len(self._text), pickled, len(pickled))
         except Error as error:
             if error.kind != "conversion" or error.outcome != Outcome.NOT_SENT:
                 raise
@@ -187,15 +196,15 @@ class Many:
             return False
         return True
 
-    def _send(self, batch: Batch) -> None:
+    def _send(self, ticket: Ticket, batch: Batch) -> None:
         """Send a batch, and raise the first error among its results."""
-        self._invoke(library.quorate_connection_exec_many, batch.handle)
+        self._invoke(ticket, library.quorate_connection_exec_many, batch.handle)
 
-    def _invoke(self, send: Any, *statements: Any) -> None:
+    def _invoke(self, ticket: Ticket, send: Any, *statements: Any) -> None:
         connection = self.connection
         bounds = connection._time_left(), connection._turn.handle
         self._is_sending = True
-        invoke_interruptible(send, connection._handle, *statements, byref(self._all), *bounds)
+        invoke_interruptible(send, ticket, *statements, byref(self._all), *bounds)
         self._is_sending = False
 
 

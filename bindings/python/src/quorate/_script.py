@@ -4,22 +4,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import groupby, islice
 from time import monotonic
 
+from quorate._attempt import Attempt
 from quorate._errors import Error, mark_unknown
 from quorate._library import shown
 from quorate._session import Session
 from quorate._statements import statements
 
-# The kinds of errors that a row may cause.
-OF_A_ROW = ("constraint", "conversion", "database", "misuse", "unsupported")
 # What a dump is made of: a statement that inserts rows, or fails.
 _INSERT = re.compile(rb"insert\s+into\b", re.IGNORECASE)
 _MORE_THAN_VALUES = re.compile(rb"returning|select|conflict")
 # The most statements in a round trip, and the size of one that has its own, in bytes.
 _TOGETHER, _LARGE = 200, 16 * 1024
-_SAVEPOINT = "quorate_script"
 
 
 def encode(script: str) -> bytes:
@@ -43,7 +42,7 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
                 place = part[0]
                 try:
                     connection._turn.began = monotonic()
-                    if len(part) > 1 and connection.in_transaction and _run_together(connection, script, part):
+                    if len(part) > 1 and _run_together(connection, script, part):
                         continue
                     for place in part:
                         statement = script[place].decode()
@@ -80,19 +79,10 @@ def _parts(script: bytes, places: list[slice], may_repeat: bool) -> Iterator[lis
 
 
 def _run_together(connection: Session, script: bytes, part: list[slice]) -> bool:
-    """Return false if a statement has failed, and all were undone. The server does not say which one."""
-    connection._savepoint(f"SAVEPOINT {_SAVEPOINT}")
+    """Return false if none of the statements was applied. If one fails, the server does not say which."""
+    attempt, text = Attempt(connection), b";".join(script[place] for place in part).decode()
     try:
-        connection._exec(b";".join(script[place] for place in part).decode())
+        return not attempt.is_alone and attempt.run(partial(connection._exec, text))
     except Error as error:
         error.args = (f"{error}; the failed statement is one of the {len(part)} that start at that line",)
-        if error.kind not in OF_A_ROW:
-            raise
-        try:
-            connection._undo(_SAVEPOINT)
-        except Error as failure:
-            # A trigger or a constraint may have ended the whole transaction.
-            raise error if failure.kind == "database" else failure from None
-        return False
-    connection._savepoint(f"RELEASE {_SAVEPOINT}")
-    return True
+        raise

@@ -15,6 +15,7 @@ from quorate._blocks import TransactionBlocks
 from quorate._converters import Converters
 from quorate._ending import LastCall
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
+from quorate._guests import Guests, Ticket, is_overtaken, refusal
 from quorate._interrupt import ConnectionLock, check_call, invoke_interruptible
 from quorate._library import library, milliseconds
 from quorate._owner import ConnectionHandle, Owner, RowsHandle, TransactionHandle
@@ -23,7 +24,6 @@ from quorate._rows import Reader
 from quorate._settings import Settings, number_of
 from quorate._source import Source
 from quorate._statements import Statement, read
-from quorate._unread import UnreadRows
 from quorate.notifications import Notifications
 from quorate.rows import RowFactory, tuple_row
 
@@ -32,9 +32,11 @@ from quorate.rows import RowFactory, tuple_row
 _OUT_OF_DATE = "RevalidateCachedQuery"
 # SQLite's code for a COMMIT outside of a transaction.
 _NO_TRANSACTION = 1
+# For how many seconds a signal handler waits for the end of a statement.
+_GRACE = 0.1
 
 
-class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
+class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
     """The base of Connection. Its names with an underscore are for the whole package, and hidden from programs."""
 
     def __init__(
@@ -55,8 +57,13 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._written = False
         # Whether a statement may call a function of the program, which must not happen twice.
         self._calls_back = False
-        self._transaction: TransactionHandle | None = None
-        self._last_transaction = TransactionHandle()
+        # The places for the handle of a transaction. The library has filled at most one, and freeing empties it.
+        self._begun: list[TransactionHandle] = []
+        self._ticket = Ticket()
+        # The part of the session's `total_changes()` that is not the program's.
+        self._uncounted_changes = 0
+        # Whether the open transaction is that of an `executemany` in autocommit.
+        self._is_loading = False
         self._open = None
         if transaction_mode is None:
             transaction_mode = pool._transaction_mode
@@ -70,7 +77,8 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._until: float | None = None
         self._autocommit = autocommit or not pool.has_transactions
         self._query = Query()
-        self._turn = ConnectionLock(self._limit, self._repair)
+        # Without transactions, only a call that is cancelled tells a handler's exception which rows were written.
+        self._turn = ConnectionLock(self._limit, self, _GRACE if pool.has_transactions else 0)
         # Whether a statement of the open transaction may have written something, as far as its text tells.
         self._may_write = False
         # Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
@@ -88,7 +96,16 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
             with suppress(errors.Error):
                 pool._connection_closed(self)
             raise
+        self._void_ticket()
         pool._close_at_exit(self)
+
+    @property
+    def _transaction(self) -> TransactionHandle | None:  # type: ignore[override]
+        """The transaction that `begin` or a write has begun. One that a BEGIN has begun has no handle."""
+        for handle in self._begun:
+            if handle:
+                return handle
+        return None
 
     @property
     def closed(self) -> bool:
@@ -118,25 +135,49 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._check()
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
-        number = number_of(mode or self.transaction_mode)
-        is_deferred, handle = number == c.TRANSACTION_MODE_DEFERRED, TransactionHandle()
         with self._turn:
-            self._keep_open_rows()
-            if self._transaction is not None and self._continues(is_deferred):
+            self._with_ticket(self._begin_or_continue, mode)
+
+    def _begin_or_continue(self, ticket: Ticket, mode: str | None) -> None:
+        is_deferred = number_of(mode or self.transaction_mode) == c.TRANSACTION_MODE_DEFERRED
+        self._keep_open_rows()
+        if (transaction := self._transaction) is not None:
+            if self._continues(is_deferred) and ticket:
                 self._is_implicit = False
                 return
-            self._free_transaction()
-            begin, self._last_transaction = library.quorate_connection_begin, handle
-            invoke_interruptible(begin, self._handle, number, self._timeout(), self._turn.handle, byref(handle))
-            self._transaction, self._is_deferred = handle, is_deferred
+            self._abandon_transaction(ticket, transaction)
+        self._begin(ticket, mode)
+
+    def _begin_unless_open(self, ticket: Ticket, mode: str | None) -> bool:
+        """Return whether a transaction had to be begun."""
+        self._keep_open_rows()
+        if self._has_transaction():
+            return False
+        self._drop_ended_transaction()
+        self._begin(ticket, mode)
+        return True
+
+    def _begin(self, ticket: Ticket, mode: str | None) -> TransactionHandle:
+        number, handle = number_of(mode or self.transaction_mode), TransactionHandle()
+        self._forget_transaction(ticket)
+        self._begun.append(handle)
+        try:
+            self._is_sealed = bool(self._characteristics)
+            begin = library.quorate_connection_begin
+            invoke_interruptible(begin, ticket, number, self._timeout(), self._turn.handle, byref(handle))
+            self._is_deferred = number == c.TRANSACTION_MODE_DEFERRED
             if self._characteristics:
-                try:
-                    self._run(f"SET TRANSACTION {self._characteristics}").free()
-                except BaseException as error:
-                    self._free_transaction()
-                    if isinstance(error, errors.Error):
-                        errors.mark_not_applied(error)
-                    raise
+                self._run(f"SET TRANSACTION {self._characteristics}").free()
+        except BaseException as error:
+            if handle and isinstance(error, errors.Error):
+                errors.mark_not_applied(error)
+            # A guest may have written in it.
+            if ticket or not handle:
+                self._free_transaction(handle)
+            raise
+        finally:
+            self._is_sealed = False
+        return handle
 
     def commit(self) -> None:
         """Commit the transaction. Do nothing if none is open.
@@ -144,7 +185,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         If the error's outcome is UNKNOWN, the transaction was either committed completely or not at all.
         """
         self._written = False
-        self._end("COMMIT", library.quorate_transaction_commit)
+        self._end("COMMIT")
         self._call_notify_handlers()
 
     def _commit_as_sqlite(self) -> None:
@@ -152,23 +193,29 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         commit would roll it back."""
         self._check()
         with self._turn:
-            if self._has_transaction():
-                self._keep_open_rows()
-            if self._blocks or not self._has_transaction():
-                self.commit()
-                return
-            is_kept = False
-            try:
-                self._exec("COMMIT")
-            except errors.Error as error:
-                if error.code == _NO_TRANSACTION:
-                    # It has ended before, and the statements since then were applied.
-                    errors.mark_unknown(error)
-                is_kept = error.code is not None and error.outcome == errors.Outcome.REJECTED and self._can_go_on()
-                raise
-            finally:
-                if not is_kept:
-                    self._free_transaction()
+            self._with_ticket(self._commit_or_keep)
+
+    def _commit_or_keep(self, ticket: Ticket) -> None:
+        if self._has_transaction():
+            self._keep_open_rows()
+        if self._blocks or not self._has_transaction():
+            self.commit()
+            return
+        transaction = self._transaction
+        try:
+            self._exec("COMMIT", ticket)
+        except errors.Error as error:
+            if error.code == _NO_TRANSACTION:
+                # It has ended before, and the statements since then were applied.
+                errors.mark_unknown(error)
+            is_kept = error.code is not None and error.outcome == errors.Outcome.REJECTED and self._can_go_on()
+            if not is_kept and not is_overtaken(ticket, error):
+                self._free_transaction(transaction)
+            raise
+        except BaseException:
+            self._free_transaction(transaction)
+            raise
+        self._free_transaction(transaction)
 
     def _can_go_on(self) -> bool:
         """Return whether the transaction has outlived an error. The library asks the server before the next statement."""
@@ -183,7 +230,7 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         self._check()
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions: what was written stays")
-        self._end("ROLLBACK", library.quorate_transaction_rollback)
+        self._end("ROLLBACK")
         self._call_notify_handlers()
 
     def take_written(self) -> bool:
@@ -192,28 +239,63 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         written, self._written = self._written, False
         return written
 
-    def _end(self, word: str, function: Any) -> None:
+    def _end(self, word: str) -> None:
         self._check()
         if self._blocks:
             raise ProgrammingError(f"a `transaction` block is open, which allows no {word.lower()}: leave the block instead")
         with self._turn:
-            if self._open is not None and self._open.reader.awaits_commit:
-                self._keep_open_rows()
-            if not self._has_transaction():
-                self._free_transaction()
-                return
+            if self._is_loading and self._turn.visits and word == "ROLLBACK":
+                raise refusal("a rollback would undo a part of the executemany that is running: raise an exception to end that")
+            self._with_ticket(self._end_if_open, word)
+
+    def _end_if_open(self, ticket: Ticket, word: str) -> None:
+        if (opened := self._open) is not None and (opened.reader.awaits_commit or self._has_transaction()):
+            # Their error may end the transaction.
             self._keep_open_rows()
-            if self._transaction is None and not self._has_transaction():
-                # The error of unread rows has ended it.
-                return
-            try:
-                if self._transaction is not None:
-                    invoke_interruptible(function, self._transaction, self._timeout(), self._turn.handle)
-                else:
-                    # The transaction was begun by the text of a statement.
-                    self._exec(word)
-            finally:
-                self._free_transaction()
+        transaction = self._transaction
+        if self._has_transaction():
+            self._end_transaction(ticket, word, transaction)
+        else:
+            # A guest may have closed the connection, which commits nothing.
+            self._check()
+            self._free_transaction(transaction)
+
+    def _end_transaction(self, ticket: Ticket, word: str, transaction: TransactionHandle | None) -> None:
+        try:
+            if transaction is None:
+                self._exec(word, ticket)
+            else:
+                # The handle is as good as the ticket: a guest that ends the transaction empties it.
+                end = library.quorate_transaction_commit if word == "COMMIT" else library.quorate_transaction_rollback
+                invoke_interruptible(end, transaction, self._timeout(), self._turn.handle)
+        finally:
+            self._free_transaction(transaction)
+
+    def _abandon_transaction(self, ticket: Ticket, transaction: TransactionHandle | None) -> None:
+        """Roll back a transaction in which nothing was written, unless a guest has come since the ticket was taken."""
+        try:
+            self._exec("ROLLBACK", ticket)
+        except errors.Error as error:
+            # After any other failure, freeing the transaction ends it.
+            if is_overtaken(ticket, error):
+                raise
+        self._free_transaction(transaction)
+
+    def _roll_back_unwritten(self) -> bool:
+        """End the transaction that a failed statement has begun. Return false if others have written in it meanwhile."""
+
+        def roll_back(ticket: Ticket) -> bool:
+            self._keep_open_rows()
+            transaction = self._transaction
+            if transaction is not None and (self._may_write or self._blocks):
+                return False
+            if transaction is not None:
+                self._abandon_transaction(ticket, transaction)
+            return True
+
+        with suppress(errors.Error), self._turn:
+            return self._with_ticket(roll_back)
+        return False
 
     def cancel(self) -> None:
         """Cancel the call that is running on this connection in another thread, or in this thread if called from a
@@ -262,7 +344,11 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         open_, error = c_bool(), c_void_p()
         status = library.quorate_connection_in_transaction(self._handle, byref(open_), byref(error))
         if status:
-            check_call(status, error)
+            if self._handle is None:
+                # A guest has closed the connection. What the call has done until then is no failure.
+                errors.take(error, status)
+            else:
+                check_call(status, error)
         return open_.value
 
     def _continues(self, is_deferred: bool) -> bool:
@@ -315,12 +401,12 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         wants = wants or (bool(self._characteristics) and statement.command in ("BEGIN", "START TRANSACTION"))
         return wants and self.pool.has_transactions and not self._has_transaction()
 
-    def _prepare(self, operation: str) -> bool:
+    def _prepare(self, ticket: Ticket, operation: str) -> bool:
         """Begin a transaction if a statement needs one. Return whether to call `_end_failed_transaction` if the statement
         fails."""
         if self._autocommit or not self._begins_with(operation):
             return False
-        self.begin()
+        self._begin(ticket, None)
         self._is_implicit = True
         return not self.pool._is_dqlite
 
@@ -337,37 +423,38 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
             (error.sqlstate == errors.NOT_IN_TRANSACTION and not self._read_only) or error.diag.source_function == _OUT_OF_DATE
         )
         if once_more or not self._read(operation).writes:
-            with suppress(errors.Error):
-                self.rollback()
-        return once_more
+            return self._roll_back_unwritten() and once_more
+        return False
 
     def _after(self, statement: Statement, affected: int) -> None:
         """Record what else a statement without rows may have done: ended the transaction, or switched foreign keys
         off."""
         self._written = self._written or affected > 0 or not statement.writes
-        self._may_write, self._has_commands = self._may_write or not statement.only_reads, True
-        if self._transaction is None and statement.command in ("BEGIN", "START TRANSACTION"):
+        self._has_commands = True
+        if not statement.only_reads:
+            self._may_write = True
+        if statement.command in ("BEGIN", "START TRANSACTION") and self._transaction is None:
             self._may_write = False
         if statement.sets_foreign_keys:
             self._set_foreign_keys = True
-        if self._transaction is not None and statement.may_end_transaction and not self._has_transaction():
-            self._free_transaction()
+        if statement.may_end_transaction:
+            self._drop_ended_transaction()
 
     def _note_failure(self, error: BaseException) -> None:
         if self._rows_error is not None and isinstance(error, errors.Error) and error.sqlstate == errors.FAILED_TRANSACTION:
             error.__cause__, self._rows_error = self._rows_error, None
         self._written = self._written or not isinstance(error, errors.Error) or error.outcome == errors.Outcome.UNKNOWN
 
-    def _run(self, operation: str, values: Any = ()) -> Reader:
+    def _run(self, operation: str, values: Any = (), ticket: Ticket | None = None) -> Reader:
         turn = self._turn
         turn.rows_handle = turn.handle
-        return self._query.run(self._handle, operation, values, self._timeout(), turn.handle)
+        return self._query.run(self._handle if ticket is None else ticket, operation, values, self._timeout(), turn.handle)
 
-    def _exec(self, operation: str) -> None:
+    def _exec(self, operation: str, ticket: Ticket | None = None) -> None:
         """Run a statement without rows. Unlike a query, it may be the ROLLBACK of a transaction that was lost."""
         text, bounds = operation.encode(), (self._timeout(), self._turn.handle)
         run, result = library.quorate_connection_exec, c.Result()
-        invoke_interruptible(run, self._handle, text, len(text), None, 0, *bounds, byref(result))
+        invoke_interruptible(run, self._handle if ticket is None else ticket, text, len(text), None, 0, *bounds, byref(result))
 
     def _rows_again(self) -> RowsHandle:
         """Return all rows of the last statement once more."""
@@ -375,11 +462,23 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         invoke(library.quorate_connection_rows_again, self._handle, byref(handle))
         return handle
 
-    def _free_transaction(self) -> None:
-        transaction, self._transaction = self._transaction, None
-        self._may_write, self._has_commands, self._is_implicit, self._rows_error = False, False, False, None
+    def _free_transaction(self, transaction: TransactionHandle | None) -> None:
+        """Free a transaction, which rolls it back unless it has ended. A guest may have begun the next one."""
+        ticket = self._ticket
         if transaction is not None:
             transaction.free()
+            # A guest may have removed it.
+            with suppress(ValueError):
+                self._begun.remove(transaction)
+        if self._transaction is None:
+            self._forget_transaction(ticket)
+
+    def _forget_transaction(self, ticket: Ticket) -> None:
+        if ticket:
+            self._may_write, self._has_commands, self._is_implicit, self._rows_error = False, False, False, None
+            if not ticket:
+                # What a guest has noted may just have been overwritten.
+                self._may_write = self._has_commands = True
 
     def _repair(self) -> None:
         """Free what a call has left half done when an exception cut it short. Its traceback may still refer to it."""
@@ -388,13 +487,18 @@ class Session(Owner, UnreadRows, Settings, Notifications, TransactionBlocks):
         if self._open is None:
             self._query.free_last_rows()
         self._end_cancelled_rows()
-        if self._transaction is None:
-            self._last_transaction.free()
-            return
+        self._is_sealed = self._is_loading = False
+        if (undo := self._undo_attempt) is not None:
+            try:
+                undo()
+            except errors.Error as error:
+                # If the transaction is lost, the call that follows is told so, or is its rollback.
+                if error.kind not in ("closed", "disconnected"):
+                    raise
+            self._undo_attempt = None
         # The call that follows gets the error itself.
         with suppress(errors.Error):
-            if not self._has_transaction():
-                self._free_transaction()
+            self._drop_ended_transaction()
 
     def _prepare_end(self) -> LastCall | None:
         raise NotImplementedError

@@ -8,6 +8,7 @@ import weakref
 from collections.abc import Iterable
 from contextlib import ExitStack, nullcontext, suppress
 from ctypes import byref, c_size_t, c_void_p
+from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,7 @@ from quorate._ending import LastCall, end
 from quorate._errors import invoke
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library, text_at
+from quorate._owner import ConnectionHandle
 from quorate._settings import MODES as MODES
 from quorate._sqlite_methods import SqliteMethods
 from quorate._values import Parameters
@@ -108,22 +110,37 @@ class Connection(SqliteMethods):
         from it is raised.
 
         Closing again does nothing. In a forked child, closing does nothing either, because the connection belongs to
-        the parent.
+        the parent. If a signal handler closes the connection while a statement waits, that statement ends first.
         """
         self._close(stacklevel=3)
 
     def _close(self, stacklevel: int) -> None:
         self._end_waits()
-        loses_writes = self._has_uncommitted()
-        try:
-            self._finish_statement()
-            if self._open is not None and self._open.reader.is_exported and not self.inherited:
-                with self._inside():
+        if self._handle is None:
+            return
+        if self._refuses_guests():
+            self._turn.afterwards, self._handle = partial(self._close_afterwards, self._handle), None
+            self._void_ticket()
+            return
+        with nullcontext() if self.inherited else self._turn:
+            loses_writes = self._has_uncommitted()
+            try:
+                self._finish_statement()
+                if (opened := self._open) is not None and opened.reader.is_exported and not self.inherited:
                     self._keep_open_rows()
-        finally:
-            self._return_to_pool()
+            finally:
+                self._return_to_pool()
         if loses_writes:
             self._warn_of_lost_writes(stacklevel + 1)
+
+    def _close_afterwards(self, handle: ConnectionHandle) -> None:
+        with self._turn:
+            self._handle = handle
+            self._void_ticket()
+            if library.quorate_cancel_is_fired(self._turn.rows_handle):
+                # After Ctrl-C, nothing waits for unread rows.
+                self._open = None
+            self._close(stacklevel=1)
 
     @staticmethod
     def _warn_of_lost_writes(stacklevel: int) -> None:
@@ -138,15 +155,16 @@ class Connection(SqliteMethods):
         return False
 
     def _return_to_pool(self) -> None:
-        if self._handle is None:
+        self._give_back_settings()
+        handle, self._handle, self._open = self._handle, None, None
+        self._void_ticket()
+        if handle is None:
             return
-        with nullcontext() if self.inherited else self._inside():
-            self._give_back_settings()
-            handle, self._handle, self._open = self._handle, None, None
-            error = c_void_p()
-            status = library.quorate_connection_close(handle, byref(error))
-            self._free_transaction()
-            handle.free()
+        error = c_void_p()
+        status = library.quorate_connection_close(handle, byref(error))
+        self._free_transaction(self._transaction)
+        # A call beneath this one may still have the handle, so it is freed with its last reference.
+        del handle
         try:
             if not self.inherited:
                 check_call(status, error)

@@ -219,7 +219,7 @@ class Copying:
         connection = self._session
         with connection._inside():
             connection._keep_open_rows()
-            alone = connection._prepare(statement)
+            alone = connection._with_ticket(connection._prepare, statement)
             try:
                 copy = Copy(connection, statement)
             except Error as error:

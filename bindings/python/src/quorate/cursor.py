@@ -13,6 +13,7 @@ from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
 from quorate._converters import Converters
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
+from quorate._guests import Ticket, is_overtaken, refusal
 from quorate._library import shown
 from quorate._many import BATCH as _BATCH
 from quorate._many import Many
@@ -67,6 +68,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """The declared types of the columns, if converters need them."""
     _trace: Callable[[Parameters], None] | None = None
     """Is told the parameters of a statement that is about to be sent, after the adapters."""
+    _mode: str | None = None
+    """The mode of a transaction that was begun for the statement, and is begun again if another call has ended it."""
+    _is_alone = False
+    """Whether the statement has begun a transaction of PostgreSQL."""
+    _is_fetching = False
     _operation = ""
     _lastrowid: int | None = None
     _rowcount = -1
@@ -109,7 +115,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             return self._rowcount
         if reader.total is None and not connection.closed:
             with connection._inside():
-                if connection._open is not None and connection._open.reader is reader:
+                if (opened := connection._open) is not None and opened.reader is reader:
                     connection._keep_open_rows()
         return -1 if reader.total is None else reader.total
 
@@ -187,35 +193,38 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if converters is not None:
             self._make = None
         # Only an adapter of the program can apply to a value that marshal takes.
-        values, alone = None if adapters else marshalled(operation, parameters), False
+        values = None if adapters else marshalled(operation, parameters)
         if values is None:
             if not self._is_plain:
+                transaction = connection._transaction
                 parameters = self._adapted(parameters, operation)
+                if transaction is not None and not transaction:
+                    # As in sqlite3, an adapter may end the transaction of its statement.
+                    self._mode = None
             values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._is_dqlite)
         if self._trace is not None:
             self._trace(parameters)
+        self._is_alone = False
         try:
             with connection._turn:
-                if connection._open is not None:
-                    # Their error may end the transaction.
-                    connection._keep_open_rows()
-                if not connection._autocommit:
-                    alone = connection._prepare(operation)
-                if converters is not None and converters.detect_types and not self._is_plain:
-                    self._run_converting(converters, operation, values, alone)
-                else:
-                    self._run(operation, values, alone)
+                ticket = connection._ticket
+                try:
+                    self._start(ticket, operation, values)
+                except Error as error:
+                    if not is_overtaken(ticket, error):
+                        raise
+                    connection._with_ticket(self._start, operation, values)
         except BaseException as error:
             connection._note_failure(error)
             if not isinstance(error, Error):
                 connection._end_cancelled_rows()
             elif self._rolls_back_lost(operation, error):
                 return self
-            if not alone or not connection._end_failed_transaction(operation, error):
+            if not self._is_alone or not connection._end_failed_transaction(operation, error):
                 raise
             outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
             with connection._inside():
-                self._run(operation, values, not outside and connection._prepare(operation))
+                connection._with_ticket(self._start, operation, values, not outside)
         if connection._notify_handlers:
             connection._call_notify_handlers()
         return self
@@ -237,10 +246,21 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         defaults = SQLITE_ADAPTERS if connection._converters else connection.pool._adapters
         return adapted(parameters, operation, connection.pool._is_dqlite, defaults)
 
-    def _run_converting(self, converters: Converters, operation: str, values: Any, alone: bool) -> None:
-        ask = self._session._plain_list
+    def _start(self, ticket: Ticket, operation: str, values: Any, may_begin: bool = True) -> None:
+        connection, converters = self._session, self._session._converters
+        if connection._open is not None:
+            # Their error may end the transaction.
+            connection._keep_open_rows()
+        if not connection._autocommit:
+            self._is_alone = may_begin and connection._prepare(ticket, operation)
+        elif self._mode is not None and connection._transaction is None:
+            connection._begin_unless_open(ticket, self._mode)
+        if converters is None or not converters.detect_types or self._is_plain:
+            self._run(ticket, operation, values)
+            return
+        ask = connection._plain_list
         found = None if converters.derived is None else converters.derived.of(operation, ask)
-        self._run(operation, values, alone)
+        self._run(ticket, operation, values)
         if self._reader is not None and self._reader.columns:
             try:
                 self._declared = converters.declared(operation, self._reader.type_names, found, ask)
@@ -248,19 +268,20 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 self._forget()
                 raise
 
-    def _run(self, operation: str, values: Any, alone: bool) -> None:
+    def _run(self, ticket: Ticket, operation: str, values: Any) -> None:
         connection = self._session
-        reader = connection._run(operation, values)
-        self._number = connection._query.count
+        self._number = connection._query.count + 1
+        reader = connection._run(operation, values, ticket)
         if not reader.done and connection._transaction is None and not connection._has_transaction():
             reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
         self._reader, self._operation = reader, operation
         if reader.columns:
-            self._rows = reader.first
+            self._next, self._rows = 0, reader.first
             if not reader.done:
-                connection._reading(reader, self, operation, alone)
-            if (connection._transaction is not None or connection._has_commands) and not connection._may_write:
-                connection._may_write = not read(operation, connection.pool._is_dqlite).only_reads
+                connection._reading(reader, self, operation, self._is_alone)
+            is_watched = (connection._begun or connection._has_commands) and not connection._may_write
+            if is_watched and not read(operation, connection.pool._is_dqlite).only_reads:
+                connection._may_write = True
             return
         affected = reader.rows_affected
         # SQLite keeps the count of the previous statement if the current one cannot write rows. PostgreSQL also has a
@@ -332,9 +353,16 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             raise self._misuse("the last statement returned no rows, or no statement was run")
         if reader.is_whole:
             return False
+        if self._is_fetching and self._session._turn.is_mine:
+            raise refusal("the cursor is fetching rows in the call that this one has interrupted; use another cursor")
         try:
+            self._is_fetching = True
             with self._session._inside():
+                if self._next < len(self._rows):
+                    # A signal handler or a finalizer has just fetched them.
+                    return True
                 if reader.done:
+                    self._check_reader(reader)
                     return False
                 self._next, self._rows = 0, []
                 if reader.is_cancelled:
@@ -342,8 +370,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     self._session._turn.cancel()
                 if reader.is_aside:
                     self._session._resume_rows(reader)
-                self._rows = found = reader.fetch(rows)
+                found = reader.fetch(rows)
+                self._check_reader(reader)
+                self._rows = found
         except Error as error:
+            self._check_reader(reader)
             opened = self._session._open
             if opened is not None and opened.reader is reader and not is_of_row(error):
                 self._session._rows_failed(opened, error)
@@ -351,7 +382,14 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         except BaseException:
             self._session._end_cancelled_rows()
             raise
+        finally:
+            self._is_fetching = False
         return bool(found)
+
+    def _check_reader(self, reader: Reader | None) -> None:
+        """Keep a part of the rows from passing for all, or for those of another statement."""
+        if reader is not self._reader:
+            raise self._misuse("the cursor was closed or has run another statement while its rows were being fetched")
 
     def _maker(self) -> RowMaker:
         """Choose the function that makes the rows of this result, at the first of them."""
@@ -371,7 +409,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """
         if (self._next >= len(self._rows) or self._session._handle is None) and not self._fetch_next():
             return None
-        row = self._rows[self._next]
+        try:
+            row = self._rows[self._next]
+        except IndexError:
+            # A signal handler or a finalizer has just used the cursor.
+            return Cursor.fetchone(self)
         self._next += 1
         maker = self._make or self._maker()
         return row if maker is tuple else maker(row)
@@ -406,6 +448,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             rows, self._next = self._rows[self._next :], len(self._rows)
         else:
             rows = self._collect(wanted)
+        if reader is not self._reader:
+            self._check_reader(reader)
         maker = self._make or self._maker()
         return rows if maker is tuple else list(map(maker, rows))
 
@@ -432,7 +476,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         # Like fetchone, which returns None at the end. The row factory may also return None, for a row.
         if (self._next >= len(self._rows) or self._session._handle is None) and not self._fetch_next():
             raise StopIteration
-        row = self._rows[self._next]
+        try:
+            row = self._rows[self._next]
+        except IndexError:
+            # A signal handler or a finalizer has just used the cursor.
+            return Cursor.__next__(self)
         self._next += 1
         maker = self._make or self._maker()
         return row if maker is tuple else maker(row)
@@ -447,15 +495,20 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
-        if self._number != self._session._query.count:
-            raise self._misuse("the connection has run another statement since; run this one again to read its rows as Arrow")
+        self._check_last()
         self._rows = []
         rest = reader.take_handle()
         try:
-            return self._session._rows_again()
+            handle = self._session._rows_again()
+            self._check_last()
+            return handle
         finally:
             if rest is not None:
                 rest.free()
+
+    def _check_last(self) -> None:
+        if self._number != self._session._query.count:
+            raise self._misuse("the connection has run another statement since; run this one again to read its rows as Arrow")
 
     def _inside(self) -> Any:
         return self._session._inside()
@@ -470,7 +523,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _drop(self) -> None:
         reader, self._reader = self._reader, None
         self._rows, self._next, self._stream = [], 0, None
-        if reader is not None and not reader.done:
+        # Beneath a signal handler, they are left to the next statement.
+        if reader is not None and not reader.done and not self._session._refuses_guests():
             with self._session._inside():
                 self._session._discard_rows(reader)
 

@@ -84,7 +84,7 @@ class Blob:
         sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()}"
         if not _run(self._session, sql, start, data, start + len(data) + 1).rowcount:
             raise _failure("query aborted", _ABORT)
-        self._session._changes_before += 1
+        self._session._open()._uncounted_changes += 1
 
     def read(self, length: int = -1, /) -> bytes:
         """Read up to `length` bytes from the current position, or all that are left."""

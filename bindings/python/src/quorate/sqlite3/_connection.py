@@ -90,11 +90,10 @@ class Connection(Session):
         try:
             if native.pool._is_as_0_3:
                 self._converters = Converters(detect_types)
-            self._changes_before = 0
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:
                 with closing(native.cursor()) as first:
-                    [(self._changes_before,)] = first.execute("SELECT total_changes()")
+                    [(native._uncounted_changes,)] = first.execute("SELECT total_changes()")
                     self._converters.learn(first._type_names())
             native._converters = self._converters
             self._native = native
@@ -144,13 +143,13 @@ class Connection(Session):
     def in_transaction(self) -> bool:
         """Whether a transaction is open."""
         self._check_not_called_back()
-        return self._open(in_any_thread=True).in_transaction
+        return self._open(in_any_thread=True).in_transaction or self._is_promised
 
     @property
     def total_changes(self) -> int:
         """The number of rows that the connection has inserted, updated or deleted. The count resets when the leader changes."""
         self._check_not_called_back()
-        return max(0, _total_changes(self._open(in_any_thread=True)) - self._changes_before)
+        return max(0, _total_changes(self._open(in_any_thread=True)))
 
     @overload
     def cursor(self) -> Cursor: ...
@@ -273,7 +272,7 @@ class Connection(Session):
 
 def _total_changes(native: quorate.Connection) -> int:
     [(changes,)] = native._plain_rows("SELECT total_changes()", ())
-    return int(changes)
+    return int(changes) - native._uncounted_changes
 
 
 def _checked_level(level: object) -> str | None:

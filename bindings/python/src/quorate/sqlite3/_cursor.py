@@ -87,9 +87,8 @@ class Cursor:
         try:
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
-                connection._run(native.execute, text, values)
-                if text.inserts:
-                    connection._note_rowid(native, sql)
+                connection._run(native, native.execute, text, values, True)
+                rowid = connection._note_rowid(native, sql) if text.inserts else None
             except Error:
                 # Around the statement, the block would cost two calls each time.
                 with translated:
@@ -97,7 +96,7 @@ class Cursor:
         except ProgrammingError as error:
             explain(error, sql, parameters)
             raise
-        self._lastrowid, self._column_names = connection._last_rowid, native._names()
+        self._lastrowid, self._column_names = connection._last_rowid if rowid is None else rowid, native._names()
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
@@ -106,14 +105,8 @@ class Cursor:
         text = self._prepare(native, sql)
         if not text.writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        many = Many(native, self._connection, _checked_set)
-        try:
-            with translated:
-                self._connection._run(many.run, text, seq_of_parameters)
-        except BaseException as error:
-            with translated:
-                many.keep_interrupted(text.sql, error)
-            raise
+        with translated:
+            Many(native, self._connection, text, _checked_set).run(seq_of_parameters)
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:

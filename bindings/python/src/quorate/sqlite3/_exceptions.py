@@ -51,6 +51,11 @@ _CLASSES: dict[type, type[errors.Error]] = {
 # SQLite's codes for which the driver has another class: a statement that it cannot compile or run, and a rowid that is no
 # integer.
 _BY_CODE: dict[int, type[errors.Error]] = {1: OperationalError, 20: IntegrityError}
+# For what a signal handler or another thread closes during a call.
+_CLOSED = {
+    "the connection was closed": "Cannot operate on a closed database.",
+    "the cursor was closed": "Cannot operate on a closed cursor.",
+}
 _INTERRUPT, _TOO_BIG = 9, 18
 # SQLite's messages for a function that has raised OverflowError or MemoryError. The node reports them with the code 1.
 TOO_BIG, NO_MEMORY = "string or blob too big", "out of memory"
@@ -63,6 +68,8 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
         # Programs compare SQLite's message, and show it to their users.
         text = re.sub(rf"{re.escape(error.node)}: [a-z ]+: ", "", text, count=1) if error.node else text
         text = text.partition("; roll the transaction back")[0]
+    if kind is InterfaceError and text in _CLOSED:
+        kind, text = ProgrammingError, _CLOSED[text]
     is_too_big = error._code_message == TOO_BIG
     made = (DataError if is_too_big else kind)(text)
     vars(made).update(vars(error))

@@ -40,14 +40,14 @@ class Session(Functions):
     _native: quorate.Connection | None = None
     # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
     _owes_begin = False
+    # Whether an `executemany` is waiting for its first row. Its transaction begins with the next statement.
+    _is_promised = False
     _level: str | None
     _autocommit: bool | int
     _thread: tuple[int, int] | None = None
     _trace: Callable[[str], object] | None
     _progress: Progress | None
     _last_rowid: int
-    _changes_before: int
-    """The part of the session's `total_changes()` that sqlite3 would not count."""
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
         native, thread = self._native, self._thread
@@ -81,46 +81,88 @@ class Session(Functions):
             raise ProgrammingError("a function cannot use the connection whose statement calls it; use another one")
 
     def _end(self, word: str) -> None:
-        native, self._owes_begin = self._open(), False
+        native, self._owes_begin, self._is_promised = self._open(), False, False
         if native.in_transaction:
             self._tell(word)
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
+        else:
+            # A signal handler may have closed the connection, which commits nothing.
+            self._open()
 
     def _keep_open(self) -> None:
-        native = self._open()
-        if self._autocommit is False and not native.in_transaction:
+        if self._autocommit is False and not self._open().in_transaction:
             self._tell("BEGIN")
             with translated:
                 self._begin_deferred()
 
     def _begin_deferred(self) -> None:
         self._owes_begin = True
-        self._open().begin("deferred")
+        self._begin("deferred")
         self._owes_begin = False
 
-    def _run(self, execute: Execute, text: Text, parameters: object) -> None:
-        """The caller translates the errors."""
+    def _begin(self, mode: str) -> bool:
+        """Begin a transaction. Return false if another call has just done so."""
+        native = self._open()
+        with native._turn:
+            return native._with_ticket(native._begin_unless_open, mode)
+
+    def _implicit_mode(self) -> str | None:
+        """Return the mode of the transaction that a write begins. It takes the lock at once in any mode."""
+        if self._level is None or self._autocommit != LEGACY_TRANSACTION_CONTROL:
+            return None
+        return "exclusive" if self._level == "EXCLUSIVE" else "immediate"
+
+    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Text, parameters: object, restarts: bool = False) -> None:
+        """The caller translates the errors. With `restarts`, the interval of the progress handler begins anew."""
         if self._callbacks.is_cut_off:
             self._callbacks.restore(self._open(), text.sql)
-        has_begun = text.writes and self._level is not None and self._begin_for_write()
+        cursor._mode = mode = self._implicit_mode() if text.writes else None
+        has_begun = False
+        if mode is not None and not self._is_promised and not self._open().in_transaction:
+            self._tell(f"BEGIN {self._level}")
+            has_begun = self._begin_for_write()
+        if self._progress is not None and restarts:
+            self._progress.restart()
         try:
             self._send(execute, text, parameters)
-        except (errors.ProgrammingError, errors.DataError) as error:
-            # In sqlite3, a statement that cannot run takes no lock.
-            is_malformed = _NOT_COMPILED.match(error._code_message or "")
-            cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
-            if has_begun and cannot_run and error.outcome != errors.Outcome.UNKNOWN:
-                with suppress(errors.Error):
-                    self._open().rollback()
+        except errors.Error as error:
+            if has_begun:
+                self._take_back_begin(error)
             raise
+
+    def _take_back_begin(self, error: errors.Error) -> None:
+        """In sqlite3, a statement that cannot run takes no lock."""
+        is_malformed = isinstance(error, errors.ProgrammingError) and _NOT_COMPILED.match(error._code_message or "")
+        cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
+        if cannot_run and error.outcome != errors.Outcome.UNKNOWN and self._native is not None:
+            self._is_promised = False
+            self._native._roll_back_unwritten()
+
+    def _promise_transaction(self) -> bool:
+        """Open the transaction of a write that may not come, and so takes no lock yet. Return whether it needs one."""
+        if self._implicit_mode() is None or self._is_promised or self._open().in_transaction:
+            return False
+        self._tell(f"BEGIN {self._level}")
+        self._is_promised = self._level in ("", "DEFERRED")
+        return self._is_promised or self._begin_for_write()
+
+    def _keep_promise(self) -> None:
+        if self._is_promised and self._native is not None and not self._native.closed:
+            self._is_promised = False
+            self._begin("deferred")
 
     def _send(self, execute: Execute, text: Text, parameters: object) -> None:
         sql = text.sql
         if self._owes_begin:
             self._begin_deferred()
+        if self._is_promised:
+            try:
+                self._callbacks.restore(self._open(), sql)
+                self._begin_for_write()
+            finally:
+                self._is_promised = False
         if self._progress is not None:
-            self._progress.restart()
             execute = partial(self._progress.during, execute)
         assert self._native is not None
         try:
@@ -160,29 +202,24 @@ class Session(Functions):
                 self._keep_open()
 
     def _begin_for_write(self) -> bool:
-        """Begin the transaction that a write needs. Return whether it needed one."""
-        native, level = self._open(), self._level
-        is_legacy = self._autocommit == LEGACY_TRANSACTION_CONTROL
-        if not is_legacy or native.in_transaction:
-            return False
-        self._tell(f"BEGIN {level}")
-        # The write takes the lock at once in any mode.
+        """Begin the transaction that a write needs. Return false if another call has just done so."""
         try:
-            native.begin("exclusive" if level == "EXCLUSIVE" else "immediate")
+            return self._begin(self._implicit_mode() or "immediate")
         except errors.Error as error:
-            if error.code != _READ_ONLY or level not in ("", "DEFERRED"):
+            if error.code != _READ_ONLY or self._level not in ("", "DEFERRED"):
                 raise
             # In sqlite3 it is the statement that fails, and its transaction stays open.
-            native.begin("deferred")
-        return True
+            return self._begin("deferred")
 
     def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
-        last = ""
+        last, cursor._mode = "", None
 
         def run(sql: str) -> None:
             nonlocal last
             last = sql
             self._tell(sql)
+            if self._progress is not None:
+                self._progress.restart()
             self._send(cursor.execute, Text(sql), ())
             self._note_rowid(cursor, sql)
 
@@ -197,10 +234,13 @@ class Session(Functions):
                 self._follow_rollback(error, last)
                 raise
 
-    def _note_rowid(self, cursor: quorate.Cursor, sql: str) -> None:
+    def _note_rowid(self, cursor: quorate.Cursor, sql: str) -> int | None:
+        """Return the id of the row that a statement has inserted, which another call may replace here at once."""
         # Before the first INSERT, the node has the id of the session's last user.
         if read(sql, True).command in ("INSERT", "REPLACE") and cursor.rowcount > 0:
-            self._last_rowid = cursor.lastrowid or 0
+            self._last_rowid = rowid = cursor.lastrowid or 0
+            return rowid
+        return None
 
     def _tell(self, sql: str, parameters: object = ()) -> None:
         if self._trace is not None:

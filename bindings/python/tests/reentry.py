@@ -1,0 +1,196 @@
+"""Enters a connection again at each bytecode boundary of a call, as a signal handler or a finalizer may.
+
+    reentry.py MODULE URL STRIDE [CALL[:ACTION]]...
+
+Each run of a call has one guest, at one boundary. With a STRIDE above 1, only every so many boundaries get one. Both calls
+must succeed with their own rows, and each acknowledged write must be stored unless the program has rolled it back.
+"""
+
+from __future__ import annotations
+
+import importlib
+import itertools
+import os
+import sys
+import warnings
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
+
+import quorate
+
+PACKAGE = os.path.dirname(quorate.__file__)
+TABLE = f"reentry{os.getpid()}"
+INSERT = f"INSERT INTO {TABLE} VALUES (?)"
+# More rows than come with the answer.
+SERIES = "WITH RECURSIVE n (i) AS (SELECT {0} UNION ALL SELECT i + 1 FROM n WHERE i < {0} + 69) SELECT i FROM n"
+
+
+def series(first: int) -> list[tuple[int]]:
+    return list(zip(range(first, first + 70)))
+
+
+class Run:
+    """The calls and the actions. Those of the guest write the row 9."""
+
+    def __init__(self, db: Any, is_sqlite: bool) -> None:
+        self.db, self.is_sqlite = db, is_sqlite
+        self.written: set[int] = set()
+        self.unread: list[tuple[Any, int]] = []
+
+    def write(self, number: int) -> None:
+        cursor = self.db.execute(INSERT, (number,))
+        assert cursor.rowcount == 1 and cursor.lastrowid in (None, number)
+        self.written.add(number)
+
+    def call_point(self) -> None:
+        assert self.db.execute("SELECT 'outer'").fetchone() == ("outer",)
+
+    def call_scan(self) -> None:
+        assert self.db.execute(SERIES.format(100)).fetchall() == series(100)
+
+    def call_second(self) -> None:
+        self.unread.append((self.db.execute(SERIES.format(100)), 100))
+        self.call_point()
+
+    def call_write(self) -> None:
+        self.write(1)
+
+    def call_commit(self) -> None:
+        self.write(1)
+        self.db.commit()
+
+    def call_list(self) -> None:
+        assert self.db.executemany(INSERT, [(1,), (2,), (3,)]).rowcount == 3
+        self.written |= {1, 2, 3}
+
+    def call_iterator(self) -> None:
+        assert self.db.executemany(INSERT, zip((1, 2))).rowcount == 2
+        self.written |= {1, 2}
+
+    def call_duplicate(self) -> None:
+        try:
+            self.db.executemany(INSERT, [(1,), (0,), (2,)])
+        except quorate.IntegrityError:
+            self.written.add(1)
+        else:
+            raise AssertionError("the duplicate was accepted")
+
+    def call_autocommit(self) -> None:
+        self.db.autocommit = True
+        self.call_duplicate() if self.is_sqlite else self.call_list()
+
+    def call_malformed(self) -> None:
+        try:
+            self.db.execute("DELETE FROM missing")
+        except quorate.Error as error:
+            if "missing" not in str(error):
+                raise
+
+    def call_close(self) -> None:
+        self.db.close()
+
+    def act_read(self) -> None:
+        assert self.db.execute("SELECT 'guest'").fetchall() == [("guest",)]
+
+    def act_open(self) -> None:
+        self.unread.append((self.db.execute(SERIES.format(500)), 500))
+
+    def act_write(self) -> None:
+        self.write(9)
+
+    def act_commit(self) -> None:
+        self.write(9)
+        self.db.commit()
+
+    def act_rollback(self) -> None:
+        try:
+            self.db.rollback()
+        except quorate.ProgrammingError as error:
+            if "executemany that is running" not in str(error):
+                raise
+
+    def act_close(self) -> None:
+        self.db.close()
+
+
+def interrupted(call: Callable[[], None], action: Callable[[], None], at: int, errors: list[Exception]) -> str | None:
+    """Make a call with a guest at a boundary. Return that place, or None if the call has fewer."""
+    steps, place = itertools.count(), None
+
+    def trace(frame: FrameType, event: str, _: object) -> Any:
+        nonlocal place
+        if place or not frame.f_code.co_filename.startswith(PACKAGE):
+            return None
+        frame.f_trace, frame.f_trace_opcodes, frame.f_trace_lines = trace, True, False
+        if event == "opcode" and next(steps) == at:
+            place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+            try:
+                action()
+            except Exception as error:
+                # Like a finalizer's, it does not reach the call beneath.
+                errors.append(error)
+        return trace
+
+    # Python 3.12 reports opcodes only if a frame has asked for them before.
+    sys._getframe().f_trace_opcodes = True
+    sys.settrace(trace)
+    try:
+        call()
+    except Exception as error:
+        errors.append(error)
+    finally:
+        sys.settrace(None)
+    return place
+
+
+def judge(run: Run, call: str, action: str, errors: list[Exception], other: Any) -> None:
+    is_closed = "close" in (call, action)
+    for error in errors:
+        if not (is_closed and isinstance(error, quorate.Error) and "closed" in str(error)):
+            raise error
+    if not is_closed:
+        assert all(cursor.fetchall() == series(first) for cursor, first in run.unread)
+        run.db.rollback() if action == "rollback" else run.db.commit()
+    stored = {number for (number,) in other.execute(f"SELECT n FROM {TABLE} WHERE n > 0")}
+    if stored:
+        other.execute(f"DELETE FROM {TABLE} WHERE n > 0")
+    if action == "rollback" and call in ("commit", "iterator"):
+        # It may come before the write or after it. As in sqlite3, an iterator's later rows are then committed one by one.
+        assert stored <= run.written
+    elif call in ("autocommit", "commit") and errors:
+        assert stored <= {1, 2, 3}
+    elif (is_closed or action == "rollback") and call not in ("autocommit", "commit"):
+        assert stored == (run.written if action == "commit" and not errors else set())
+    else:
+        assert stored == run.written, (stored, run.written)
+
+
+def main(name: str, url: str, stride: str, *chosen: str) -> None:
+    warnings.simplefilter("ignore", quorate.UncommittedWarning)
+    module, is_sqlite, guests = importlib.import_module(name), name != "quorate", 0
+    calls, actions = ([one.partition("_")[2] for one in vars(Run) if one.startswith(kind)] for kind in ("call_", "act_"))
+    other, db = module.connect(url, autocommit=True), None
+    other.executescript(f"CREATE TABLE {TABLE} (n INTEGER PRIMARY KEY); INSERT INTO {TABLE} VALUES (0)")
+    for number, (call, action) in enumerate(itertools.product(calls, actions)):
+        # The driver's own connections have to be rolled back after these.
+        if (chosen and not {call, f"{call}:{action}"} & set(chosen)) or (call in ("duplicate", "malformed") and not is_sqlite):
+            continue
+        for at in itertools.count(7 * number % int(stride), int(stride)):
+            run, errors = Run(db or module.connect(url), is_sqlite), list[Exception]()
+            place = interrupted(getattr(run, f"call_{call}"), getattr(run, f"act_{action}"), at, errors)
+            db = None if {call, action} & {"close", "autocommit"} else run.db
+            try:
+                judge(run, call, action, errors, other)
+            except Exception as error:
+                raise AssertionError(f"{call}:{action} at step {at}, {place}") from error
+            if db is None:
+                run.db.close()
+            if place is None:
+                break
+            guests += 1
+    print(guests)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

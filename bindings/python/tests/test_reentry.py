@@ -1,0 +1,156 @@
+"""Code of the program that uses a connection in the middle of one of its calls."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import sqlite3
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from pathlib import Path
+
+import pytest
+import quorate
+from quorate import sqlite3 as ours
+from quorate._decode import Buffer
+
+import programs
+
+STRIDE = 1 if os.environ.get("QUORATE_TEST_LONG") else 149
+needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+with_both = pytest.mark.parametrize("module", [sqlite3, ours])
+
+
+@needs_engine
+@pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+def test_a_guest_at_any_step_harms_nothing(module, database, request, tmp_path):
+    url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
+    command = [sys.executable, Path(__file__).with_name("reentry.py"), module, url, str(STRIDE)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=600 + 7200 / STRIDE, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert int(done.stdout) > 200
+
+
+WAITS = """
+import importlib, sys, warnings, quorate
+from quorate import _interrupt
+module, url = importlib.import_module(sys.argv[1]), sys.argv[2]
+warnings.simplefilter("ignore", quorate.UncommittedWarning)
+ENDLESS = "WITH RECURSIVE n (i) AS (SELECT 1.0 UNION ALL SELECT i + 1 FROM n) SELECT {} FROM n WHERE i < {}"
+NONE, SOME = ENDLESS.format("i", 0), ENDLESS.format(f"i, '{'x' * 1000}'", 3000)
+CALLS = [
+    lambda: cursor.execute(NONE),
+    lambda: cursor.execute(SOME).fetchall(),
+    lambda: cursor.executemany(f"INSERT INTO waits {NONE}", [(), ()]),
+]
+
+class Stop(BaseException):
+    pass
+
+def handle(_, frame):
+    if frame.f_code is not _interrupt._check_signals.__code__:
+        signal.setitimer(signal.ITIMER_REAL, 0.05)
+        return
+    for action in (lambda: db.execute("SELECT 1"), lambda: db.execute("INSERT INTO waits VALUES (1)"), db.commit, db.rollback):
+        try:
+            action()
+            sys.exit("a call ran on top of another")
+        except quorate.ProgrammingError as error:
+            assert error.outcome == quorate.Outcome.NOT_SENT
+    cursor.close()
+    db.close()
+    raise Stop
+
+signal.signal(signal.SIGALRM, handle)
+other = quorate.connect(url, autocommit=True, timeout=200, **({"busy_timeout": 200} if "dqlite" in url else {}))
+other.execute("CREATE TABLE waits (n INTEGER)")
+for call in CALLS:
+    db = module.connect(url)
+    cursor = db.execute("INSERT INTO waits VALUES (0)")
+    try:
+        signal.setitimer(signal.ITIMER_REAL, 0.05)
+        call()
+    except Stop:
+        print(other.execute("DELETE FROM waits").rowcount)
+other.execute("DROP TABLE waits")
+"""
+
+
+@needs_engine
+@pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+def test_a_handler_during_a_long_wait_can_only_close(module, database, request, tmp_path):
+    url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
+    assert programs.run(WAITS, module, url, timeout=300) == "0\n" * 3
+
+
+def test_a_handler_runs_after_a_statement_within_the_grace_period(picodata):
+    program = """
+        import sys, quorate
+        quorate._session._GRACE = 200
+        db, seen = quorate.connect(sys.argv[1]), []
+        signal.signal(signal.SIGALRM, lambda *_: seen.extend(db.execute("SELECT 2")))
+        signal.setitimer(signal.ITIMER_REAL, 0.1)
+        print(db.execute("SELECT 1 FROM pg_sleep(0.7)").fetchall(), seen)
+    """
+    assert programs.run(program, picodata, timeout=300) == "[(1,)] [(2,)]\n"
+
+
+def test_a_buffer_can_call_only_the_constructors_of_values(tmp_path):
+    buffer = Buffer()
+    buffer.memory.raw = f"cos\nmkdir\n(V{tmp_path}/made\ntR.".encode()
+    with pytest.raises(pickle.UnpicklingError, match="mkdir"):
+        buffer.load()
+    assert not (tmp_path / "made").exists()
+
+
+@with_both
+def test_an_iterator_is_asked_for_a_row_after_the_one_before_has_run(module):
+    def rows():
+        for number in (1, 2, 1, 3):
+            yield number, workers.submit(lambda: db.execute("SELECT count(*) FROM t").fetchone()[0]).result(100)
+
+    with closing(module.connect(":memory:", check_same_thread=False)) as db, ThreadPoolExecutor(1) as workers, db:
+        db.execute("CREATE TABLE t (n UNIQUE, before)")
+        if os.environ.get("QUORATE_LIBDQLITE") != "libdqlite.so.0":
+            db.create_function("unused", 1, abs)
+        rest = rows()
+        with pytest.raises(module.IntegrityError):
+            db.executemany("INSERT INTO t VALUES (?, ?)", rest)
+        db.executemany("INSERT INTO t VALUES (?, ?)", rest)
+        assert db.execute("SELECT * FROM t").fetchall() == [(1, 0), (2, 1), (3, 2)]
+
+
+@with_both
+@pytest.mark.parametrize("level", ["", None])
+def test_rows_after_an_error_are_not_counted(module, level):
+    with closing(module.connect(":memory:", isolation_level=level)) as db, db:
+        db.execute("CREATE TABLE t (n UNIQUE)")
+        with pytest.raises(module.IntegrityError):
+            db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (1,), (3,), (4,)])
+        assert db.total_changes == 2
+
+
+@with_both
+@pytest.mark.parametrize("kind", [list, iter])
+def test_no_rows_need_no_lock(module, kind, tmp_path):
+    with closing(module.connect(tmp_path / "db")) as writer, closing(module.connect(tmp_path / "db", timeout=0)) as db, writer:
+        writer.execute("CREATE TABLE t (n)")
+        writer.execute("INSERT INTO t VALUES (1)")
+        assert (db.executemany("INSERT INTO t VALUES (?)", kind(())).rowcount, db.in_transaction) == (0, True)
+
+
+def test_a_failed_list_undoes_no_write_of_another_thread():
+    def load():
+        for _ in range(40):
+            with suppress(quorate.IntegrityError):
+                db.executemany("INSERT INTO t VALUES (?)", [(None,), (0,), (0,)])
+
+    with closing(ours.connect(":memory:", check_same_thread=False)) as db, ThreadPoolExecutor(1) as workers, db:
+        db.execute("CREATE TABLE t (n UNIQUE)")
+        loading = workers.submit(load)
+        for number in range(1, 301):
+            db.execute("INSERT INTO t VALUES (?)", (number,))
+        loading.result()
+        assert db.execute("SELECT count(*) FROM t WHERE n > 0").fetchone() == (300,)
