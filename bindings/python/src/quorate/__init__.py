@@ -20,6 +20,7 @@ from __future__ import annotations
 import os
 import threading
 import time
+from datetime import timedelta
 from types import BuiltinMethodType, MethodType
 from typing import TYPE_CHECKING, Any, Final, Literal
 from weakref import WeakValueDictionary
@@ -214,7 +215,7 @@ def connect(
     *,
     autocommit: bool = False,
     transaction_mode: str | None = None,
-    timeout: float | str | None = None,
+    timeout: float | timedelta | str | None = None,
     row_factory: RowFactory | None = tuple_row,
     detect_types: int = 0,
     isolation_level: int | str | None = _UNSET,
@@ -232,7 +233,7 @@ def connect(
     keyword arguments; None leaves one unset. For PostgreSQL, the connection string can be omitted:
     `connect(host="db", user="app")`.
 
-    `timeout` is the number of seconds that each call may take (30 unless set), or a duration string (`"5s"`).
+    `timeout` is the number of seconds that each call may take (30 unless set), or a duration such as `"5s"`; 0 is no limit.
     Connections with the same string and options share one pool. The pool closes when the last of them is closed. It
     opens connections on demand, up to `pool_max_conns`, which defaults to 1000 here.
 
@@ -252,7 +253,7 @@ def connect(
         if not url.strip().lower().startswith("dqlite:"):
             raise NotSupportedError("detect_types is for dqlite; other servers report types. Convert values in a row_factory")
         options["convert_types"] = False
-    if isinstance(timeout, str):
+    if isinstance(timeout, (str, timedelta)) or timeout == 0:
         options["timeout"], timeout = timeout, None
     if "pool_max_conns" not in url:
         options.setdefault("pool_max_conns", 1000)

@@ -34,7 +34,7 @@ T = TypeVar("T")
 # Of the functions that can fail, these never wait. Any other one is assumed to.
 _NEVER_WAITS = re.compile(
     r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
-    r"|quorate_(connection_(in_transaction|node|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
+    r"|quorate_(connection_(in_transaction|node|renew_timeout|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
 )
 _MOST_THREADS = 100_000
 # In seconds. The pool may have counted on an idle thread that was just ending.

@@ -336,6 +336,27 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
             return milliseconds(max(0.0, limit))
         return milliseconds(self.timeout if limit is None else max(0.0, limit - gone))
 
+    def _renew_rows(self, began: float | None) -> None:
+        """Give the open rows the timeout of a call that began then, since the time before it was the program's. With None,
+        that call limits the reading itself."""
+        if self._until is None and self._handle is not None:
+            left = c.TIMEOUT_DEFAULT
+            if self.timeout is not None:
+                left = c.TIMEOUT_NONE if began is None else milliseconds(max(0.0, began + self.timeout - monotonic()))
+            invoke(library.quorate_connection_renew_timeout, self._handle, left)
+
+    def _keep_open_rows(self, in_memory: bool = False) -> None:
+        if (opened := self._open) is not None and opened.reader.has_rest:
+            # Rows that are set aside outlive a call that times out.
+            are_kept = not in_memory and opened.cursor() is not None and not self._read(opened.operation).writes
+            self._renew_rows(None if are_kept else self._turn.began)
+        super()._keep_open_rows(in_memory)
+
+    def _discard_rows(self, reader: Reader) -> None:
+        if (opened := self._open) is not None and opened.reader is reader:
+            self._renew_rows(self._turn.began)
+        super()._discard_rows(reader)
+
     def _inside(self) -> ConnectionLock:
         """Return the lock that keeps other threads out."""
         return self._turn

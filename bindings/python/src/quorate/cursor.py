@@ -6,6 +6,7 @@ import datetime
 import decimal
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import repeat
+from time import monotonic
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate import _script
@@ -73,6 +74,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     _is_alone = False
     """Whether the statement has begun a transaction of PostgreSQL."""
     _is_fetching = False
+    _fetch_began = 0.0
     _operation = ""
     _lastrowid: int | None = None
     _rowcount = -1
@@ -164,6 +166,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         rows = self._rows
         if not rows:
             with self._session._inside():
+                if reader.has_rest and not reader.is_aside:
+                    self._session._renew_rows(monotonic())
                 rows = reader.peek(self._step)
         if self._session.pool._is_dqlite:
             return repeat(STRING if reader.is_empty else None)
@@ -370,6 +374,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     self._session._turn.cancel()
                 if reader.is_aside:
                     self._session._resume_rows(reader)
+                else:
+                    self._session._renew_rows(self._fetch_began)
                 found = reader.fetch(rows)
                 self._check_reader(reader)
                 self._rows = found
@@ -421,6 +427,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _fetch_next(self) -> bool:
         """Fetch rows for an iteration, each time more of them. Return false if there are no more."""
         self._check()
+        self._fetch_began = monotonic()
         if not self._fetch_more(self._step):
             return False
         self._step = min(4 * self._step, MAX_ROWS)
@@ -455,6 +462,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def _collect(self, wanted: int | None) -> list[tuple[Any, ...]]:
         rows: list[tuple[Any, ...]] = []
+        self._fetch_began = monotonic()
         try:
             while wanted is None or len(rows) < wanted:
                 more = MAX_ROWS if wanted is None else wanted - len(rows)
