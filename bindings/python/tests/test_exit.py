@@ -182,6 +182,22 @@ pool, by_name = quorate.Pool(sys.argv[1]), ByName()
     assert saved(dqlite) == ["kept"]
 
 
+def test_an_object_is_finalized_before_those_that_it_holds(dqlite: str) -> None:
+    program = """
+        import sys, quorate
+        class Link:
+            def __init__(self, name, *held):
+                self.name, self.held = name, held
+            def __del__(self):
+                print(self.name, flush=True)
+        db = quorate.connect(sys.argv[1])
+        last = Link("last", [[[[db]]]])
+        first = Link("first", db, Link("second", [[db]], last))
+        sys.excepthook = lambda *_: None
+    """
+    assert programs.run(program, dqlite, timeout=300).split() == ["first", "second", "last"]
+
+
 def test_a_finalizer_gets_the_connection_from_a_daemon_thread(tmp_path: Path) -> None:
     program = """
         import os, sys, threading

@@ -3,15 +3,16 @@
 At its end, Python first collects the objects of the modules that nothing refers to any more. But one function in
 `sys.excepthook`, or the class of one logging handler, keeps all objects of its module. Those are finalized after the remaining
 modules and the built-ins were emptied, when no driver in Python can work. So just before that, the finalizers that may use a
-connection are run. Python promises no order among them, and runs none twice.
+connection are run, and Python runs none twice. The order is Python's: an object comes before those that it holds, and within a
+cycle the garbage collector's list decides.
 """
 
 from __future__ import annotations
 
 import gc
 import sys
-from collections import deque
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
 from ctypes import PYFUNCTYPE, py_object, pythonapi
 from types import FrameType, FunctionType, ModuleType
 from typing import cast
@@ -35,52 +36,79 @@ def _used_by(one: object) -> Iterator[object]:
     if type(one) is FunctionType:
         yield from (one.__closure__, one.__defaults__, one.__kwdefaults__)
         if _is_of_program(one):
-            yield from (one.__globals__.get(name) for name in one.__code__.co_names)
+            names = one.__code__.co_names
+            for value in map(one.__globals__.get, names):
+                yield from map(vars(value).get, names) if type(value) is ModuleType else (value,)
     elif issubclass(type(one), type):
         yield from (value for base in cast(type, one).__mro__ for value in vars(base).values())
     elif not issubclass(type(one), (ModuleType, FrameType)):
         yield from gc.get_referents(one)
 
 
-class _Search:
-    """Finds how many references lead from an object to a connection or a pool. Later searches skip what earlier ones saw."""
+def _held_by(one: object) -> Iterable[object]:
+    """Like `_used_by`, without what its code names."""
+    if type(one) is FunctionType:
+        return one.__closure__, one.__defaults__, one.__kwdefaults__
+    return () if issubclass(type(one), type) else _used_by(one)
 
-    def __init__(self) -> None:
-        self._distances: dict[int, int] = {}
-        self._dead_ends: set[int] = set()
 
-    def distance(self, start: object) -> int | None:
-        came_from: dict[int, int | None] = {id(start): None}
-        waiting = deque([start])
-        while waiting:
-            one = waiting.popleft()
-            distance = 0 if issubclass(type(one), Owner) else self._distances.get(id(one))
-            if distance is not None:
-                step: int | None = id(one)
-                while step is not None:
-                    self._distances[step], distance, step = distance, distance + 1, came_from[step]
-                return self._distances[id(start)]
-            for used in _used_by(one):
-                if gc.is_tracked(used) and id(used) not in came_from and id(used) not in self._dead_ends:
-                    came_from[id(used)] = id(one)
-                    waiting.append(used)
-        self._dead_ends.update(came_from)
-        return None
+def _walk(start: int, following: Callable[[int], Iterable[int]], seen: set[int]) -> Iterator[int]:
+    """Yield the nodes that can be reached and were not seen before, each after those that follow it."""
+    path: list[tuple[int | None, Iterator[int]]] = [(None, iter((start,)))]
+    while path:
+        for node in path[-1][1]:
+            if node not in seen:
+                seen.add(node)
+                path.append((node, iter(following(node))))
+                break
+        else:
+            if (finished := path.pop()[0]) is not None:
+                yield finished
+
+
+class _Graph:
+    """All that some objects lead to, by ids."""
+
+    def __init__(self, roots: list[object], referents: Callable[[object], Iterable[object]]) -> None:
+        self._roots, self._referents = roots, referents
+        self._objects = {id(one): one for one in roots}
+        self._holders: defaultdict[int, list[int]] = defaultdict(list)
+        seen: set[int] = set()
+        self._finished = [node for one in reversed(roots) for node in _walk(id(one), self._follow, seen)]
+
+    def _follow(self, node: int) -> Iterator[int]:
+        for one in filter(gc.is_tracked, list(self._referents(self._objects[node]))):
+            self._objects[id(one)] = one
+            self._holders[id(one)].append(node)
+            yield id(one)
+
+    def leading_to(self, targets: Iterable[object]) -> set[int]:
+        seen: set[int] = set()
+        return {node for one in targets for node in _walk(id(one), self._holders.__getitem__, seen)}
+
+    def holders_first(self) -> list[object]:
+        """Sort the roots. Those of one cycle, which Kosaraju's algorithm finds, keep their order."""
+        seen: set[int] = set()
+        starts = enumerate(reversed(self._finished))
+        ranks = {node: rank for rank, start in starts for node in _walk(start, self._holders.__getitem__, seen)}
+        return sorted(self._roots, key=lambda one: ranks[id(one)])
 
 
 def run() -> None:
-    """Run the finalizers of the objects that can reach a connection or a pool, the farthest first, and then the package's."""
+    """Run the finalizers of the objects that can reach a connection or a pool, and then the package's."""
     objects = gc.get_objects()
     kinds = {id(kind): kind for kind in map(type, objects)}
     own = {key for key, kind in kinds.items() if issubclass(kind, Owner)}
     if not own:
         return
-    chosen = own | {key for key, kind in kinds.items() if _is_of_program(_finalizer_of(kind))}
-    search = _Search()
-    found = [(search.distance(one), one) for one in objects if id(type(one)) in chosen]
-    for distance, one in sorted(found, key=lambda pair: -(pair[0] or 0)):
-        if distance is not None:
-            _finalize(py_object(one))
+    chosen = {key for key, kind in kinds.items() if _is_of_program(_finalizer_of(kind))}
+    owners = [one for one in objects if id(type(one)) in own]
+    uses = _Graph([one for one in objects if id(type(one)) in chosen], _used_by)
+    users = uses.leading_to(owners)
+    # Names can make a cycle of objects of which only one holds the other.
+    holds = _Graph([one for one in uses.holders_first() if id(one) in users], _held_by)
+    for one in (*holds.holders_first(), *owners):
+        _finalize(py_object(one))
 
 
 class _Trigger:
