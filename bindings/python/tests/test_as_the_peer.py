@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import datetime
+import sqlite3
 import time
+from contextlib import closing
 
 import pytest
 import quorate
+import sqlalchemy as sa
+from quorate import sqlite3 as ours
 
 ENDLESS = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
 
@@ -33,3 +37,44 @@ def test_a_timeout_ends_one_endless_fetch(dqlite):
         db.timeout = 0.2
         with pytest.raises(quorate.OperationalError, match="deadline"):
             cursor.fetchall()
+
+
+def test_a_deserializer_gets_the_text_of_the_server(picodata):
+    engine = sa.create_engine(f"quorate+{picodata}", json_deserializer=lambda text: f"<{text}>")
+    typed = sa.literal_column("'[1.123456789012345678, 19.90]'::jsonb", sa.JSON)
+    others = sa.text("'null'::json, NULL::json, ARRAY['1.10'::jsonb, NULL], ARRAY[1, 2], ARRAY['inf'::float8]")
+    query = sa.select(typed, others).select_from(sa.text("generate_series(1, 100)"))
+    with engine.connect() as db:
+        rows = list(map(tuple, db.execute(query)))
+    engine.dispose()
+    assert rows == [("<[1.123456789012345678, 19.90]>", "<null>", None, ["<1.10>", None], [1, 2], [float("inf")])] * 100
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_a_factory_can_build_on_row(module):
+    class Own(module.Row):
+        def __init__(self, cursor, values):
+            self.cursor = cursor
+
+    with closing(module.connect(":memory:")) as db:
+        db.row_factory = lambda cursor, values: dict(module.Row(cursor, values))
+        assert db.execute("SELECT 1 AS a").fetchall() == [{"a": 1}]
+        db.row_factory = Own
+        cursor = db.execute("SELECT 1 AS a")
+        assert [(row["a"], row.cursor) for row in cursor] == [(1, cursor)]
+
+
+@pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le", "UTF-16be"])
+def test_a_dump_recreates_a_database_in_any_encoding(encoding):
+    row = (1, "it's \u0100\U0001f350", b"\0\xff", 1.5)
+    with closing(ours.connect(":memory:", isolation_level=None)) as db, closing(sqlite3.connect(":memory:")) as copy:
+        db.executescript(f"PRAGMA encoding = '{encoding}'; CREATE TABLE t (a, b, c, d, e)")
+        db.execute("INSERT INTO t VALUES (?, ?, ?, ?, 'a' || char(0) || 'b')", row)
+        assert copy.executescript("\n".join(db.iterdump())).execute("SELECT * FROM t").fetchall() == [(*row, "a\0b")]
+
+
+def test_only_the_loading_of_an_extension_is_refused(dqlite):
+    with closing(ours.connect(dqlite)) as db:
+        db.enable_load_extension(True)
+        with pytest.raises(ours.NotSupportedError):
+            db.load_extension("missing")

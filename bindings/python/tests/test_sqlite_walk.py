@@ -108,7 +108,7 @@ WALK = {
     """,
 }
 CALLBACKS = {"create_function", "create_aggregate", "create_window_function", "create_collation", "set_progress_handler"}
-REFUSED = {"set_authorizer", "enable_load_extension", "load_extension"}
+REFUSED = {"set_authorizer", "load_extension"}
 REFUSED |= {"getlimit", "setlimit", "getconfig", "setconfig"}
 
 
@@ -186,7 +186,7 @@ def test_each_name_is_walked_or_in_the_guide() -> None:
         return {name for name in dir(owner) if name[0].islower()}
 
     # test_sqlite_module.py has `autocommit`, which sqlite3 has from Python 3.12 on.
-    walked = {*" ".join(WALK).split(), *CALLBACKS, "autocommit"}
+    walked = {*" ".join(WALK).split(), *CALLBACKS, "autocommit", "enable_load_extension"}
     assert (public(sqlite3.Connection) | public(sqlite3.Cursor)) - walked <= REFUSED
     guide = (ROOT / "docs/python-porting.md").read_text()
     assert [name for name in REFUSED if f"`{name}`" not in guide] == []

@@ -95,12 +95,12 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> Any:
-        """Return `Row`, which is sqlite3's own class. Few programs need that module."""
+        """Return `Row`, which is a subclass of sqlite3's. Few programs need that module."""
         if name != "Row":
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from quorate._standard import sqlite3
+        from quorate._row import Row
 
-        return sqlite3.Row
+        return Row
 
 
 __all__ = [

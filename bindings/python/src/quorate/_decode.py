@@ -21,6 +21,7 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple, Union
 
 from quorate import _declarations as c
+from quorate._documents import Unparsed
 from quorate._errors import DataError, Error, Outcome
 from quorate._server_types import READERS
 from quorate._stored_time import stored_time
@@ -72,6 +73,11 @@ class Decoder(pickle.Unpickler):
         raise pickle.UnpicklingError(f"no value of a row is made by {module}.{name}")
 
 
+class DocumentKeeper(Decoder):
+    def find_class(self, module: str, name: str) -> Any:
+        return partial(Unparsed) if (module, name) == ("json", "loads") else super().find_class(module, name)
+
+
 class Answer(NamedTuple):
     """The contents of a buffer that the library has filled; see src/ffi/pickle.rs."""
 
@@ -93,17 +99,18 @@ class Buffer:
     # A buffer that has grown past this size is replaced at the next statement.
     LARGEST = 1 << 22
 
-    def __init__(self) -> None:
+    def __init__(self, decoder: type[Decoder] = Decoder) -> None:
+        self.decoder = decoder
         self.resize(self.FIRST)
         # An unpickler works on what `peek` returns, without a copy, and calls `read` only to skip that. Any other file would
         # copy the whole buffer for one row. A pickle that asks for more gets a number or None, and fails.
         self._unread: dict[None, Any] = {}
         self._file: Any = SimpleNamespace(peek=partial(self._unread.pop, None), read=self._unread.get, readline=bytes)
 
-    def load(self, decoder: type[Decoder] = Decoder) -> Any:
+    def load(self, decoder: type[Decoder] | None = None) -> Any:
         """Return the items of the Answer in the buffer."""
         self._unread[None] = self.memory
-        return decoder(self._file).load()
+        return (decoder or self.decoder)(self._file).load()
 
     def resize(self, size: int) -> None:
         """Replace the memory with a new buffer of `size` bytes."""
@@ -128,6 +135,7 @@ class Columns:
         self.type_names = None if declared is None else tuple(map(first_word, declared))
         """The first words of the declared types. Only the engine sends them, in its native protocol."""
         self.names = tuple(name for name, _, _ in found)
+        self.numbers = tuple(number for _, _, number in found)
         self.types = tuple(READERS[number][0] if number in READERS else _TYPES.get(kind, str) for _, kind, number in found)
         """The types that the server declares, for columns without a value that shows the type."""
         readers = {index: READERS[number][1] for index, (_, _, number) in enumerate(found) if number in READERS}
@@ -141,7 +149,8 @@ def adapt(rows: list[Row], readers: Readers) -> list[Row]:
         return rows
     columns: list[Any] = list(zip(*rows))
     for index, reader in readers.items():
-        columns[index] = [reader(value) if isinstance(value, (str, list)) else value for value in columns[index]]
+        values = [json.loads(value.text) if type(value) is Unparsed else value for value in columns[index]]
+        columns[index] = [reader(value) if isinstance(value, (str, list)) else value for value in values]
     return list(zip(*columns))
 
 
@@ -180,11 +189,15 @@ class _TolerantDecoder(Decoder):
         return _guarded(found) if callable(found) else found
 
 
+class _TolerantKeeper(_TolerantDecoder, DocumentKeeper):
+    pass
+
+
 def runs(buffer: Buffer, before: int, outcome: Outcome) -> tuple[Answer, Iterator[Run]]:
     """Return the contents of a buffer with values that Python cannot represent: the rows between those with such a
     value, and the error of each of the latter. `before` is the number of earlier rows, and `outcome` that of the
     statement."""
-    answer = Answer(*buffer.load(_TolerantDecoder))
+    answer = Answer(*buffer.load(_TolerantDecoder if buffer.decoder is Decoder else _TolerantKeeper))
     return answer, _runs(answer.rows, columns_of(answer.columns), before, outcome)
 
 

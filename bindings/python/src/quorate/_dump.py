@@ -18,7 +18,7 @@ _OBJECTS = (
 )
 # SQLite's `quote` ends a text at its first NUL, and before 3.42 writes an infinite number as a word.
 _LITERAL = (
-    "CASE WHEN typeof({0}) = 'text' AND instr(CAST({0} AS BLOB), x'00') "
+    "CASE WHEN typeof({0}) = 'text' AND instr({0}, char(0)) "
     "THEN 'CAST(' || quote(CAST({0} AS BLOB)) || ' AS TEXT)' "
     "WHEN typeof({0}) = 'real' AND abs({0}) = 9e999 THEN iif({0} > 0, '9e999', '-9e999') ELSE quote({0}) END"
 )
@@ -60,22 +60,37 @@ def dump(query: Query, pattern: str | None) -> Iterator[str]:
 
 
 def _rows(query: Query, table: str) -> Iterator[str]:
+    [(encoding,)] = query("PRAGMA encoding", ())
     columns = query("SELECT name FROM pragma_table_xinfo(?, 'main') WHERE hidden = 0", (table,))
     # The names of the result's columns are short, because the server has little room for them.
     literals = [_LITERAL.format(quoted(name)) for (name,) in columns]
     parts = [" || ',' || ".join(literals[start : start + 100]) for start in range(0, len(literals), 100)]
     listed = ", ".join(f"CAST({part} AS BLOB) AS c" for part in parts)
     for row in query(f"SELECT {listed} FROM main.{quoted(table)}", ()):
-        yield f"INSERT INTO {quoted(table)} VALUES({_decoded(b','.join(row))});"
+        values = _decoded(",".encode(encoding).join(row), encoding)
+        yield f"INSERT INTO {quoted(table)} VALUES({values if encoding == 'UTF-8' else _portable(values, encoding)});"
 
 
-def _decoded(literals: bytes) -> str:
-    """Return literals as a text. One that is not UTF-8 is written as its bytes."""
+def _portable(values: str, encoding: str) -> str:
+    """Spell out the texts that are written as bytes, because the dump may be loaded into a database of another encoding."""
+
+    def spelled(found: re.Match[str]) -> str:
+        if found[1] is None:
+            return found[0]
+        text = bytes.fromhex(found[1]).decode(encoding, "surrogatepass").replace("'", "''")
+        return "'" + re.sub("[\0\ud800-\udfff]", lambda one: f"'||char({ord(one[0])})||'", text) + "'"
+
+    return re.sub(r"CAST\(X'(\w*)' AS TEXT\)|'[^']*'", spelled, values)
+
+
+def _decoded(literals: bytes, encoding: str) -> str:
+    """Return literals as a text. One that is not valid in the database's encoding is written as its bytes."""
     with suppress(UnicodeDecodeError):
-        return literals.decode()
+        return literals.decode(encoding)
+    keep = "surrogateescape" if encoding == "UTF-8" else "surrogatepass"
 
-    def mended(found: re.Match[bytes]) -> bytes:
-        text = found[1].replace(b"''", b"'")
-        return found[0] if text.decode(errors="ignore").encode() == text else f"CAST(X'{text.hex()}' AS TEXT)".encode()
+    def mended(found: re.Match[str]) -> str:
+        stored = found[1].replace("''", "'").encode(encoding, keep)
+        return f"CAST(X'{stored.hex()}' AS TEXT)" if re.search("[\ud800-\udfff]", found[1]) else found[0]
 
-    return re.sub(rb"'([^']*(?:''[^']*)*)'", mended, literals).decode()
+    return re.sub(r"'([^']*(?:''[^']*)*)'", mended, literals.decode(encoding, keep))

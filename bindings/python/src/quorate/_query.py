@@ -13,7 +13,7 @@ from marshal import dumps
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._decode import Buffer
+from quorate._decode import Buffer, Decoder, DocumentKeeper
 from quorate._interrupt import check_call
 from quorate._library import library
 from quorate._owner import CancelHandle, RowsHandle
@@ -59,9 +59,9 @@ def _is_utf8(text: str) -> bool:
 class _Call:
     """What one call reads and writes. It is not used again if that call is cut short."""
 
-    def __init__(self) -> None:
+    def __init__(self, decoder: type[Decoder]) -> None:
         self.asked = c.PickledQuery(size=sizeof(c.PickledQuery), max_rows=FIRST_ROWS)
-        self.buffer, self.error = Buffer(), c_void_p()
+        self.buffer, self.error = Buffer(decoder), c_void_p()
         self.cancel: object = None
         self.timeout: int | None = None
         self.renew(Buffer.FIRST)
@@ -86,13 +86,18 @@ class Query:
         self.are_rows_taken = False
         self._calls: list[_Call] = []
         self._spare: Spare = []
+        self._decoder = Decoder
+
+    def keep_documents(self) -> None:
+        """Leave the JSON of later results unparsed."""
+        self._decoder, self._calls, self._spare = DocumentKeeper, [], []
 
     def run(self, connection: Any, operation: str, values: Any, timeout: int, cancel: CancelHandle | None) -> Reader:
         """Run a statement. `values` is the result of `marshalled` or of `encode`."""
         try:
             call = self._calls.pop()
         except IndexError:
-            call = _Call()
+            call = _Call(self._decoder)
         asked = call.asked
         if cancel is not call.cancel or timeout != call.timeout:
             asked.cancel = call.cancel = cancel

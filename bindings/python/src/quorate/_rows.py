@@ -62,6 +62,7 @@ class Reader:
         """Create a reader. If the connection `filled_by` has put the first rows into the buffer, `handle` is for the
         remaining ones. Each fetch borrows a buffer from `spare`. Without that, the reader owns `buffer`."""
         self._handle = handle
+        self._decoder = buffer.decoder
         self._spare = [buffer] if spare is None else spare
         self._columns: Columns
         if handle is not None:
@@ -83,6 +84,11 @@ class Reader:
     def declared(self) -> tuple[type, ...]:
         """The types that the server declares for the columns."""
         return self._columns.types
+
+    @property
+    def type_numbers(self) -> tuple[int, ...]:
+        """PostgreSQL's numbers for those types."""
+        return self._columns.numbers
 
     @property
     def type_names(self) -> tuple[str, ...] | None:
@@ -256,7 +262,7 @@ class Reader:
         try:
             buffer = self._spare.pop()
         except IndexError:
-            buffer = Buffer()
+            buffer = Buffer(self._decoder)
         if buffer.size < self._room:
             buffer.resize(self._room)
         return buffer

@@ -13,6 +13,7 @@ import quorate._errors as errors
 from quorate import _declarations as c
 from quorate._blocks import TransactionBlocks
 from quorate._converters import Converters
+from quorate._documents import Parser
 from quorate._ending import LastCall
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
 from quorate._guests import Guests, Ticket, is_overtaken, refusal
@@ -87,6 +88,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         # Whether a statement has begun the open transaction, and not `begin`.
         self._is_implicit = False
         self._converters: Converters | None = None
+        self._parse_json: Parser | None = None
         # The error of unread rows after which the open transaction can only be rolled back, until the program gets it.
         self._rows_error: errors.Error | None = None
         pool._connection_opens(self)
@@ -408,6 +410,10 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
             invoke_interruptible(ask, self._handle, self._timeout(), self._turn.handle, byref(whole))
             self.rollback()
         (errors.mark_not_applied if whole else errors.mark_unknown)(error)
+
+    def _parse_json_with(self, parse: Parser) -> None:
+        self._parse_json = parse
+        self._query.keep_documents()
 
     def _read(self, operation: str) -> Statement:
         return read(operation, self.pool._is_dqlite)

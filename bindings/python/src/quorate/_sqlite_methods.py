@@ -40,13 +40,16 @@ class SqliteMethods(Session):
     create_collation = _refused("create_collation", f"{_IN_MODULE}, or store a sort key in a column of its own")
     set_authorizer = _refused("set_authorizer", "run PRAGMA query_only = 1 to refuse writes")
     set_progress_handler = _refused("set_progress_handler", "set `timeout`, or call `interrupt` from another thread")
-    enable_load_extension = _refused("enable_load_extension", "build the extension into the SQLite of every node")
     load_extension = _refused("load_extension", "build the extension into the SQLite of every node")
     blobopen = _refused("blobopen", "use the module quorate.sqlite3, or read a part with substr(column, start, length)")
     getlimit = _refused("getlimit", "read PRAGMA compile_options")
     setlimit = _refused("setlimit", "check the sizes in your application")
     getconfig = _refused("getconfig", "read the corresponding pragma, such as PRAGMA foreign_keys")
     setconfig = _refused("setconfig", "set the corresponding pragma, such as PRAGMA foreign_keys")
+
+    def enable_load_extension(self, enable: bool, /) -> None:
+        """Do nothing. Only `load_extension` is refused."""
+        self._check()
 
     def interrupt(self) -> None:
         """The same as `cancel`, under the name that sqlite3 uses."""

@@ -13,6 +13,7 @@ from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
 from quorate._converters import Converters
+from quorate._documents import Parser, Unparsed, parsed
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
 from quorate._guests import Ticket, is_overtaken, refusal
 from quorate._library import shown
@@ -172,7 +173,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if self._session.pool._is_dqlite:
             return repeat(STRING if reader.is_empty else None)
         columns: Iterable[tuple[Any, ...]] = zip(*rows) if rows else repeat((), reader.columns)
-        found = ((type(one) for one in column if one is not None) for column in columns)
+        found = ((type(one) for one in column if one is not None and type(one) is not Unparsed) for column in columns)
         types = (next(kinds, declared) for kinds, declared in zip(found, reader.declared))
         return (_OF_SEVERAL.get(kind, kind) for kind in types)
 
@@ -193,8 +194,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._forget()
         if connection._notify_handlers:
             connection._raise_missed()
-        converters = connection._converters
-        if converters is not None:
+        if connection._converters is not None or connection._parse_json is not None:
             self._make = None
         # Only an adapter of the program can apply to a value that marshal takes.
         values = None if adapters else marshalled(operation, parameters)
@@ -404,6 +404,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if converters is not None and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
             assert self._reader is not None
             make = converters.before(make, self._reader.names, self._declared)
+        if self._session._parse_json is not None and self._reader is not None:
+            make = _parsing(make, self._reader.type_numbers, self._session._parse_json)
         self._make = make
         return make
 
@@ -565,3 +567,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def setoutputsize(self, size: int, column: int | None = None) -> None:
         """Do nothing, as PEP 249 allows."""
+
+
+def _parsing(make: RowMaker, numbers: Sequence[int], parse: Parser) -> RowMaker:
+    return lambda row: make(tuple(map(parsed, row, numbers, repeat(parse))) if Unparsed in map(type, row) else row)

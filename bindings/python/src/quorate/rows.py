@@ -70,7 +70,9 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor:
     if factory is None:
         return tuple
     if isinstance(factory, type) and "_sqlite3" in sys.modules and issubclass(factory, sys.modules["_sqlite3"].Row):
-        return partial(factory, _sqlite_cursor(tuple(columns)))
+        if (direct := _row_maker(factory, tuple(columns))) is not None:
+            return direct
+        takes_cursor = True
     if getattr(factory, "__module__", None) == "psycopg.rows":
         if factory.__name__.rstrip("_") in ("class_row", "kwargs_row"):
             instead = "lambda names: lambda values: make(**dict(zip(names, values)))"
@@ -83,6 +85,14 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor:
     # The cursor holds the function, and would not be freed with its last reference.
     held = weakref.ref(cursor)
     return lambda values: factory(held(), values)
+
+
+def _row_maker(kind: Any, columns: tuple[str, ...]) -> RowMaker | None:
+    """Return the function that makes rows of a subclass of sqlite3's Row, or None if its code gets the program's cursor."""
+    if not hasattr(kind, "_quorate_new"):
+        return partial(kind, _sqlite_cursor(columns))
+    is_plain = kind.__new__ is kind._quorate_new and kind.__init__ is object.__init__
+    return partial(sys.modules["_sqlite3"].Row.__new__, kind, _sqlite_cursor(columns)) if is_plain else None
 
 
 def _is_of_sqlite3(factory: Any) -> bool:
@@ -103,4 +113,6 @@ def _is_of_sqlite3(factory: Any) -> bool:
 def _sqlite_cursor(columns: tuple[str, ...]) -> Any:
     """Return a cursor of sqlite3 with these columns, from which a `sqlite3.Row` takes their names."""
     with closing(sys.modules["_sqlite3"].connect(":memory:")) as connection:
+        if not columns:
+            return connection.cursor()
         return connection.execute("SELECT " + ", ".join(f"NULL AS {quoted(name)}" for name in columns) + " WHERE 0")

@@ -9,7 +9,6 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Callable
-from json import dumps
 from typing import Any, Optional
 
 from sqlalchemy import types as sqltypes
@@ -82,24 +81,20 @@ class _GenericInterval(_Interval):
     cast_as = base.INTERVAL()
 
 
-def _document(dialect: Any) -> Processor:
-    """The driver returns documents as such. A program's own function for reading them receives their text."""
-    read = dialect._json_deserializer
-    return read and (lambda value: None if value is None else read(dumps(value)))
-
-
 class _Json(json.JSON):
     render_bind_cast = True
 
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
-        return _document(dialect)
+        # The driver has parsed it.
+        return None
 
 
 class _Jsonb(json.JSONB):
     render_bind_cast = True
 
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
-        return _document(dialect)
+        # The driver has parsed it.
+        return None
 
 
 class _IntIndex(sqltypes.JSON.JSONIntIndexType):
@@ -161,6 +156,10 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         parent: Any = super()
         parent.__init__(**{"paramstyle": self.default_paramstyle, **kwargs})
         self._changes = SchemaChanges()
+
+    def on_connect(self) -> Callable[[Any], None] | None:
+        parse = self._json_deserializer
+        return None if parse is None else lambda connection: self.own(connection)._parse_json_with(parse)
 
     def do_begin(self, dbapi_connection: Any) -> None:
         self._changes.before_transaction(self.own(dbapi_connection))

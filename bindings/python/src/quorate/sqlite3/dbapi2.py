@@ -40,7 +40,9 @@ from quorate.types import Date, DateFromTicks, Time, TimeFromTicks, Timestamp
 if TYPE_CHECKING:
     from sqlite3 import Row, complete_statement
 else:
-    Row, complete_statement = _standard.Row, _standard.complete_statement
+    from quorate._row import Row
+
+    complete_statement = _standard.complete_statement
 
 __all__ = [
     "LEGACY_TRANSACTION_CONTROL",
