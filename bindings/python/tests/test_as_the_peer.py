@@ -78,3 +78,17 @@ def test_only_the_loading_of_an_extension_is_refused(dqlite):
         db.enable_load_extension(True)
         with pytest.raises(ours.NotSupportedError):
             db.load_extension("missing")
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_the_methods_and_private_names_of_a_subclass_are_its_own(module):
+    def unused(*_):
+        raise AssertionError("the module has called a method of the subclass")
+
+    names = ["_autocommit", "_open", "_run", "_native", "_connection", "_fetch", "_level", "commit", "rollback", "__next__"]
+    own = dict.fromkeys(names, property(unused, unused))
+    with closing(module.connect(":memory:", factory=type("Connection", (module.Connection,), own))) as db:
+        cursor = db.cursor(type("Cursor", (module.Cursor,), own))
+        with db:
+            cursor.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
+        assert (cursor.execute("SELECT n FROM t").fetchone(), db.in_transaction) == ((1,), False)

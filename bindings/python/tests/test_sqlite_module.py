@@ -134,13 +134,13 @@ def test_lastrowid_after_returning(dqlite: str, options: str, level: str | None,
 
 
 def test_a_write_after_a_failed_begin_is_not_committed_by_itself(dqlite: str) -> None:
-    def interrupt(_: object) -> None:
+    def interrupt(*_: object) -> None:
         raise KeyboardInterrupt
 
     with closing(ours.connect(dqlite, autocommit=False)) as connection:
         connection.execute("CREATE TABLE t (n)")
         with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):
-            patch.setattr(connection._native, "begin", interrupt)
+            patch.setattr(connection._quorate._native, "_begin", interrupt)
             connection.commit()
         connection.execute("INSERT INTO t VALUES (1)")
         connection.rollback()

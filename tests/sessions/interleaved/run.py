@@ -73,7 +73,8 @@ def cast(module: Any, path: Path, stack: ExitStack) -> list[Actor]:
 
 
 def local_reads(actor: Actor) -> int:
-    return int(actor.connection._native.pool.stats()["local_reads"])
+    # The judge of upgrades also runs this on releases, whose connection has that attribute itself.
+    return int(getattr(actor.connection, "_quorate", actor.connection)._native.pool.stats()["local_reads"])
 
 
 def show_difference(wanted: Seen, found: Seen) -> None:

@@ -34,8 +34,8 @@ class Connection(Functions):
             self._session = Session(database)
         self._callbacks = Callbacks()
 
-    def _open(self) -> quorate.Connection:
-        return self.native
+    def _quorate_callbacks(self) -> tuple[quorate.Connection, Callbacks]:
+        return self.native, self._callbacks
 
     @property
     def native(self) -> quorate.Connection:

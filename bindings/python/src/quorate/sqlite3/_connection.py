@@ -21,8 +21,9 @@ from quorate._standard import sqlite3
 from quorate._values import Parameters
 from quorate.sqlite3._blob import Blob, open_blob
 from quorate.sqlite3._callbacks import Callbacks
-from quorate.sqlite3._cursor import Cursor, execute_on_new_cursor
+from quorate.sqlite3._cursor import Cursor
 from quorate.sqlite3._exceptions import translated
+from quorate.sqlite3._functions import Functions
 from quorate.sqlite3._place import Database, place_of
 from quorate.sqlite3._progress import Progress
 from quorate.sqlite3._session import LEGACY_TRANSACTION_CONTROL as LEGACY_TRANSACTION_CONTROL
@@ -38,14 +39,17 @@ def _forwarded(name: str) -> Callable[..., Any]:
 
     def method(self: Connection, *arguments: Any, **options: Any) -> Any:
         with translated:
-            return getattr(self._open(), name)(*arguments, **options)
+            return getattr(self._quorate._open(), name)(*arguments, **options)
 
     method.__name__, method.__doc__ = name, getattr(quorate.Connection, name).__doc__
     return method
 
 
-class Connection(Session):
+class Connection(Functions):
     """A connection with the methods and the transactions of sqlite3; see `connect`."""
+
+    # Programs subclass it. So all state is under this name, and no method calls one that they may have replaced.
+    _quorate = Session()
 
     Warning = errors.Warning
     Error = errors.Error
@@ -71,12 +75,12 @@ class Connection(Session):
         *,
         autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
     ) -> None:
-        self._native = None
-        self._level, self._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
-        self._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
-        self._trace, self._callbacks = None, Callbacks()
-        self._last_rowid, self._progress = 0, None
-        self._converters = Converters(detect_types, as_sqlite_text)
+        self._quorate = session = Session()
+        session._level, session._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
+        session._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
+        session._trace, session._callbacks = None, Callbacks()
+        session._last_rowid, session._progress = 0, None
+        session._converters = Converters(detect_types, as_sqlite_text)
         self.row_factory: Callable[[Any, Any], Any] | None = None
         url, is_read_only = place_of(database, uri)
         # As in sqlite3, a statement takes as long as it needs.
@@ -89,15 +93,15 @@ class Connection(Session):
             native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
             if native.pool._is_as_0_3:
-                self._converters = Converters(detect_types)
+                session._converters = Converters(detect_types)
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:
                 with closing(native.cursor()) as first:
                     [(native._uncounted_changes,)] = first.execute("SELECT total_changes()")
-                    self._converters.learn(first._type_names())
-            native._converters = self._converters
-            self._native = native
-            self._keep_open()
+                    session._converters.learn(first._type_names())
+            native._converters = session._converters
+            session._native = native
+            session._keep_open()
         except BaseException:
             native.close()
             raise
@@ -105,51 +109,51 @@ class Connection(Session):
     @property
     def isolation_level(self) -> str | None:
         """The mode of the implicit transactions that writes begin, or None to disable implicit transactions."""
-        self._open()
-        return self._level
+        self._quorate._open()
+        return self._quorate._level
 
     @isolation_level.setter
     def isolation_level(self, value: str | None) -> None:
-        self._open()
-        self._level = _checked_level(value)
+        self._quorate._open()
+        self._quorate._level = _checked_level(value)
         if value is None:
-            self.commit()
+            self._quorate._finish("COMMIT")
 
     @property
     def autocommit(self) -> bool | int:
         """The transaction control mode. True: only explicit SQL statements begin and end transactions. False: a
         transaction is always open. The third possible value is LEGACY_TRANSACTION_CONTROL."""
-        self._open()
-        return self._autocommit
+        self._quorate._open()
+        return self._quorate._autocommit
 
     @autocommit.setter
     def autocommit(self, value: bool | int) -> None:
-        self._open()
-        self._autocommit = _checked_autocommit(value)
+        self._quorate._open()
+        self._quorate._autocommit = _checked_autocommit(value)
         if value is True:
-            self._end("COMMIT")
-        self._keep_open()
+            self._quorate._end("COMMIT")
+        self._quorate._keep_open()
 
     @property
     def text_factory(self) -> Callable[[bytes], Any]:
         """The callable that converts the bytes of a TEXT value to a Python object."""
-        return self._converters.text_factory
+        return self._quorate._converters.text_factory
 
     @text_factory.setter
     def text_factory(self, value: Callable[[bytes], Any]) -> None:
-        self._converters.text_factory = value
+        self._quorate._converters.text_factory = value
 
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction is open."""
-        self._check_not_called_back()
-        return self._open(in_any_thread=True).in_transaction or self._is_promised
+        self._quorate._check_not_called_back()
+        return self._quorate._open(in_any_thread=True).in_transaction or self._quorate._is_promised
 
     @property
     def total_changes(self) -> int:
         """The number of rows that the connection has inserted, updated or deleted. The count resets when the leader changes."""
-        self._check_not_called_back()
-        return max(0, _total_changes(self._open(in_any_thread=True)))
+        self._quorate._check_not_called_back()
+        return max(0, _total_changes(self._quorate._open(in_any_thread=True)))
 
     @overload
     def cursor(self) -> Cursor: ...
@@ -157,7 +161,7 @@ class Connection(Session):
     def cursor(self, factory: Callable[[Connection], C]) -> C: ...
     def cursor(self, factory: Callable[[Connection], Cursor] = Cursor) -> Cursor:
         """Return a new cursor, created by `factory`."""
-        self._open()
+        self._quorate._open()
         cursor = factory(self)
         if not issubclass(type(cursor), Cursor):
             raise TypeError(f"the factory must return a Cursor, not {shown(cursor)}")
@@ -167,7 +171,7 @@ class Connection(Session):
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement on a new cursor, and return the cursor."""
-        return execute_on_new_cursor(self, sql, parameters)
+        return Cursor._quorate_execute(self, sql, parameters)
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run one statement with each set of parameters on a new cursor, and return the cursor."""
@@ -179,24 +183,19 @@ class Connection(Session):
 
     def commit(self) -> None:
         """Commit the open transaction, unless `autocommit` is True."""
-        self._finish("COMMIT")
+        self._quorate._finish("COMMIT")
 
     def rollback(self) -> None:
         """Roll back the open transaction, unless `autocommit` is True."""
-        self._finish("ROLLBACK")
+        self._quorate._finish("ROLLBACK")
 
-    def _finish(self, word: str) -> None:
-        self._open()
-        if self._autocommit is not True:
-            try:
-                self._end(word)
-            finally:
-                self._keep_open()
+    def _quorate_callbacks(self) -> tuple[quorate.Connection, Callbacks]:
+        return self._quorate._open(), self._quorate._callbacks
 
     def set_trace_callback(self, trace_callback: Callable[[str], object] | None) -> None:
         """Register a callback that receives each SQL statement, with the values of its parameters."""
-        self._open()
-        self._trace = trace_callback and (lambda sql: guarded(trace_callback, sql))
+        self._quorate._open()
+        self._quorate._trace = trace_callback and (lambda sql: guarded(trace_callback, sql))
 
     def set_progress_handler(self, progress_handler: Callable[[], object] | None, n: int) -> None:
         """Register a callback that is called periodically while a statement runs or its rows are fetched. If it returns true
@@ -204,17 +203,17 @@ class Connection(Session):
 
         The interval is based on time: roughly as long as SQLite takes for `n` instructions, and at least one millisecond.
         """
-        native, n = self._open(), operator.index(n)
-        self._progress = None if progress_handler is None or n < 1 else Progress(native, progress_handler, n)
+        native, n = self._quorate._open(), operator.index(n)
+        self._quorate._progress = None if progress_handler is None or n < 1 else Progress(native, progress_handler, n)
 
     def interrupt(self) -> None:
         """Cancel the call that is running on this connection in another thread."""
-        self._open(in_any_thread=True).cancel()
+        self._quorate._open(in_any_thread=True).cancel()
 
     def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
         """Return the SQL statements that recreate the database, or only the objects whose names are LIKE `filter`."""
-        native = self._open()
-        if not self._callbacks.are_defined or native.in_transaction:
+        native = self._quorate._open()
+        if not self._quorate._callbacks.are_defined or native.in_transaction:
             return native.iterdump(filter=filter)
         # A second connection would lack the collations of the schema.
         with translated:
@@ -229,11 +228,12 @@ class Connection(Session):
         with translated:
             if isinstance(target, Connection) and target is not self and target.in_transaction:
                 raise errors.OperationalError("destination database is in use; commit or roll back its transaction")
-            self._open().backup(target._open(in_any_thread=True) if isinstance(target, Connection) else target, **options)
+            native = self._quorate._open()
+            native.backup(target._quorate._open(in_any_thread=True) if isinstance(target, Connection) else target, **options)
 
     def blobopen(self, table: str, column: str, row: int, /, *, readonly: bool = False, name: str = "main") -> Blob:
         """Open a BLOB or TEXT value of the row with the rowid `row`. Each write to it stores the whole value again."""
-        return open_blob(self, name, table, column, row, bool(readonly))
+        return open_blob(self._quorate, name, table, column, row, bool(readonly))
 
     serialize = _forwarded("serialize")
     deserialize = _forwarded("deserialize")
@@ -247,27 +247,27 @@ class Connection(Session):
 
     def close(self) -> None:
         """Close the connection. An open transaction is rolled back, with a warning if it has written."""
-        native = self._initialized()
-        if self._autocommit is False and not native.closed:
-            self._tell("ROLLBACK")
+        native = self._quorate._initialized()
+        if self._quorate._autocommit is False and not native.closed:
+            self._quorate._tell("ROLLBACK")
         with translated:
             native._close(stacklevel=3)
 
     def __enter__(self) -> Connection:
-        self._open()
+        self._quorate._open()
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         is_committed = False
         try:
             if kind is None:
-                self.commit()
+                self._quorate._finish("COMMIT")
                 is_committed = True
         finally:
             if not is_committed:
                 # The original exception is raised, not one from the rollback.
                 with suppress(errors.Error):
-                    self.rollback()
+                    self._quorate._finish("ROLLBACK")
 
 
 def _total_changes(native: quorate.Connection) -> int:

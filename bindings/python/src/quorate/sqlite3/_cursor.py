@@ -29,61 +29,70 @@ _new = object.__new__
 class Cursor:
     """Runs statements on its connection, and holds the rows of the last one."""
 
+    # Programs subclass it, so its private names are mangled, and no method calls one that they may have replaced.
     arraysize = 1
-    _native: quorate.Cursor | None = None
-    _column_names: tuple[str, ...] = ()
-    _lastrowid: int | None = None
-    _maker = _NO_MAKER
+    __native: quorate.Cursor | None = None
+    __column_names: tuple[str, ...] = ()
+    __lastrowid: int | None = None
+    __maker = _NO_MAKER
 
     def __init__(self, connection: Connection, /) -> None:
-        if not isinstance(connection, Session) or connection._native is None:
+        if not isinstance(getattr(connection, "_quorate", None), Session) or connection._quorate._native is None:
             raise TypeError(f"a cursor needs a connection of quorate.sqlite3, not {shown(connection)}")
-        self._native, self._connection = quorate.Cursor(connection._open()), connection
-        self._column_names, self._lastrowid = (), None
+        self.__native, self.__connection = quorate.Cursor(connection._quorate._open()), connection
+        self.__column_names, self.__lastrowid = (), None
         self.row_factory: Callable[[Any, Any], Any] | None = None
 
     @property
     def connection(self) -> Connection:
         """The connection of the cursor."""
-        return self._connection
+        return self.__connection
 
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
         """A 7-item tuple for each column, with its name and six Nones. None if the last statement returns no rows."""
-        return _described(self._column_names)
+        return _described(self.__column_names)
 
     @property
     def lastrowid(self) -> int | None:
         """The rowid of the connection's most recently inserted row when `execute` last returned, or 0."""
-        return self._lastrowid
+        return self.__lastrowid
 
     @property
     def rowcount(self) -> int:
         """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements."""
-        return -1 if self._native is None else self._native.rowcount
+        return -1 if self.__native is None else self.__native.rowcount
 
-    def _open(self) -> quorate.Cursor:
-        native = self._native
+    def __open(self) -> quorate.Cursor:
+        native = self.__native
         if native is None:
             raise ProgrammingError("Base Cursor.__init__ not called.")
-        self._connection._open()
+        self.__connection._quorate._open()
         if native._closed:
             raise ProgrammingError("Cannot operate on a closed cursor.")
         return native
 
-    def _prepare(self, native: quorate.Cursor, sql: str) -> Text:
+    def __prepare(self, native: quorate.Cursor, sql: str) -> Text:
         text = known_text(sql) if type(sql) is str else checked_text(sql)
-        native._trace = self._connection._trace and partial(self._connection._tell, sql)
-        self._column_names, self._maker = (), _NO_MAKER
+        native._trace = self.__connection._quorate._trace and partial(self.__connection._quorate._tell, sql)
+        self.__column_names, self.__maker = (), _NO_MAKER
         return text
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
-        native = self._open()
-        return self._run_text(native, self._prepare(native, sql), sql, parameters)
+        native = self.__open()
+        return self.__run_text(native, self.__prepare(native, sql), sql, parameters)
 
-    def _run_text(self, native: quorate.Cursor, text: Text, sql: str, parameters: Parameters) -> Cursor:
-        connection = self._connection
+    @staticmethod
+    def _quorate_execute(connection: Connection, sql: str, parameters: Parameters) -> Cursor:
+        """Do the same as `connection.cursor().execute`, with one check of the connection instead of three."""
+        cursor = _new(Cursor)
+        cursor.__native = native = quorate.Cursor(connection._quorate._open())
+        cursor.__connection, cursor.row_factory = connection, connection.row_factory
+        return cursor.__run_text(native, cursor.__prepare(native, sql), sql, parameters)
+
+    def __run_text(self, native: quorate.Cursor, text: Text, sql: str, parameters: Parameters) -> Cursor:
+        connection = self.__connection._quorate
         try:
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
@@ -96,95 +105,87 @@ class Cursor:
         except ProgrammingError as error:
             explain(error, sql, parameters)
             raise
-        self._lastrowid, self._column_names = connection._last_rowid if rowid is None else rowid, native._names()
+        self.__lastrowid, self.__column_names = connection._last_rowid if rowid is None else rowid, native._names()
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run an INSERT, UPDATE, DELETE or REPLACE with each set of parameters, and return the cursor."""
-        native = self._open()
-        text = self._prepare(native, sql)
+        native = self.__open()
+        text = self.__prepare(native, sql)
         if not text.writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
         with translated:
-            Many(native, self._connection, text, _checked_set).run(seq_of_parameters)
+            Many(native, self.__connection._quorate, text, _checked_set).run(seq_of_parameters)
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:
         """Run several statements, and return the cursor. Unless `autocommit` is set, an open transaction is committed
         first."""
-        native, script = self._open(), _script.encode(sql_script)
-        self._column_names, native._trace = (), None
-        self._connection._run_script(native, script)
+        native, script = self.__open(), _script.encode(sql_script)
+        self.__column_names, native._trace = (), None
+        self.__connection._quorate._run_script(native, script)
         return self
 
-    def _make(self, native: quorate.Cursor) -> RowMaker:
+    def __make(self, native: quorate.Cursor) -> RowMaker:
         factory = self.row_factory
-        if factory is not self._maker[0]:
-            self._maker = factory, maker_of(factory, native._names(), self, takes_cursor=True)
-        return self._maker[1]
+        if factory is not self.__maker[0]:
+            self.__maker = factory, maker_of(factory, native._names(), self, takes_cursor=True)
+        return self.__maker[1]
 
     def fetchone(self) -> Any:
         """Return the next row, or None if there are no more."""
         try:
             # `next` would enter the interpreter once more.
-            return self.__next__()
+            return Cursor.__next__(self)
         except StopIteration:
             return None
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
         """Return the next `size` rows (default `arraysize`), or fewer if there are no more."""
         size = self.arraysize if size is None else size
-        return self._fetch(None if size < 0 else size)
+        return self.__fetch(None if size < 0 else size)
 
     def fetchall(self) -> list[Any]:
         """Return all remaining rows."""
-        return self._fetch(None)
+        return self.__fetch(None)
 
-    def _fetch(self, size: int | None) -> list[Any]:
-        native = self._open()
-        if not self._column_names:
+    def __fetch(self, size: int | None) -> list[Any]:
+        native = self.__open()
+        if not self.__column_names:
             return []
-        rows = self._connection._receive(native._operation, native._fetch, size)
-        return rows if self.row_factory is None else list(map(self._make(native), rows))
+        rows = self.__connection._quorate._receive(native._operation, native._fetch, size)
+        return rows if self.row_factory is None else list(map(self.__make(native), rows))
 
     def __iter__(self) -> Iterator[Any]:
         return self
 
     def __next__(self) -> Any:
-        native = self._open()
-        if not self._column_names:
+        native = self.__open()
+        if not self.__column_names:
             raise StopIteration
         rows, at = native._rows, native._next
         if at >= len(rows):
             if native._reader is not None and native._reader.is_whole:
                 raise StopIteration
-            row = self._connection._receive(native._operation, native.__next__)
+            row = self.__connection._quorate._receive(native._operation, native.__next__)
         elif (native._make or native._maker()) is tuple:
             row, native._next = rows[at], at + 1
         else:
             with translated:
                 row = next(native)
-        return row if self.row_factory is None else self._make(native)(row)
+        return row if self.row_factory is None else self.__make(native)(row)
 
     def close(self) -> None:
         """Discard the remaining rows. The cursor can no longer be used."""
-        if self._native is None or not self._native._closed:
+        if self.__native is None or not self.__native._closed:
             with translated:
-                self._open().close()
+                self.__open().close()
 
     def setinputsizes(self, sizes: object, /) -> None:
         """Do nothing, as PEP 249 allows."""
 
     def setoutputsize(self, size: object, column: object = None, /) -> None:
         """Do nothing, as PEP 249 allows."""
-
-
-def execute_on_new_cursor(connection: Connection, sql: str, parameters: Parameters) -> Cursor:
-    """Do the same as `connection.cursor().execute`, with one check of the connection instead of three."""
-    cursor = _new(Cursor)
-    cursor._native = native = quorate.Cursor(connection._open())
-    cursor._connection, cursor.row_factory = connection, connection.row_factory
-    return cursor._run_text(native, cursor._prepare(native, sql), sql, parameters)
 
 
 @lru_cache(maxsize=256)

@@ -13,11 +13,10 @@ from quorate.sqlite3._exceptions import translated
 
 
 class Functions:
-    """A base of a connection, which runs its statements through `_callbacks`."""
+    """A base of a connection."""
 
-    _callbacks: Callbacks
-
-    def _open(self) -> quorate.Connection:
+    def _quorate_callbacks(self) -> tuple[quorate.Connection, Callbacks]:
+        """Return the driver's connection, and what runs its statements."""
         raise NotImplementedError
 
     def create_function(self, name: str, narg: int, func: Callable[..., Any] | None, *, deterministic: bool = False) -> None:
@@ -26,27 +25,27 @@ class Functions:
         The node calls it back while a statement runs, on the thread of that statement. It may use other connections, but not
         this one. NotSupportedError unless the database is a directory without a cluster, or `:memory:`.
         """
-        self._define(Kind.SCALAR, name, narg, func, deterministic)
+        self.__define(Kind.SCALAR, name, narg, func, deterministic)
 
     def create_aggregate(self, name: str, n_arg: int, aggregate_class: Callable[[], Any] | None) -> None:
         """Define an aggregate by a class with the methods `step` and `finalize`; see `create_function`."""
-        self._define(Kind.AGGREGATE, name, n_arg, aggregate_class)
+        self.__define(Kind.AGGREGATE, name, n_arg, aggregate_class)
 
     def create_window_function(self, name: str, num_params: int, aggregate_class: Callable[[], Any] | None, /) -> None:
         """Define a window function by a class that also has `value` and `inverse`; see `create_function`."""
-        self._define(Kind.WINDOW, name, num_params, aggregate_class)
+        self.__define(Kind.WINDOW, name, num_params, aggregate_class)
 
     def create_collation(self, name: str, callback: Callable[[str, str], int] | None, /) -> None:
         """Define a collation by a function that compares two texts; see `create_function`. None removes it."""
         if callback is not None and not callable(callback):
             raise TypeError("parameter must be callable")
-        self._define(Kind.COLLATION, name, 2, callback)
+        self.__define(Kind.COLLATION, name, 2, callback)
 
-    def _define(self, kind: Kind, name: str, arguments: int, function: Any, is_deterministic: bool = False) -> None:
-        native = self._open()
+    def __define(self, kind: Kind, name: str, arguments: int, function: Any, is_deterministic: bool = False) -> None:
+        native, callbacks = self._quorate_callbacks()
         if not isinstance(name, str):
             raise TypeError(f"the name must be a str, not {shown(name)}")
         if "\0" in name:
             raise ValueError("the name contains a NUL")
         with translated:
-            self._callbacks.define(native, Definition(kind, name, operator.index(arguments), bool(is_deterministic), function))
+            callbacks.define(native, Definition(kind, name, operator.index(arguments), bool(is_deterministic), function))

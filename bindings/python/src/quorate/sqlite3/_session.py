@@ -11,11 +11,11 @@ from typing import Any, Final, TypeVar
 
 import quorate
 import quorate._errors as errors
+from quorate._converters import Converters
 from quorate._statements import read
 from quorate.sqlite3._bindings import expanded
-from quorate.sqlite3._callbacks import acts_for, serving
+from quorate.sqlite3._callbacks import Callbacks, acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
-from quorate.sqlite3._functions import Functions
 from quorate.sqlite3._progress import Progress
 from quorate.sqlite3._text import Text
 
@@ -33,8 +33,8 @@ T = TypeVar("T")
 Execute = Callable[[str, Any], object]
 
 
-class Session(Functions):
-    """The base of Connection, which sets the attributes."""
+class Session:
+    """The state of a Connection, which sets the attributes."""
 
     # It is in autocommit: this class begins the transactions.
     _native: quorate.Connection | None = None
@@ -42,6 +42,8 @@ class Session(Functions):
     _owes_begin = False
     # Whether an `executemany` is waiting for its first row. Its transaction begins with the next statement.
     _is_promised = False
+    _callbacks: Callbacks
+    _converters: Converters
     _level: str | None
     _autocommit: bool | int
     _thread: tuple[int, int] | None = None
@@ -79,6 +81,14 @@ class Session(Functions):
     def _check_not_called_back(self) -> None:
         if self._native is not None and self._callbacks in serving():
             raise ProgrammingError("a function cannot use the connection whose statement calls it; use another one")
+
+    def _finish(self, word: str) -> None:
+        self._open()
+        if self._autocommit is not True:
+            try:
+                self._end(word)
+            finally:
+                self._keep_open()
 
     def _end(self, word: str) -> None:
         native, self._owes_begin, self._is_promised = self._open(), False, False
