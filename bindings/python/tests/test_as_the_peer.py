@@ -92,3 +92,18 @@ def test_the_methods_and_private_names_of_a_subclass_are_its_own(module):
         with db:
             cursor.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
         assert (cursor.execute("SELECT n FROM t").fetchone(), db.in_transaction) == ((1,), False)
+
+
+def test_a_blob_has_one_version_of_its_value(dqlite, monkeypatch):
+    monkeypatch.setattr("quorate.sqlite3._blob._PART", 4)
+    with closing(ours.connect(dqlite, autocommit=True)) as db, closing(ours.connect(dqlite, autocommit=True)) as other:
+        db.executescript("CREATE TABLE part (at); INSERT INTO part VALUES (CAST('oldoldold' AS BLOB))")
+        reader, writer = db.blobopen("part", "at", 1, readonly=True), db.blobopen("part", "at", 1)
+        writer.write(b"O")
+        assert reader.read(3) == b"Old"
+        other.execute("UPDATE part SET at = ?", (b"NEWNEWNEW",))
+        assert reader.read(3) == b"old"
+        db.execute("UPDATE part SET at = ?", (b"ownownown",))
+        for access in (reader.read, reader.read, lambda: writer.write(b"L")):
+            with pytest.raises(ours.OperationalError, match="aborted"):
+                access()

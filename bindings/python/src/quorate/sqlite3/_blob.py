@@ -1,7 +1,7 @@
 """Access to parts of a value, as with sqlite3's `blobopen`.
 
-The node has no handles for blobs, so each read is a query, and each write an UPDATE. A table on which that would have other
-effects is refused.
+The node has no handles for blobs. So a blob reads its value once, which gives it one version, and each write is an UPDATE. A
+table on which that would have other effects is refused.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from quorate.sqlite3._session import Session
 # SQLite's codes, and the largest offset, which is a C int.
 _ERROR, _ABORT, _READONLY = 1, 4, 8
 _LARGEST = 2**31 - 1
+# In bytes: the parts in which a value is received, and how far around its start a write checks that it is unchanged.
+_PART, _CHECKED = 1 << 24, 1 << 16
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
@@ -38,7 +40,7 @@ def _bytes_of(data: Any) -> bytes:
 class Blob:
     """A BLOB or TEXT value of one row, as a file of fixed length and as a sequence of bytes. `Connection.blobopen` opens it.
 
-    Once the row is deleted, or the value has another type or length, each access raises OperationalError.
+    It has the value that was there when it was opened. An access that finds it changed raises OperationalError.
     """
 
     _session: Session
@@ -50,6 +52,10 @@ class Blob:
     _table: str
     _column: str
     _row: int
+    _value: bytearray
+    _epoch: int
+    _is_in_doubt = False
+    """Whether the connection has written since the whole value was last seen."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -65,13 +71,33 @@ class Blob:
         length = f"length({self._column if self._type == 'blob' else whole})"
         return f"WHERE _rowid_ = {self._row} AND typeof({self._column}) = '{self._type}' AND {length} = {self._length}"
 
+    def _stored(self) -> tuple[str | None, bytearray]:
+        """Return the type and the bytes of the value, from one statement. The type is None if there is no such row."""
+        whole, row = f"CAST(one.{self._column} AS BLOB)", f"{self._table} AS one WHERE one._rowid_ = {self._row}"
+        length = f"iif(typeof(one.{self._column}) = 'blob', length(one.{self._column}), length({whole}))"
+        sql = (
+            f"WITH RECURSIVE part (at, size) AS (SELECT 1, {length} FROM {row} "
+            f"UNION ALL SELECT at + {_PART}, size FROM part WHERE at + {_PART} <= size) "
+            f"SELECT typeof(one.{self._column}) AS a, substr({whole}, part.at, {_PART}) AS b FROM part CROSS JOIN {row}"
+        )
+        parts = _ask(self._session, sql)
+        return parts[0][0] if parts else None, bytearray().join(part or b"" for _, part in parts)
+
     def _read(self, start: int, count: int) -> bytes:
         if count <= 0:
             return b""
-        sql = f"SELECT substr(CAST({self._column} AS BLOB), ?, ?) AS part FROM {self._table} {self._where()}"
-        for (part,) in _ask(self._session, sql, start + 1, count):
-            return bytes(part)
-        raise _failure("query aborted", _ABORT)
+        data, is_same = bytes(memoryview(self._value)[start : start + count]), True
+        if self._epoch != self._session._epoch:
+            # A program that writes between all its reads does not receive the whole value each time.
+            self._epoch, self._is_in_doubt = self._session._epoch, True
+            sql = f"SELECT substr(CAST({self._column} AS BLOB), ?, ?) AS part FROM {self._table} {self._where()}"
+            is_same = _ask(self._session, sql, start + 1, count) == [(data,)]
+        elif self._is_in_doubt:
+            is_same = self._stored() == (self._type, self._value)
+            self._is_in_doubt = not is_same
+        if not is_same:
+            raise _failure("query aborted", _ABORT)
+        return data
 
     def _write(self, start: int, data: bytes) -> None:
         if self._is_read_only:
@@ -81,10 +107,19 @@ class Blob:
         whole = f"CAST({self._column} AS BLOB)"
         value = f"CAST(substr({whole}, 1, ?) || ? || substr({whole}, ?) AS {self._type})"
         # ABORT overrides a conflict clause of the table, which could delete other rows.
-        sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()}"
-        if not _run(self._session, sql, start, data, start + len(data) + 1).rowcount:
+        sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()} AND substr({whole}, ?, ?) = ?"
+        low, end = max(0, start - _CHECKED), start + len(data)
+        old = bytes(self._value[low : start + _CHECKED])
+        if not _run(self._session, sql, start, data, end + 1, low + 1, len(old), old).rowcount:
             raise _failure("query aborted", _ABORT)
         self._session._open()._uncounted_changes += 1
+        for blob in list(self._session._blobs):
+            if blob._place() == self._place():
+                blob._value[start:end] = data
+
+    def _place(self) -> tuple[bytes, bytes, int, int]:
+        # SQLite ignores the case of ASCII letters.
+        return self._table.encode().lower(), self._column.encode().lower(), self._row, self._length
 
     def read(self, length: int = -1, /) -> bytes:
         """Read up to `length` bytes from the current position, or all that are left."""
@@ -124,7 +159,8 @@ class Blob:
     def close(self) -> None:
         """Close the blob. Closing again does nothing."""
         self._session._open()
-        self._is_closed = True
+        self._is_closed, self._value = True, bytearray()
+        self._session._blobs.discard(self)
 
     def __len__(self) -> int:
         self._check()
@@ -175,7 +211,7 @@ class Blob:
         raise TypeError(f"Blob doesn't support {'slice' if isinstance(key, slice) else 'item'} deletion")
 
     def __iter__(self) -> NoReturn:
-        # Python would ask for each byte in turn, with a query for each.
+        # Python would ask for each byte in turn.
         raise TypeError("a Blob is not iterable; call read")
 
     def __enter__(self) -> Blob:
@@ -198,14 +234,15 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         _check_writable(session, schema, table, column)
     blob = object.__new__(Blob)
     blob._table, blob._column, blob._row = f"{quoted(schema)}.{quoted(table)}", quoted(column), row
-    sql = f"SELECT typeof({blob._column}) AS a, length(CAST({blob._column} AS BLOB)) AS b FROM {blob._table} WHERE _rowid_ = ?"
-    found = _ask(session, sql, row)
-    if not found:
-        raise _failure(f"no such rowid: {row}")
-    blob._type, blob._length = found[0]
-    if blob._type not in ("blob", "text"):
-        raise _failure(f"cannot open value of type {blob._type}")
     blob._session, blob._is_closed, blob._is_read_only, blob._position = session, False, is_read_only, 0
+    blob._epoch = session._epoch
+    kind, blob._value = blob._stored()
+    if kind is None:
+        raise _failure(f"no such rowid: {row}")
+    if kind not in ("blob", "text"):
+        raise _failure(f"cannot open value of type {kind}")
+    blob._type, blob._length = kind, len(blob._value)
+    session._blobs.add(blob)
     return blob
 
 

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar
+from weakref import WeakSet
 
 import quorate
 import quorate._errors as errors
@@ -51,6 +52,11 @@ class Session:
     _progress: Progress | None
     _last_rowid: int
 
+    def __init__(self) -> None:
+        self._blobs: WeakSet[Any] = WeakSet()
+        # Counts the calls that may have changed the value of an open blob.
+        self._epoch = 0
+
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
         native, thread = self._native, self._thread
         # Every call begins here, and usually passes all checks.
@@ -93,6 +99,7 @@ class Session:
     def _end(self, word: str) -> None:
         native, self._owes_begin, self._is_promised = self._open(), False, False
         if native.in_transaction:
+            self._epoch += word == "ROLLBACK"
             self._tell(word)
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
@@ -164,6 +171,8 @@ class Session:
 
     def _send(self, execute: Execute, text: Text, parameters: object) -> None:
         sql = text.sql
+        if text.may_change:
+            self._epoch += 1
         if self._owes_begin:
             self._begin_deferred()
         if self._is_promised:

@@ -16,12 +16,13 @@ _SETS_JOURNAL = re.compile(r"""\s*(PRAGMA\s+(?:main\.)?journal_mode)\s*[=(]\s*['
 class Text:
     """One statement, as it is sent."""
 
-    __slots__ = ("changes_session", "inserts", "sql", "writes")
+    __slots__ = ("changes_session", "inserts", "may_change", "sql", "writes")
 
     def __init__(self, sql: str) -> None:
         statement, journal = read(sql, True), _SETS_JOURNAL.fullmatch(sql)
         self.sql: str = journal[1] if journal else sql
         self.writes = statement.writes
+        self.may_change = not statement.only_reads or statement.command == "ROLLBACK"
         self.inserts = statement.command in ("INSERT", "REPLACE")
         self.changes_session = changes_session(self.sql, True)
 
