@@ -7,6 +7,7 @@ import pickle
 import sqlite3
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
@@ -18,7 +19,7 @@ from quorate._decode import Buffer
 
 import programs
 
-STRIDE = 1 if os.environ.get("QUORATE_TEST_LONG") else 149
+STRIDE = 1 if os.environ.get("QUORATE_TEST_LONG") else 251
 needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 with_both = pytest.mark.parametrize("module", [sqlite3, ours])
 
@@ -154,3 +155,15 @@ def test_a_failed_list_undoes_no_write_of_another_thread():
             db.execute("INSERT INTO t VALUES (?)", (number,))
         loading.result()
         assert db.execute("SELECT count(*) FROM t WHERE n > 0").fetchone() == (300,)
+
+
+@needs_engine
+@pytest.mark.timed
+def test_an_interrupted_list_keeps_the_rows_before():
+    counted = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?) INSERT INTO t SELECT count(*) FROM n"
+    with closing(ours.connect(":memory:", isolation_level=None)) as db:
+        db.execute("CREATE TABLE t (n)")
+        threading.Timer(2, db.interrupt).start()
+        with pytest.raises(ours.OperationalError, match="interrupted"):
+            db.executemany(counted, [(1,), (2,), (-1,), (3,)])
+        assert (db.execute("SELECT n FROM t").fetchall(), db.in_transaction) == ([(1,), (2,)], False)

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from ctypes import byref, c_bool, c_void_p
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
@@ -53,6 +54,8 @@ class Guests(UnreadRows):
     _may_write: bool
     _is_sealed = False
     """Whether the server would allow no other statement before the next one of the current call."""
+    _is_at_rest = False
+    """Whether the current call is itself calling the program, between two statements."""
     _unfinished_attempts = 0
     _undo_attempt: Callable[[], None] | None = None
 
@@ -74,6 +77,9 @@ class Guests(UnreadRows):
                 "the connection is waiting for the server in the call that this one has interrupted, and nothing was done; "
                 "use another connection, or set a flag and act when that call has returned"
             )
+        if self._is_at_rest:
+            self._is_at_rest = False
+            return partial(setattr, self, "_is_at_rest", True)
         query, ticket = self._query, self._ticket
         if self._handle is not None and (rows := query.rows and query.rows()):
             try:
@@ -103,6 +109,14 @@ class Guests(UnreadRows):
             leave()
             raise
         return leave
+
+    def _at_rest(self, function: Callable[..., T], *arguments: Any) -> T:
+        """Call code of the program, which may leave rows open and change the transaction."""
+        try:
+            self._is_at_rest = True
+            return function(*arguments)
+        finally:
+            self._is_at_rest = False
 
     def _standing(self) -> tuple[object, ...]:
         return self._transaction, self._has_transaction(), self._may_write

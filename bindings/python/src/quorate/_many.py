@@ -145,7 +145,7 @@ class Many:
         used = time.monotonic() - turn.began
         found = None
         try:
-            found = next(parts, None)
+            found = self.connection._at_rest(lambda: next(parts, None))
         finally:
             turn.began = time.monotonic() - (used if found is None else 0)
         return found

@@ -514,7 +514,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         if self._open is None:
             self._query.free_last_rows()
         self._end_cancelled_rows()
-        self._is_sealed = self._is_loading = False
+        self._is_sealed = self._is_at_rest = self._is_loading = False
         if (undo := self._undo_attempt) is not None:
             try:
                 undo()

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
-from quorate._converters import Converters
 from quorate._documents import Parser, Unparsed, parsed
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
 from quorate._guests import Ticket, is_overtaken, refusal

@@ -69,6 +69,7 @@ class Notifications:
 
         def _check(self) -> Any: ...
         def _keep_open_rows(self, in_memory: bool = False) -> None: ...
+        def _at_rest(self, function: Callable[..., Any], *arguments: Any) -> Any: ...
         def _timeout(self) -> int: ...
 
     def add_notice_handler(self, callback: NoticeFunction) -> None:
@@ -124,7 +125,7 @@ class Notifications:
             while self._notify_handlers and self._open is None and (found := self._arrived()) is not None:
                 for handler in self._notify_handlers:
                     self._turn.began = monotonic()
-                    guarded(handler, found)
+                    self._at_rest(guarded, handler, found)
 
     def _arrived(self) -> Notify | None:
         try:

@@ -284,8 +284,7 @@ def _check_writable(session: Session, schema: str, table: str, column: str) -> N
 def _run(session: Session, sql: str, *parameters: object) -> Any:
     native = session._open()
     with translated:
-        if session._owes_begin:
-            session._begin_deferred()
+        session._begin_owed(sql)
         return session._callbacks.run(native, sql, native._plain_rows, sql, parameters)
 
 

@@ -73,12 +73,12 @@ class Many:
         self._cursor._rowcount = self._rows
 
     def _run_iterator(self, sets: Iterable[Parameters]) -> None:
-        session, rest = self._session, iter(sets)
+        session, rest = self._session, map(self._check, sets)
         has_begun = session._promise_transaction()
         try:
             for one in rest:
                 try:
-                    session._send(self._run_one, self._text, self._check(one))
+                    session._send(self._run_one, self._text, one)
                 except Error as error:
                     if has_begun and not self._has_run:
                         session._take_back_begin(error)

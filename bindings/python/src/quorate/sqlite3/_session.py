@@ -169,10 +169,7 @@ class Session:
             self._is_promised = False
             self._begin("deferred")
 
-    def _send(self, execute: Execute, text: Text, parameters: object) -> None:
-        sql = text.sql
-        if text.may_change:
-            self._epoch += 1
+    def _begin_owed(self, sql: str) -> None:
         if self._owes_begin:
             self._begin_deferred()
         if self._is_promised:
@@ -181,6 +178,13 @@ class Session:
                 self._begin_for_write()
             finally:
                 self._is_promised = False
+
+    def _send(self, execute: Execute, text: Text, parameters: object) -> None:
+        sql = text.sql
+        if text.may_change:
+            self._epoch += 1
+        if self._owes_begin or self._is_promised:
+            self._begin_owed(sql)
         if self._progress is not None:
             execute = partial(self._progress.during, execute)
         assert self._native is not None
