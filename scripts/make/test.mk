@@ -60,7 +60,7 @@ test-long: engine
 	@scripts/install-deps.sh rust
 	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program --test nodes -- every_outcome every_write a_million_rows \
 		generated_queries generated_loads a_database_grows_beside prometheus_alerts_on
-	$(MAKE) --no-print-directory python-own PYTEST='tests/test_exit.py tests/test_signals.py'
+	$(MAKE) --no-print-directory python-own PYTEST='tests/test_exit.py tests/test_reentry.py tests/test_signals.py'
 
 # With the system's libdqlite, which on Debian 12 is 1.11.1.
 test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0

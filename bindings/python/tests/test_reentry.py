@@ -19,7 +19,7 @@ from quorate._decode import Buffer
 
 import programs
 
-STRIDE = 1 if os.environ.get("QUORATE_TEST_LONG") else 251
+STRIDE = 3 if os.environ.get("QUORATE_TEST_LONG") else 251
 needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 with_both = pytest.mark.parametrize("module", [sqlite3, ours])
 
