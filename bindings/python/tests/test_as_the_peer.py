@@ -1,0 +1,109 @@
+"""Timeouts, subclasses, factories, dumps and blobs behave as with sqlite3 or psycopg."""
+
+from __future__ import annotations
+
+import datetime
+import sqlite3
+import time
+from contextlib import closing
+
+import pytest
+import quorate
+import sqlalchemy as sa
+from quorate import sqlite3 as ours
+
+ENDLESS = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
+
+
+@pytest.mark.parametrize("timeout", [0, 0.0, "0s", datetime.timedelta(0)])
+def test_a_timeout_of_zero_is_no_limit(url, timeout):
+    with quorate.connect(url, timeout=timeout) as db:
+        assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+
+@pytest.mark.timed
+def test_the_time_between_fetches_does_not_count(url):
+    with quorate.connect(url) as reads, quorate.connect(url) as goes_on:
+        reads.timeout = goes_on.timeout = 3
+        cursors = [db.execute(f"{ENDLESS} SELECT '{'x' * 10_000}' FROM n LIMIT 300") for db in (reads, goes_on)]
+        time.sleep(3.1)
+        goes_on.execute("SELECT 1")
+        assert [len(cursor.fetchall()) for cursor in cursors] == [300, 300]
+
+
+def test_a_timeout_ends_one_endless_fetch(dqlite):
+    with quorate.connect(dqlite) as db:
+        cursor = db.execute(f"{ENDLESS} SELECT i FROM n")
+        db.timeout = 0.2
+        with pytest.raises(quorate.OperationalError, match="deadline"):
+            cursor.fetchall()
+
+
+def test_a_deserializer_gets_the_text_of_the_server(picodata):
+    engine = sa.create_engine(f"quorate+{picodata}", json_deserializer=lambda text: f"<{text}>")
+    typed = sa.literal_column("'[1.123456789012345678, 19.90]'::jsonb", sa.JSON)
+    others = sa.text("'null'::json, NULL::json, ARRAY['1.10'::jsonb, NULL], ARRAY[1, 2], ARRAY['inf'::float8]")
+    query = sa.select(typed, others).select_from(sa.text("generate_series(1, 100)"))
+    with engine.connect() as db:
+        rows = list(map(tuple, db.execute(query)))
+    engine.dispose()
+    assert rows == [("<[1.123456789012345678, 19.90]>", "<null>", None, ["<1.10>", None], [1, 2], [float("inf")])] * 100
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_a_factory_can_build_on_row(module):
+    class Own(module.Row):
+        def __init__(self, cursor, values):
+            self.cursor = cursor
+
+    with closing(module.connect(":memory:")) as db:
+        db.row_factory = lambda cursor, values: dict(module.Row(cursor, values))
+        assert db.execute("SELECT 1 AS a").fetchall() == [{"a": 1}]
+        db.row_factory = Own
+        cursor = db.execute("SELECT 1 AS a")
+        assert [(row["a"], row.cursor) for row in cursor] == [(1, cursor)]
+
+
+@pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le", "UTF-16be"])
+def test_a_dump_recreates_a_database_in_any_encoding(encoding):
+    row = (1, "it's \u0100\U0001f350", b"\0\xff", 1.5)
+    with closing(ours.connect(":memory:", isolation_level=None)) as db, closing(sqlite3.connect(":memory:")) as copy:
+        db.executescript(f"PRAGMA encoding = '{encoding}'; CREATE TABLE t (a, b, c, d, e)")
+        db.execute("INSERT INTO t VALUES (?, ?, ?, ?, 'a' || char(0) || 'b')", row)
+        assert copy.executescript("\n".join(db.iterdump())).execute("SELECT * FROM t").fetchall() == [(*row, "a\0b")]
+
+
+def test_only_the_loading_of_an_extension_is_refused(dqlite):
+    with closing(ours.connect(dqlite)) as db:
+        db.enable_load_extension(True)
+        with pytest.raises(ours.NotSupportedError):
+            db.load_extension("missing")
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_the_methods_and_private_names_of_a_subclass_are_its_own(module):
+    def unused(*_):
+        raise AssertionError("the module has called a method of the subclass")
+
+    names = ["_autocommit", "_open", "_run", "_native", "_connection", "_fetch", "_level", "commit", "rollback", "__next__"]
+    own = dict.fromkeys(names, property(unused, unused))
+    with closing(module.connect(":memory:", factory=type("Connection", (module.Connection,), own))) as db:
+        cursor = db.cursor(type("Cursor", (module.Cursor,), own))
+        with db:
+            cursor.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
+        assert (cursor.execute("SELECT n FROM t").fetchone(), db.in_transaction) == ((1,), False)
+
+
+def test_a_blob_has_one_version_of_its_value(dqlite, monkeypatch):
+    monkeypatch.setattr("quorate.sqlite3._blob._PART", 4)
+    with closing(ours.connect(dqlite, autocommit=True)) as db, closing(ours.connect(dqlite, autocommit=True)) as other:
+        db.executescript("CREATE TABLE part (at); INSERT INTO part VALUES (CAST('oldoldold' AS BLOB))")
+        reader, writer = db.blobopen("part", "at", 1, readonly=True), db.blobopen("part", "at", 1)
+        writer.write(b"O")
+        assert reader.read(3) == b"Old"
+        other.execute("UPDATE part SET at = ?", (b"NEWNEWNEW",))
+        assert reader.read(3) == b"old"
+        db.execute("UPDATE part SET at = ?", (b"ownownown",))
+        for access in (reader.read, reader.read, lambda: writer.write(b"L")):
+            with pytest.raises(ours.OperationalError, match="aborted"):
+                access()
