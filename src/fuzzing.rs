@@ -543,7 +543,7 @@ fn use_parking(session: &mut dyn Session) {
             ParamsRef::Positional(&[]),
             call,
         )?;
-        parking(session).ask_to_park();
+        parking(session).ask_to_park(true);
         read_all(session, call)?;
         if let Some(parked) = parking(session).take_parked() {
             parking(session).resume(&parked, call)?;

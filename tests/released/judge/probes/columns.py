@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-import pyarrow
+import pyarrow  # type: ignore[import-untyped]
 import quorate
 import quorate.sqlite3
 
