@@ -6,6 +6,7 @@ import datetime
 import sqlite3
 import time
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 import quorate
@@ -62,6 +63,11 @@ def test_a_factory_can_build_on_row(module):
         db.row_factory = Own
         cursor = db.execute("SELECT 1 AS a")
         assert [(row["a"], row.cursor) for row in cursor] == [(1, cursor)]
+
+
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_a_proxy_of_a_row_counts_as_one(module):
+    assert isinstance(Mock(spec=module.Row), ours.Row)
 
 
 @pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le", "UTF-16be"])

@@ -13,7 +13,7 @@ class _RowType(ABCMeta):
     """Rows of sqlite3's own class count as Rows too. A subclass can still have an abstract base, such as Mapping."""
 
     def __instancecheck__(cls, instance: object) -> bool:
-        return issubclass(type(instance), cls)
+        return type.__instancecheck__(sqlite3.Row if cls is Row else cls, instance)
 
     def __subclasscheck__(cls, subclass: type) -> bool:
         return type.__subclasscheck__(sqlite3.Row if cls is Row else cls, subclass)
