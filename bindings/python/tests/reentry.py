@@ -18,6 +18,7 @@ from types import FrameType
 from typing import Any
 
 import quorate
+from quorate import _interrupt
 
 PACKAGE = os.path.dirname(quorate.__file__)
 TABLE = f"reentry{os.getpid()}"
@@ -120,7 +121,8 @@ def interrupted(call: Callable[[], None], action: Callable[[], None], at: int, e
 
     def trace(frame: FrameType, event: str, _: object) -> Any:
         nonlocal place
-        if place or not frame.f_code.co_filename.startswith(PACKAGE):
+        # The library calls back if the server is slow. A guest is refused there, which another test shows.
+        if place or _interrupt._main.askers[0].generator.gi_running or not frame.f_code.co_filename.startswith(PACKAGE):
             return None
         frame.f_trace, frame.f_trace_opcodes, frame.f_trace_lines = trace, True, False
         if event == "opcode" and next(steps) == at:

@@ -81,6 +81,7 @@ other.execute("DROP TABLE waits")
 
 @needs_engine
 @pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+@pytest.mark.timed
 def test_a_handler_during_a_long_wait_can_only_close(module, database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
     assert programs.run(WAITS, module, url, timeout=300) == "0\n" * 3
