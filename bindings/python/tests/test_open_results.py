@@ -151,7 +151,10 @@ def test_a_result_keeps_the_rows_that_a_conflict_rolls_back(db: quorate.Connecti
     assert numbers(cursor) == [*range(1, ROWS + 1), 1000]
 
 
+@pytest.mark.timed
 def test_no_statement_is_stale_beside_an_endless_result(db: quorate.Connection, dqlite: str) -> None:
+    # The node writes rows up to its limit, which takes long on a busy disk.
+    db.timeout = 300
     cursor = db.execute(f"{ENDLESS} SELECT c.n, zeroblob(1000000) FROM c CROSS JOIN large ON large.n = 1")
     db.execute("SELECT 1")
     with quorate.connect(dqlite, autocommit=True) as other:
@@ -278,6 +281,72 @@ def test_the_first_write_of_a_transaction_waits_for_the_lock(db: quorate.Connect
         other.commit()
         write.result()
     assert (numbers(db.execute("SELECT n FROM log")), numbers(cursor)) == ([0], list(range(1, ROWS + 1)))
+
+
+@pytest.mark.parametrize("module", [quorate, ours])
+def test_an_implicit_transaction_has_no_lock_while_a_result_is_finished(db: Any, dqlite: str, module: Any) -> None:
+    with closing(module.connect(dqlite, check_same_thread=False)) as own, ThreadPoolExecutor() as threads:
+        # It searches for ever behind its last row.
+        cursor = own.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c CROSS JOIN large USING (n)")
+        own.execute("SELECT 1")
+        write = threads.submit(own.execute, "UPDATE large SET n = -n")
+        try:
+            wait([write], 0.5)
+            db.execute("INSERT INTO log VALUES (1)")
+        finally:
+            while not wait([write], 0.1).done:
+                own.interrupt()
+        assert (write.exception().kind, own.in_transaction, cursor.fetchone()[0]) == ("cancelled", False, 1)
+
+
+@pytest.mark.parametrize("module", [quorate, ours])
+@pytest.mark.parametrize("table", ["large", "log"])
+def test_an_implicit_transaction_beside_a_result_waits_for_the_lock(db: Any, dqlite: str, module: Any, table: str) -> None:
+    with closing(module.connect(f"{dqlite}?busy_timeout=25s", check_same_thread=False)) as own, ThreadPoolExecutor() as threads:
+        cursor = own.execute(LARGE)
+        run(db, "BEGIN; DELETE FROM large")
+        write = threads.submit(own.execute, f"INSERT INTO {table} SELECT count(*) FROM large")
+        wait([write], 0.5)
+        db.commit()
+        assert (write.result().rowcount, own.in_transaction) == (1, True)
+        own.commit()
+        assert (numbers(db.execute(f"SELECT n FROM {table}")), numbers(cursor)) == ([0], list(range(1, ROWS + 1)))
+
+
+@pytest.mark.parametrize("module", [quorate, ours])
+def test_a_write_beside_a_result_that_gets_no_lock_leaves_no_transaction(db: Any, dqlite: str, module: Any) -> None:
+    with closing(module.connect(f"{dqlite}?busy_timeout=10ms")) as own:
+        cursor = own.execute(LARGE)
+        db.begin()
+        with pytest.raises(quorate.OperationalError, match="locked") as caught:
+            own.execute("DELETE FROM large")
+        assert (caught.value.is_retryable, own.in_transaction, numbers(cursor)) == (True, False, list(range(1, ROWS + 1)))
+
+
+@pytest.mark.parametrize(
+    ("option", "mode", "sql", "is_deferred"),
+    [
+        ("", None, 'UPDATE OR IGNORE main."Large" SET n = 1', True),
+        ("", None, "INSERT INTO log SELECT n FROM large", False),
+        ("", "immediate", "DELETE FROM large", False),
+        ("?_txlock=immediate", None, "DELETE FROM large", False),
+    ],
+)
+def test_which_write_beside_a_result_is_deferred(
+    db: Any, dqlite: str, option: str, mode: Any, sql: str, is_deferred: bool
+) -> None:
+    with quorate.connect(dqlite + option, transaction_mode=mode) as own, own.execute(LARGE):
+        own.execute(sql)
+        assert own._is_deferred == is_deferred
+
+
+def test_a_malformed_write_beside_a_result_leaves_a_transaction_with_the_lock(db: quorate.Connection, dqlite: str) -> None:
+    db.autocommit = False
+    with db.execute(LARGE), quorate.connect(dqlite, busy_timeout=0.01) as other:
+        with pytest.raises(quorate.ProgrammingError, match="missing"):
+            db.execute("UPDATE large SET missing = 1")
+        with pytest.raises(quorate.OperationalError, match="locked"):
+            other.begin()
 
 
 @pytest.mark.parametrize(

@@ -53,6 +53,8 @@ class Reader:
     """Whether an Arrow stream has taken over the rows."""
     is_aside = False
     """Whether the rows have left their connection, which may have to fetch more of them."""
+    is_parked = False
+    """Whether a rest was left to the node then."""
     is_final = False
     """Whether the statement may write outside of a transaction, and had not ended when it returned its first rows."""
 
@@ -180,11 +182,12 @@ class Reader:
         """Like `keep`, but leave a large rest to the node or to a file. If this raises, they may still be on the connection."""
         self._first_count, self.is_cancelled = -1, False
         invoke_interruptible(library.quorate_rows_set_aside, self._handle, timeout, None)
-        self.is_aside = True
+        self.is_aside, ended = True, c_bool()
         try:
-            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 0, timeout, None, byref(c_bool()))
+            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 0, timeout, None, byref(ended))
         except Error as error:
             return error.with_traceback(None)
+        self.is_parked = self.is_native and not ended.value
         return None
 
     @property

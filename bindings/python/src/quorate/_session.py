@@ -33,6 +33,8 @@ from quorate.rows import RowFactory, tuple_row
 _OUT_OF_DATE = "RevalidateCachedQuery"
 # SQLite's code for a COMMIT outside of a transaction.
 _NO_TRANSACTION = 1
+# Its code for a write in a transaction whose snapshot is outdated.
+_BUSY_SNAPSHOT = 517
 # For how many seconds a signal handler waits for the end of a statement.
 _GRACE = 0.1
 
@@ -66,12 +68,11 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         # Whether the open transaction is that of an `executemany` in autocommit.
         self._is_loading = False
         self._open = None
-        if transaction_mode is None:
-            transaction_mode = pool._transaction_mode
-        number_of(transaction_mode)
+        if transaction_mode is not None:
+            number_of(transaction_mode)
         self.pool = pool
         self.row_factory = row_factory
-        self.transaction_mode = transaction_mode
+        self._chosen_mode = transaction_mode
         self.timeout = timeout
         """The timeout for each call, in seconds; None means the pool's timeout."""
         # The time by which all calls have to end, by the monotonic clock.
@@ -433,9 +434,42 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         fails."""
         if self._autocommit or not self._begins_with(operation):
             return False
-        self._begin(ticket, None)
-        self._is_implicit = True
+        self._begin_implicit(ticket, None)
         return not self.pool._is_dqlite
+
+    def _begin_implicit(self, ticket: Ticket, mode: str | None) -> None:
+        self._begin(ticket, mode)
+        self._is_implicit = True
+
+    def _puts_off_lock(self, operation: str) -> bool:
+        """Return whether a statement begins a transaction in the default mode, and had better take the lock itself."""
+        if self._autocommit or self._chosen_mode is not None or self.pool._names_mode:
+            return False
+        return self._begins_with(operation) and self._read(operation).writes and self._finishes_results(operation)
+
+    def _write_deferred(self, ticket: Ticket, write: Callable[[], None]) -> None:
+        """Begin a transaction whose first write waits for the lock. A failure leaves what it does with BEGIN IMMEDIATE."""
+        if not self._begin_unless_open(ticket, "deferred"):
+            write()
+            return
+        self._is_implicit = True
+        try:
+            write()
+        except BaseException as error:
+            failure = error if isinstance(error, errors.Error) else error.__cause__
+            # After a conflict it has the lock, and OR FAIL keeps rows.
+            may_lack_lock = isinstance(failure, errors.Error) and failure.kind != "constraint" and bool(ticket)
+            if may_lack_lock and self._roll_back_unwritten() and isinstance(error, errors.Error):
+                errors.mark_not_applied(error)
+                if error.code == _BUSY_SNAPSHOT:
+                    # An older node has kept the snapshot of a result that is too large to finish.
+                    self._begin_implicit(ticket, "immediate")
+                    write()
+                    return
+                if error.kind in ("conversion", "database", "misuse", "unsupported"):
+                    with suppress(errors.Error):
+                        self._begin_implicit(ticket, "immediate")
+            raise
 
     def _end_failed_transaction(self, operation: str, error: BaseException) -> bool:
         """End a PostgreSQL transaction whose only statement has failed, and return whether to run that statement once

@@ -65,7 +65,7 @@ class Settings:
     """The settings of a connection."""
 
     pool: Source
-    transaction_mode: str
+    _chosen_mode: str | None = None
     _autocommit: bool
     _isolation_level: IsolationLevel | None = None
     _read_only: bool | None = None
@@ -90,6 +90,15 @@ class Settings:
     @property
     def in_transaction(self) -> bool:
         raise NotImplementedError
+
+    @property
+    def transaction_mode(self) -> str:
+        """How transactions begin on dqlite: `deferred`, `immediate` or `exclusive`."""
+        return self.pool._transaction_mode if self._chosen_mode is None else self._chosen_mode
+
+    @transaction_mode.setter
+    def transaction_mode(self, value: str) -> None:
+        self._chosen_mode = value
 
     @property
     def autocommit(self) -> bool:

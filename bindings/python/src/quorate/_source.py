@@ -32,6 +32,8 @@ class Source(Owner):
     _timeout: float | None
     """The seconds that a call may take; None is no limit."""
     _transaction_mode: str
+    _names_mode: bool
+    """Whether the program has chosen that mode."""
     _rows_in_flight: int | None
     _reports: bool
     """Whether a hook gets a report of each statement."""

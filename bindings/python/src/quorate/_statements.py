@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from ctypes import byref, c_bool, c_size_t
 from functools import lru_cache
 from typing import Any
@@ -16,6 +17,7 @@ RECEIPTS_TABLE = "quorate_receipts"
 # Commands without rows that write nothing.
 _SETTINGS = frozenset(("SET", "RESET", "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START TRANSACTION"))
 _WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK", "DECLARE", "FETCH", "MOVE", "CLOSE"}
+_TABLE = r"""\s+(?:"?main"?\.)?("[^"]+"|`[^`]+`|\[[^]]+]|[\w$.]+)"""
 
 
 class Statement:
@@ -93,6 +95,14 @@ def names(operation: str, is_dqlite: bool) -> frozenset[str]:
     if "%(" in operation and (found := parameters(operation, is_dqlite, is_pyformat=True)):
         return frozenset(text[place][2:-2].decode() for place in found)
     return frozenset(text[place][1:].decode() for place in parameters(operation, is_dqlite))
+
+
+@lru_cache(maxsize=256)
+def selects_from_target(query: str, write: str) -> bool:
+    """Return whether a query of SQLite names, behind FROM or JOIN, the table that a write changes. It is only a hint."""
+    target = re.search(rf"\b(?:into|delete\s+from|update(?:\s+or\s+\w+)?){_TABLE}", write.lower())
+    sources = re.findall(rf"\b(?:from|join){_TABLE}", query.lower())
+    return target is not None and target[1].strip('"`[]') in (name.strip('"`[]') for name in sources)
 
 
 def quoted(name: str) -> str:

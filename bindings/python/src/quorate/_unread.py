@@ -13,7 +13,7 @@ from quorate._library import library
 from quorate._owner import ConnectionHandle, TransactionHandle
 from quorate._query import Query
 from quorate._rows import Reader
-from quorate._statements import Statement
+from quorate._statements import Statement, selects_from_target
 
 
 class _Unread(NamedTuple):
@@ -31,6 +31,8 @@ class UnreadRows:
     """The part of a connection that keeps or discards them."""
 
     _open: _Unread | None
+    _parked: tuple[tuple[weakref.ref[Reader], str], ...] = ()
+    """The results whose rest may still be on the node, with their queries."""
     _handle: ConnectionHandle | None = None
     _transaction: TransactionHandle | None
     _turn: ConnectionLock
@@ -74,6 +76,9 @@ class UnreadRows:
             self._open = opened
             error = reader.set_aside(self._timeout())
             self._open = None
+            if reader.is_parked:
+                self._forget_ended_results()
+                self._parked += ((weakref.ref(reader), opened.operation),)
         else:
             error = reader.keep()
         try:
@@ -81,6 +86,19 @@ class UnreadRows:
                 self._ended_by(error, opened)
         finally:
             del error
+
+    def _forget_ended_results(self) -> None:
+        self._parked = tuple(one for one in self._parked if (reader := one[0]()) and reader.has_rest)
+
+    def _finishes_results(self, write: str) -> bool:
+        """Return whether results wait on the node, and it has to finish them all before a write. In a deferred transaction it
+        does so without the write lock. But an older node finishes them before any deferred BEGIN, so other writes have none."""
+        if self._open is None and not self._parked:
+            return False
+        with self._inside():
+            self._keep_open_rows()
+            self._forget_ended_results()
+            return bool(self._parked) and all(selects_from_target(query, write) for _, query in self._parked)
 
     def _resume_rows(self, reader: Reader) -> None:
         """Receive more of the rows that were set aside, if their cursor has fetched all others."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import repeat
 from time import monotonic
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -254,6 +255,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if connection._open is not None:
             # Their error may end the transaction.
             connection._keep_open_rows()
+        if connection._parked and may_begin and (self._mode == "deferred" or connection._puts_off_lock(operation)):
+            connection._write_deferred(ticket, partial(self._start, ticket, operation, values, False))
+            return
         if not connection._autocommit:
             self._is_alone = may_begin and connection._prepare(ticket, operation)
         elif self._mode is not None and connection._transaction is None:

@@ -121,6 +121,7 @@ class Pool(Source, Closing):
             options["balance"] = balance
         choose = None if isinstance(balance, str) else balance
         self._runs_here = runs_here(url)
+        self._names_mode = any(options.get(name) or sets_option(url, name) for name in ("transaction_mode", "_txlock"))
 
         def open_() -> PoolHandle:
             pool = PoolHandle()

@@ -130,16 +130,20 @@ class Session:
             return None
         return "exclusive" if self._level == "EXCLUSIVE" else "immediate"
 
-    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Text, parameters: object, restarts: bool = False) -> None:
-        """The caller translates the errors. With `restarts`, the interval of the progress handler begins anew."""
+    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Text, parameters: object, is_single: bool = False) -> None:
+        """The caller translates the errors. `is_single` is false for a part of an `executemany`."""
         if self._callbacks.is_cut_off:
             self._callbacks.restore(self._open(), text.sql)
         cursor._mode = mode = self._implicit_mode() if text.writes else None
         has_begun = False
         if mode is not None and not self._is_promised and not self._open().in_transaction:
             self._tell(f"BEGIN {self._level}")
-            has_begun = self._begin_for_write()
-        if self._progress is not None and restarts:
+            if is_single and self._level in ("", "DEFERRED") and self._open()._finishes_results(text.sql):
+                # The cursor begins it, so that no read of another thread comes before the write.
+                cursor._mode, has_begun = "deferred", True
+            else:
+                has_begun = self._begin_for_write()
+        if self._progress is not None and is_single:
             self._progress.restart()
         try:
             self._send(execute, text, parameters)
