@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use crate::connection::Found;
 use crate::connection::reporter::Reporter;
-use crate::connection::resting::Resting;
 use crate::connection::settings::Settings;
 use crate::connection::transaction_state::{Begun, TransactionState, has_lost_transaction};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -83,6 +82,16 @@ pub(super) struct RecoveringSession {
     pub(super) resting: Resting,
     /// `Some` if the pool wants reports of statements.
     pub(super) reporter: Option<Box<Reporter>>,
+}
+
+/// What `resting` knows of a connection.
+#[derive(Default)]
+pub(super) struct Resting {
+    /// Whether its deadlines are the driver's own, and fail no call.
+    pub(super) is_patient: bool,
+    /// Whether it follows `PRAGMA data_version` or `total_changes()`, which begin anew on the next session.
+    pub(super) has_history: bool,
+    pub(super) has_called: bool,
 }
 
 impl RecoveringSession {

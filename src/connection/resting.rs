@@ -6,15 +6,6 @@ use crate::connection::recovery::RecoveringSession;
 use crate::net::call::Call;
 use crate::pool::driver::ExecResult;
 
-#[derive(Default)]
-pub(super) struct Resting {
-    /// Whether its deadlines are the driver's own, and fail no call.
-    pub(super) is_patient: bool,
-    /// Whether it follows `PRAGMA data_version` or `total_changes()`, which begin anew on the next session.
-    has_history: bool,
-    has_called: bool,
-}
-
 impl RecoveringSession {
     /// Gives up a session whose seat was taken away, and keeps SQLite's counters for the next one.
     #[inline]

@@ -49,7 +49,7 @@ type shortened struct{ Cents int }
 func (shortened) String() string { return "order" }
 
 func TestDroppedFieldsGetOneWarning(t *testing.T) {
-	db := openPostgres(t, testcluster.Single(t, "picodata"))
+	db := openPostgres(t, testcluster.Picodata(t))
 	var logged bytes.Buffer
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)

@@ -33,7 +33,7 @@ use rustix::process::Pid;
 use crate::embedded::linux;
 use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::engine::library::Library;
-use crate::embedded::node::transport::socket::{is_dead, remove_socket};
+use crate::embedded::node::transport::socket::{dial_shared, is_dead, remove_socket};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::deadline::Deadline;
 use crate::process::Own;
@@ -256,7 +256,7 @@ impl Directory {
 pub fn has_older_node(directory: &Path) -> bool {
     let lacks_version = || Marks::open(directory).is_some_and(|marks| marks.lacks_own_version());
     // A node of this release may have started in between.
-    lacks_version() && crate::embedded::node::dial_shared(directory).is_ok() && lacks_version()
+    lacks_version() && dial_shared(directory).is_ok() && lacks_version()
 }
 
 /// Returns the paths in a folder, each with the user that owns it.
