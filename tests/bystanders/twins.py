@@ -66,6 +66,9 @@ class Twin:
     def attempt(self, sql: str) -> bool:
         """Report whether a statement has succeeded on both sides. Otherwise it has failed alike on both."""
         self.note(sql)
+        if sql.startswith(("CREATE", "DROP", "ALTER")):
+            # SQLite would judge it by the schema that it has read last. This renews that, and takes no snapshot.
+            self.on_judge("PRAGMA writable_schema = RESET")
         try:
             right = self.on_judge(sql)
         except sqlite3.Error as error:
