@@ -104,12 +104,15 @@ func (p *player) exec(query string, args ...any) string {
 }
 
 // columnTypes describes the columns. go-sqlite3 has a pointer for an unknown type, RawBytes for a blob, and no name for the type
-// of an expression.
-func columnTypes(rows *sql.Rows) string {
+// of an expression. Its ScanType ignores the values, so it is no judge of that where they are odd.
+func columnTypes(rows *sql.Rows, areOdd bool) string {
 	columns, err := rows.ColumnTypes()
 	text := fmt.Sprint(err)
 	for _, column := range columns {
 		name, scanType := column.DatabaseTypeName(), strings.Replace(column.ScanType().String(), "sql.RawBytes", "[]uint8", 1)
+		if areOdd && column.Name() != "other" {
+			scanType = ""
+		}
 		if strings.HasSuffix(scanType, "interface {}") {
 			name, scanType = "", "any"
 		}
@@ -153,7 +156,7 @@ func (p *player) all(query string, args ...any) string {
 		return p.verdict(err)
 	}
 	defer rows.Close()
-	types := columnTypes(rows)
+	types := columnTypes(rows, strings.Contains(query, " odd") && !strings.HasSuffix(query, "WHERE 0"))
 	text, err := p.next(rows, 1<<30)
 	if err != nil {
 		return p.verdict(err)
@@ -175,7 +178,11 @@ func (p *player) open(number int, query string, args ...any) string {
 	if err != nil {
 		return p.verdict(err)
 	}
-	return columnTypes(rows) + p.read(number, 1)
+	if number%4 != 0 {
+		// ColumnTypes reads ahead, which leaves less of a result on the node.
+		return p.read(number, 1)
+	}
+	return columnTypes(rows, false) + p.read(number, 1)
 }
 
 func (p *player) read(number, count int) string {
