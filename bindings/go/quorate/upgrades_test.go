@@ -17,16 +17,16 @@ func TestTimedAScanTypeHoldsALateValue(t *testing.T) {
 	defer db.Close()
 	_, err = db.Exec(`CREATE TABLE t (n INTEGER, odd INTEGER, amount NUMERIC);
 		WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s LIMIT 100000)
-		INSERT INTO t SELECT n, iif(n = 5000, 'none', n), iif(n = 100000, 9007199254740993, n) FROM s`)
+		INSERT INTO t SELECT n, iif(n = 1000, 'none', n), iif(n = 100000, 9007199254740993, n) FROM s`)
 	must(t, err)
-	for _, limit := range []int64{10, 4999, 5000, 100000} {
+	for _, limit := range []int64{10, 999, 1000, 100000} {
 		rows, err := db.Query("SELECT * FROM t LIMIT ?", limit)
 		must(t, err)
 		columns, err := rows.ColumnTypes()
 		must(t, err)
 		if columns[0].ScanType() == reflect.TypeOf(int64(0)) {
 			must(t, rows.Close())
-			t.Skip("only the engine sends declared types")
+			testcluster.Skip(t, "only the engine sends declared types")
 		}
 		var n sql.NullInt64
 		odd, amount := reflect.New(columns[1].ScanType()).Interface(), reflect.New(columns[2].ScanType()).Interface()
@@ -38,7 +38,7 @@ func TestTimedAScanTypeHoldsALateValue(t *testing.T) {
 		must(t, rows.Err())
 		_, isInteger := odd.(*sql.NullInt64)
 		_, isFloat := amount.(*sql.NullFloat64)
-		if n.Int64 != limit || isInteger != (limit < 5000) || isFloat != (limit < 100000) {
+		if n.Int64 != limit || isInteger != (limit < 1000) || isFloat != (limit < 100000) {
 			t.Errorf("%d of %d rows, as %T and %T", n.Int64, limit, odd, amount)
 		}
 	}
