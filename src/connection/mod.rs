@@ -12,6 +12,7 @@
 //! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
 //! | `pool_call` | a call of a pool leaves no transaction open |
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
+//! | `contending` | a write that waits for the lock leaves the last connection to reads |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
 //! | `parked` | results that wait on the server while other statements run; `ahead`: rows that are received before one |
@@ -24,6 +25,7 @@
 pub(crate) mod ahead;
 pub(crate) mod batch;
 mod bounds;
+mod contending;
 pub(crate) mod copy;
 pub(crate) mod copy_streams;
 mod counters;

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::connection::Found;
+use crate::connection::contending::Contending;
 use crate::connection::reporter::Reporter;
 use crate::connection::settings::Settings;
 use crate::connection::transaction_state::{Begun, TransactionState, has_lost_transaction};
@@ -70,6 +71,8 @@ pub(super) struct RecoveringSession {
     pub(super) is_replaced: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
+    /// Whether no call was made since the checkout.
+    is_unused: bool,
     /// When the last attempt was sent.
     pub(super) sent: Moment,
     /// The result of a statement that a group or a round has run. There is no session then, and it lasts until there is one.
@@ -108,6 +111,7 @@ impl RecoveringSession {
             pool: Arc::clone(pool),
             inbox: None,
             is_submitted: false,
+            is_unused: true,
             sent: Moment::LONG_AGO,
             lease,
             transaction: TransactionState::Sound,
@@ -182,6 +186,7 @@ impl RecoveringSession {
             ..Retries::default()
         };
         self.note_ended();
+        let (mut is_first, mut contending) = (std::mem::take(&mut self.is_unused), None);
         loop {
             // A session that broke after a statement was sent ahead is kept: it knows the outcome.
             let is_submitted = std::mem::take(&mut self.is_submitted);
@@ -230,6 +235,10 @@ impl RecoveringSession {
                 let timeout = lease.busy_timeout().unwrap_or_default();
                 retries.wait_for_turn(lease, timeout, call)?;
             }
+            self.contend(sql, &mut contending, is_first && !is_submitted, call)?;
+            let Some(lease) = &mut self.lease else {
+                continue;
+            };
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
             let was_marked = session.has_session_state();
@@ -239,12 +248,17 @@ impl RecoveringSession {
             let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
             let restored = carried::restore(&mut self.counters, session, call);
             let end_of_waits = retries.busy.as_ref().map(|(_, waiting)| waiting.deadline);
+            let own_end = contending.as_ref().and_then(Contending::end_of_wait);
+            let end_of_waits = end_of_waits.or(own_end);
             end_waits_at(session, end_of_waits);
             let done = restored.and_then(|()| operation(session, call));
             end_waits_at(session, end_of_waits.and(Some(Deadline::NONE)));
             let error = match done {
                 Ok(result) => {
                     lease.note_success();
+                    if let Some(own) = &mut contending {
+                        own.contender.has_won = true;
+                    }
                     if let Some(began) = began {
                         let cluster = &self.pool.cluster;
                         cluster.answered(lease.endpoint(), system::elapsed(began));
@@ -257,6 +271,16 @@ impl RecoveringSession {
                 }
                 Err(error) => error,
             };
+            if error.code() == Some(LOCKED) && error.outcome() == Outcome::Rejected {
+                if contending.as_ref().is_some_and(|own| own.repeats(lease)) {
+                    continue;
+                }
+                if let Some(left) = own_end.and_then(Deadline::remaining) {
+                    retries.busy(left.saturating_sub(QUEUE_TICK), call);
+                }
+            }
+            contending = None;
+            is_first = false;
             if error.kind() != ErrorKind::Busy {
                 // A retry may go to another endpoint.
                 retries.writer = None;

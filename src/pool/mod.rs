@@ -15,6 +15,7 @@
 //! | `node_pool`, `queue` | the connections of one endpoint: their limit, the waiters, those in use, the idle ones |
 //! | `opening` | how new connections are opened, and the statements that run on each |
 //! | `limit` | the limit of the server, where it is below that of the pool |
+//! | `contenders` | the writes that wait for dqlite's lock without a connection, so that reads get one |
 //! | `writers` | the calls that wait for the write lock of a dqlite server that has no queue |
 //! | `groups` | the writes that wait to share a commit there; `carried`: the counters of their connections |
 //! | `shared_commits` | whether the server is such a one, and the count of the commits that were shared |
@@ -32,6 +33,7 @@ pub(crate) mod capabilities;
 pub(crate) mod carried;
 mod checkout;
 pub(crate) mod cluster;
+pub(crate) mod contenders;
 pub(crate) mod copying;
 pub(crate) mod driver;
 pub(crate) mod groups;

@@ -18,6 +18,7 @@ use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Idle;
 use crate::pool::capabilities::SingleWriter;
+use crate::pool::contenders::Contenders;
 use crate::pool::driver::Session;
 use crate::pool::inner::PoolInner;
 use crate::pool::multiplex::timings::Trial;
@@ -149,6 +150,22 @@ impl Lease {
             .is_some_and(|one| !one.queues_writers() && one.needs_write_lock(sql))
     }
 
+    /// Returns how long `sql` may wait in the queue of its node, if it needs the write lock there.
+    #[inline]
+    pub(crate) fn wait_at_node(&mut self, sql: &Text<'_>) -> Option<Duration> {
+        let one = self.single_writer()?;
+        (one.queues_writers() && one.needs_write_lock(sql)).then(|| one.busy_timeout())
+    }
+
+    pub(crate) fn contenders(&self) -> &Arc<Contenders> {
+        &self.endpoint.contenders
+    }
+
+    /// Reports whether the next caller would have to wait for a connection.
+    pub(crate) fn is_last(&self) -> bool {
+        self.endpoint.queue.is_full()
+    }
+
     /// See [`SingleWriter::queues_writers`].
     pub(crate) fn queues_writers(&mut self) -> bool {
         self.single_writer().is_some_and(|one| one.queues_writers())
@@ -218,6 +235,7 @@ pub(crate) struct NodePool {
     counters: Arc<Counters>,
     pub(super) openings: Openings,
     writers: Arc<Writers>,
+    contenders: Arc<Contenders>,
     pub(super) shared: Waiting,
     pub(super) may_share: bool,
     /// The process that opened the pool: the only one that can check out a connection.
@@ -288,6 +306,7 @@ impl NodePool {
             counters: Arc::clone(&pool.counters),
             openings: Openings::default(),
             writers: Arc::default(),
+            contenders: Arc::default(),
             shared: Waiting::new(config.max_conns.max(1)),
             process: pool.process,
         }

@@ -1,0 +1,89 @@
+//! A write that waits for dqlite's lock returns the pool's last connection meanwhile (`pool/contenders`).
+//!
+//! Only the first statement after a checkout does that: nothing tells its session from any other one yet.
+
+use std::time::Duration;
+
+use crate::connection::recovery::RecoveringSession;
+use crate::error::Result;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::pool::contenders::{Contender, GLANCE, Place};
+use crate::pool::driver::Session;
+use crate::pool::node_pool::Lease;
+use crate::pool::writers::time_to_wait;
+use crate::sql::Text;
+
+/// The wait of one statement.
+pub(super) struct Contending {
+    pub(super) contender: Contender,
+    may_leave: bool,
+    /// The end of its `busy_timeout`, once it has waited elsewhere than in its final place.
+    end: Deadline,
+}
+
+impl Contending {
+    /// Reports whether a statement that the node has refused for the lock has only had its glance, and has left nothing behind.
+    pub(super) fn repeats(&self, lease: &Lease) -> bool {
+        let is_clean = |one: &dyn Session| !one.in_transaction() && !one.has_session_state();
+        self.contender.is_glancing() && lease.peek().is_some_and(is_clean)
+    }
+
+    /// Returns when the next attempt stops waiting at the node, if that is before its `busy_timeout` would end.
+    pub(super) fn end_of_wait(&self) -> Option<Deadline> {
+        match self.contender.is_glancing() {
+            true => Some(self.end.min(Deadline::after(GLANCE))),
+            false => Some(self.end).filter(|end| *end != Deadline::NONE),
+        }
+    }
+}
+
+impl RecoveringSession {
+    /// Chooses where a statement waits for the lock, if it needs that. If that is aside, it has waited there, and has no session.
+    #[inline]
+    pub(super) fn contend(
+        &mut self,
+        sql: &Text<'_>,
+        contending: &mut Option<Contending>,
+        is_first: bool,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let Some(lease) = &mut self.lease else {
+            return Ok(());
+        };
+        let Some(timeout) = lease.wait_at_node(sql) else {
+            *contending = None;
+            return Ok(());
+        };
+        let own = contending.get_or_insert_with(|| Contending {
+            contender: lease.contenders().enter(),
+            may_leave: is_first
+                && timeout > GLANCE
+                && !lease.in_transaction()
+                && !self.pool.backend.texts().facts(sql).marks,
+            end: Deadline::NONE,
+        });
+        // The last attempt is the node's to refuse, so that the error is the same wherever the statement has waited.
+        let may_leave = own.may_leave && own.end.min(call.deadline).leaves(3 * GLANCE);
+        let place = own.contender.choose(may_leave, lease.is_last());
+        if place != Place::Aside {
+            if place == Place::Glance || own.end != Deadline::NONE {
+                own.end = own.end.min(Deadline::after(timeout));
+            }
+            return Ok(());
+        }
+        self.lease = None;
+        // One that has not been to the node yet would have waited for a connection.
+        let acquiring = self.pool.config.pool.acquire_timeout;
+        let whole = timeout.saturating_add(acquiring.unwrap_or(Duration::MAX));
+        own.end = own.end.min(Deadline::after(whole));
+        let left = time_to_wait(Duration::MAX, call.deadline).saturating_sub(GLANCE);
+        let (closing, latest) = (Some(&self.pool.closing), Deadline::after(left));
+        if (own.contender).wait(own.end.min(latest), &Call { closing, ..*call })? {
+            // It has given up its place in a queue that moves.
+            own.end = Deadline::NONE;
+        }
+        own.may_leave &= !latest.has_passed();
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! Keeps the writers that wait in the queue of a dqlite node from taking all connections of their pool.
+//!
+//! A writer that has the pool's last connection, while another one waits at the node, waits there only for a [`GLANCE`]. If it has not
+//! got the lock by then, it *steps aside*: it returns its connection, and waits here. Later writers wait behind it. Each writer that
+//! leaves the node's queue calls two back, so this queue empties once the lock moves again, and they share commits as before.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+use crate::net::waker::Waker;
+
+/// The longest that a writer keeps the last connection from a reader. Most commits take far less.
+pub(crate) const GLANCE: Duration = Duration::from_millis(100);
+
+/// The writers of one endpoint.
+#[derive(Default)]
+pub(crate) struct Contenders(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The number of those that wait at the node for as long as they may.
+    staying: usize,
+    /// The threads that have stepped aside, by the number of their arrival.
+    aside: BTreeMap<u64, Arc<Waker>>,
+    arrivals: u64,
+    /// How often one has got the lock.
+    wins: u64,
+}
+
+/// Where a writer waits next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Node,
+    /// At the node, for a [`GLANCE`].
+    Glance,
+    Aside,
+}
+
+/// A call that needs the write lock. Dropping it calls others back.
+pub(crate) struct Contender {
+    all: Arc<Contenders>,
+    number: u64,
+    place: Option<Place>,
+    /// The count of `wins` when it last stepped aside.
+    wins: u64,
+    pub(crate) has_won: bool,
+}
+
+impl Contenders {
+    pub(crate) fn enter(self: &Arc<Self>) -> Contender {
+        let mut state = self.0.lock();
+        state.arrivals += 1;
+        Contender {
+            all: Arc::clone(self),
+            number: state.arrivals,
+            place: None,
+            wins: 0,
+            has_won: false,
+        }
+    }
+}
+
+impl Contender {
+    pub(crate) fn is_glancing(&self) -> bool {
+        self.place == Some(Place::Glance)
+    }
+
+    /// Chooses the place for the next attempt. `may_leave` says that the call can do without its connection, and `is_last` that the
+    /// pool has no other one left.
+    pub(crate) fn choose(&mut self, may_leave: bool, is_last: bool) -> Place {
+        let mut state = self.all.0.lock();
+        // Whoever steps aside has one before it that will call it back.
+        let place = match self.place {
+            Some(Place::Node) => return Place::Node,
+            None if may_leave && !state.aside.is_empty() => Place::Aside,
+            _ if !may_leave || !is_last || state.staying == 0 => Place::Node,
+            Some(Place::Glance) => Place::Aside,
+            _ => Place::Glance,
+        };
+        match place {
+            Place::Node => state.staying += 1,
+            Place::Glance => {}
+            Place::Aside => {
+                self.wins = state.wins;
+                state.aside.insert(self.number, Waker::current());
+            }
+        }
+        *self.place.insert(place)
+    }
+
+    /// Waits aside until it is called back, or until `end`. Returns true if another writer has got the lock meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// The call is cancelled, or its pool is closed.
+    pub(crate) fn wait(&self, end: Deadline, call: &Call<'_>) -> Result<bool> {
+        let (limited, waker) = (call.at_most(end), Waker::current());
+        while self.all.0.lock().aside.contains_key(&self.number) {
+            match limited.wait(&waker) {
+                Err(error) if error.kind() == ErrorKind::Timeout => break,
+                woken => woken?,
+            }
+        }
+        let mut state = self.all.0.lock();
+        state.aside.remove(&self.number);
+        Ok(state.wins != self.wins)
+    }
+}
+
+impl Drop for Contender {
+    fn drop(&mut self) {
+        let mut state = self.all.0.lock();
+        state.staying -= usize::from(self.place == Some(Place::Node));
+        state.wins += u64::from(self.has_won);
+        state.aside.remove(&self.number);
+        for (_, waker) in std::iter::from_fn(|| state.aside.pop_first()).take(2) {
+            waker.wake();
+        }
+    }
+}
