@@ -55,6 +55,8 @@ pub(super) struct RecoveringSession {
     pub(super) lease: Option<Lease>,
     pub(super) transaction: TransactionState,
     pub(super) begun: Begun,
+    /// Whether the transaction runs again by itself after a transient error.
+    pub(super) is_repeated: bool,
     /// `Some` while the results of a batch are read: whether one of its statements may end the transaction that the
     /// batch was sent in, or one that it has begun itself.
     pub(super) batch_may_end: Option<bool>,
@@ -116,6 +118,7 @@ impl RecoveringSession {
             lease,
             transaction: TransactionState::Sound,
             begun: Begun::No,
+            is_repeated: false,
             batch_may_end: None,
             last_error: None,
             by_savepoint: false,

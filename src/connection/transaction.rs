@@ -441,6 +441,7 @@ fn retry<T, E: From<Error>>(
     let result = loop {
         own = None;
         let done = begin(connection, mode).and_then(|()| {
+            connection.session.is_repeated = true;
             let done = run_body(connection, &mut body).map_err(|error| {
                 let (error, kept) = judge(connection, error);
                 own = kept;

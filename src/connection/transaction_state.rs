@@ -190,7 +190,7 @@ impl RecoveringSession {
         let was_marked = session.has_session_state();
         if !session
             .deferred_begin()
-            .is_some_and(|one| one.begin_with(sql))
+            .is_some_and(|one| one.begin_with(sql, self.is_repeated))
         {
             return match session.exec(&Text::begin(), ParamsRef::Positional(&[]), call) {
                 Ok(_) => {
@@ -409,7 +409,7 @@ impl Connection {
         }
         // The first statement is a call of its own, with a deadline of its own.
         self.check_call("BEGIN")?;
-        self.session.begun = Begun::Next;
+        (self.session.begun, self.session.is_repeated) = (Begun::Next, false);
         Ok(true)
     }
 

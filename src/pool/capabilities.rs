@@ -347,7 +347,9 @@ pub(crate) trait DeferredBegin {
 
     /// Begins a transaction in the same round trip as the next call, which must run `sql`. Returns false if that is not
     /// possible. If the server cannot begin the transaction, it does not run the statement.
-    fn begin_with(&mut self, sql: &str) -> bool;
+    ///
+    /// `is_repeated` says that the caller runs the transaction again if the statement turns out to be outdated.
+    fn begin_with(&mut self, sql: &str, is_repeated: bool) -> bool;
 
     /// Ends the effect of [`begin_with`](DeferredBegin::begin_with), and returns what became of the transaction.
     fn end_begin(&mut self) -> BeginStatus;

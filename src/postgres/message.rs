@@ -221,14 +221,33 @@ pub(crate) fn prepare(name: &str, text: &str, declared: &[u32], out: &mut Vec<u8
 
 /// Appends the messages that begin a transaction, without a Sync: an error skips the request that follows.
 pub(crate) fn begin_transaction(out: &mut Vec<u8>) -> Result<()> {
-    parse("", "BEGIN", std::iter::empty(), out)?;
-    let start = out.len();
-    begin_bind("", std::iter::empty(), out)?;
-    put_count(0, out)?;
-    set_length(start, out)?;
-    execute(out)?;
-    out.truncate(out.len().saturating_sub(SYNC_SIZE));
-    Ok(())
+    command("BEGIN", "", out)
+}
+
+/// Appends the messages that run a text without parameters or rows in a portal, with no Sync.
+pub(crate) fn command(text: &str, portal: &str, out: &mut Vec<u8>) -> Result<()> {
+    parse("", text, std::iter::empty(), out)?;
+    message(BIND, out, |out| {
+        put_text(portal, out)?;
+        put_text("", out)?;
+        // No formats of parameters, no values, and no formats of columns.
+        (0..3).try_for_each(|_| put_count(0, out))
+    })?;
+    execute_portal(portal, out)
+}
+
+/// Has the request at the end of `out` run a [`command`] between its Bind and its Execute.
+pub(crate) fn command_after_bind(text: &str, out: &mut Vec<u8>) -> Result<()> {
+    const EXECUTE_SIZE: usize = 10;
+    // The portal without a name is taken.
+    const PORTAL: &str = "quorate_command";
+    out.truncate(out.len().saturating_sub(EXECUTE_SIZE + SYNC_SIZE));
+    command(text, PORTAL, out)?;
+    message(CLOSE, out, |out| {
+        out.push(b'P');
+        put_text(PORTAL, out)
+    })?;
+    execute(out)
 }
 
 /// Appends a part of the data of a COPY, which need not end with a row.
@@ -331,12 +350,16 @@ fn put_length(at: usize, len: usize, out: &mut [u8]) -> Result<()> {
 
 /// Appends Execute, for all rows, and Sync.
 fn execute(out: &mut Vec<u8>) -> Result<()> {
+    execute_portal("", out)?;
+    sync(out)
+}
+
+fn execute_portal(portal: &str, out: &mut Vec<u8>) -> Result<()> {
     message(EXECUTE, out, |out| {
-        put_text("", out)?;
+        put_text(portal, out)?;
         out.extend_from_slice(&0_u32.to_be_bytes());
         Ok(())
-    })?;
-    sync(out)
+    })
 }
 
 /// Has the request at the end of `out` return one row at most. Its Sync then commits the work for that row.

@@ -54,6 +54,8 @@ pub(crate) enum Part {
     CopyRows,
     /// The command tag of a COPY.
     Copied,
+    /// A message with this tag, about a command of the driver.
+    Own(u8),
 }
 
 /// The response to running a prepared statement.
@@ -68,6 +70,22 @@ const TO_BEGIN_PREPARED: &[Part] = &[
     Part::Bound,
     Part::Rows,
 ];
+/// The response to a BEGIN, and a statement that is bound between SAVEPOINT and RELEASE.
+const TO_BEGIN_CHECKED: &[Part] = &[
+    Part::Own(PARSE_COMPLETE_TAG),
+    Part::Own(BIND_COMPLETE_TAG),
+    Part::Own(COMMAND_COMPLETE_TAG),
+    Part::Own(PARSE_COMPLETE_TAG),
+    Part::Own(BIND_COMPLETE_TAG),
+    Part::Own(COMMAND_COMPLETE_TAG),
+    Part::Bound,
+    Part::Own(PARSE_COMPLETE_TAG),
+    Part::Own(BIND_COMPLETE_TAG),
+    Part::Own(COMMAND_COMPLETE_TAG),
+    Part::Own(CLOSE_COMPLETE_TAG),
+    Part::Rows,
+];
+const TO_CHECKED: &[Part] = TO_BEGIN_CHECKED.split_at(3).1;
 const TO_BEGIN_MANY: &[Part] = &[Part::Parsed, Part::Bound, Part::Rows, Part::Runs];
 /// The response to parsing and running a text in one request.
 pub(crate) const TO_TEXT: &[Part] = &[
@@ -184,10 +202,26 @@ impl Response {
         self.evidence.before > 0
     }
 
+    /// Makes this the response to a prepared statement that is bound inside a savepoint.
+    pub(crate) fn expect_check(&mut self) {
+        self.parts = TO_CHECKED;
+    }
+
+    /// Reports whether that savepoint is set, and the statement is not bound.
+    pub(crate) fn is_in_check(&self) -> bool {
+        matches!(self.parts, [Part::Bound, Part::Own(_), ..])
+    }
+
+    /// Reports whether the server has not bound a prepared statement, so that nothing of it has run.
+    pub(crate) fn is_unbound(&self) -> bool {
+        self.parts == TO_PREPARED
+    }
+
     /// Makes this the response to a prepared statement that follows a BEGIN in the same request.
     pub(crate) fn after_begin(mut self) -> Self {
         self.parts = match self.parts {
             [Part::Runs] => TO_BEGIN_MANY,
+            [Part::Own(_), ..] => TO_BEGIN_CHECKED,
             _ => TO_BEGIN_PREPARED,
         };
         self
@@ -265,6 +299,10 @@ impl Response {
             return Ok(());
         }
         let part = self.parts.first().filter(|_| self.error.is_none());
+        if part == Some(&Part::Own(head.tag)) {
+            self.go_on();
+            return Ok(());
+        }
         if head.tag == COMMAND_COMPLETE_TAG {
             self.has_selected = body.starts_with(b"SELECT ");
             self.evidence.complete(body);

@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! | --- | --- |
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
+//! | `trust` | keeps an outdated statement from failing a transaction |
 //! | `declared` | prepares a text again for values that need their own types |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
@@ -29,6 +30,7 @@ mod state;
 pub(super) mod steps;
 mod stop;
 mod times;
+mod trust;
 mod typed_params;
 mod types;
 mod unread_rows;
@@ -66,6 +68,7 @@ use crate::postgres::session::prepare::Names;
 use crate::postgres::session::run::Run;
 use crate::postgres::session::state::{Leftovers, Transaction};
 use crate::postgres::session::steps::Steps;
+use crate::postgres::session::trust::Doubts;
 use crate::postgres::session::types::Types;
 use crate::postgres::statements::{Prepared, StatementParams};
 use crate::sql::statement_cache::StatementCache;
@@ -88,6 +91,7 @@ pub(crate) struct PostgresSession {
     pub(super) dialect: Dialect,
     pub(super) statements: StatementCache<Arc<Prepared>>,
     names: Names,
+    doubts: Doubts,
     types: Types,
     transaction: Transaction,
     leftovers: Leftovers,
@@ -128,6 +132,7 @@ impl PostgresSession {
             applied: Applied::default(),
             tier: None,
             names: Names::default(),
+            doubts: Doubts::default(),
             options,
             reading: RowReader::default(),
             written: ExecResult::default(),
@@ -307,6 +312,7 @@ impl PostgresSession {
                 ..ExecResult::default()
             });
         }
+        self.doubts.add();
         Err(Error::new(
             ErrorKind::Database,
             "the server has rolled the transaction back instead of committing it, because of an earlier error in it",
@@ -636,7 +642,8 @@ impl DeferredBegin for PostgresSession {
             && !self.in_transaction()
     }
 
-    fn begin_with(&mut self, sql: &str) -> bool {
+    fn begin_with(&mut self, sql: &str, is_repeated: bool) -> bool {
+        self.doubts.is_repeated = is_repeated;
         let is_known = (self.statements.get(sql)).is_some_and(|known| known.name.is_some());
         // Other settings would change how the text is read, and with that what was prepared for it.
         let is_due = is_known && self.follows_settings() && self.may_begin_later();

@@ -1,5 +1,7 @@
 //! The session settings that a server reports (PostgreSQL's manual, "Asynchronous Operations", ParameterStatus).
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+
 /// The name and the value of a setting.
 type Setting = (Box<[u8]>, Box<[u8]>);
 
@@ -13,6 +15,8 @@ pub(crate) struct Settings {
     pub(crate) has_wrong_encoding: bool,
     /// Whether a backslash is an escape character in every string.
     pub(crate) escapes: bool,
+    /// Equal while the settings are that give a literal time its meaning.
+    pub(crate) time_style: u64,
     /// Whether a reset is about to change some of them back.
     pub(crate) is_being_reset: bool,
 }
@@ -38,6 +42,13 @@ impl Settings {
             b"client_encoding" => {
                 self.has_wrong_encoding =
                     !is_utf8 && (self.has_wrong_encoding || old.eq_ignore_ascii_case(b"UTF8"));
+            }
+            b"TimeZone" | b"DateStyle" | b"IntervalStyle" => {
+                for value in [&*old, value] {
+                    let mut hasher = DefaultHasher::new();
+                    (name, value).hash(&mut hasher);
+                    self.time_style ^= hasher.finish();
+                }
             }
             b"standard_conforming_strings" => self.escapes = value == b"off",
             _ => {}

@@ -1,7 +1,7 @@
 //! The statement that the server has prepared from a text.
 
 use std::borrow::Cow;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 use postgres_types::Type;
@@ -51,6 +51,10 @@ pub(crate) struct Prepared {
     names: Option<ParameterList>,
     /// Whether the batch that ran it last was answered quickly.
     pub(crate) is_quick: AtomicBool,
+    /// See `session/trust`.
+    pub(crate) trust: AtomicU64,
+    /// The settings with which the server has read the times among its literals, if it may have any.
+    pub(crate) time_style: Option<u64>,
     /// The start of its text, if it is a query that need not run for rows which are not read.
     pub(crate) plain_read: Option<Arc<str>>,
     /// The parameters whose type may drop a part of a value.
@@ -226,6 +230,8 @@ impl Prepared {
             integer_columns: OnceLock::new(),
             names: asked.names,
             is_quick: AtomicBool::new(false),
+            trust: AtomicU64::new(0),
+            time_style: None,
         })
     }
 

@@ -86,6 +86,8 @@ pub(crate) struct Facts {
     pub(crate) copies: bool,
     /// PostgreSQL: it drops prepared statements of the session.
     pub(crate) drops_prepared: bool,
+    /// PostgreSQL: it may change the schemas in which names are found.
+    pub(crate) renames: bool,
     /// PostgreSQL: it has a LISTEN.
     pub(crate) listens: bool,
 }
@@ -121,6 +123,7 @@ impl Facts {
         has_few_rows: false,
         copies: false,
         drops_prepared: false,
+        renames: false,
         listens: false,
     };
 
@@ -265,6 +268,7 @@ impl Facts {
         self.has_few_rows |= self.is_select() && statement.has_few_rows();
         self.copies |= statement.copies_to_program();
         self.drops_prepared |= statement.is_word(0, &["deallocate", "discard"]);
+        self.renames |= statement.renames();
         self.listens |= statement.is_word(0, &["listen"]);
     }
 

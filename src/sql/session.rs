@@ -130,6 +130,14 @@ impl Statement<'_> {
         }
     }
 
+    /// Reports whether the statement shows that it may change `search_path`, or the role for which that has `$user`.
+    pub(super) fn renames(&self) -> bool {
+        let is_set = self.is_word(0, &["set", "reset"]);
+        is_set && self.is_word(1, &["all"])
+            || (is_set || self.calls(|name, _| name == "set_config"))
+                && self.mentions(&["search_path", "schema", "role", "authorization"])
+    }
+
     /// Reports whether the statement is a SET that outlasts the transaction. `local.tenant` is the name of a setting.
     fn sets_for_session(&self) -> bool {
         let third = self.tokens.get(2);

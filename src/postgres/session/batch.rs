@@ -113,6 +113,7 @@ impl PostgresSession {
                 let checked = self.check_literals_of(&equal[0], kind, has_defined, call);
                 checked.map_err(|error| error.with_item(index))?;
             }
+            self.forget_if_doubted(&equal[0].sql);
             has_defined |= kind.facts.defines;
             kinds.extend(equal.iter().map(|item| (item, kind)));
         }
@@ -472,6 +473,7 @@ impl PostgresSession {
         for set in sets {
             self.forget_if_narrow(sql, ParamsRef::Positional(set));
         }
+        self.forget_if_doubted(sql);
         let was_known = self.statements.get(sql).is_some();
         let prepared = self.look_up(sql, values, call)?;
         let has_one_statement = self.statements.get(sql).is_some_and(|known| {

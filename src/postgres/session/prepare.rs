@@ -56,8 +56,8 @@ fn random_prefix() -> Result<Box<str>> {
 
 /// The texts around the preparation of a statement whose error must not fail the transaction. A rollback keeps prepared
 /// statements.
-const SAVEPOINT: &str = "SAVEPOINT quorate_prepare";
-const RELEASE: &str = "RELEASE quorate_prepare";
+pub(super) const SAVEPOINT: &str = "SAVEPOINT quorate_prepare";
+pub(super) const RELEASE: &str = "RELEASE quorate_prepare";
 pub(super) const UNDO: &str = "ROLLBACK TO quorate_prepare; RELEASE quorate_prepare";
 
 impl PostgresSession {
@@ -230,6 +230,10 @@ impl PostgresSession {
         });
         let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
+        prepared.trust = self.level().into();
+        prepared.time_style = sql
+            .contains('\'')
+            .then_some(self.channel.settings.time_style);
         if let Tables::OfTier(tier) = said.tables {
             prepared.tier = Some(tier);
         }
@@ -326,6 +330,12 @@ impl PostgresSession {
     /// Reports whether a statement that was prepared earlier has to be prepared again for these values.
     #[inline]
     pub(crate) fn must_check_types(&self, known: &Prepared, params: ParamsRef<'_>) -> bool {
+        if known
+            .time_style
+            .is_some_and(|style| style != self.channel.settings.time_style)
+        {
+            return true;
+        }
         if known.narrow.is_empty() {
             return false;
         }
@@ -349,6 +359,7 @@ impl PostgresSession {
 
     /// Forgets the statement of a text after the server has found it outdated.
     pub(crate) fn forget_stale(&mut self, sql: &str) {
+        self.doubts.add();
         self.statements.remove(sql);
         if let Some(observer) = &self.options.observer {
             observer.outdated(sql);

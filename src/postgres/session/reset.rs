@@ -27,6 +27,7 @@ impl PostgresSession {
     #[inline]
     pub(crate) fn note_sent(&mut self, kind: &Kind) {
         self.leftovers.note_sent(&kind.facts);
+        self.doubts.note_sent(kind, self.channel.transactions_ended);
         if kind.facts.listens {
             self.note_listening();
         }

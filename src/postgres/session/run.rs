@@ -13,6 +13,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
 use crate::postgres::session::PostgresSession;
+use crate::postgres::session::prepare::{RELEASE, SAVEPOINT};
 use crate::postgres::statements::{Prepared, StatementParams};
 use crate::sql::{Effect, Text};
 use crate::value::params::ParamsRef;
@@ -28,6 +29,16 @@ pub(crate) struct Run<'a> {
     pub(crate) given: StatementParams<'a>,
     /// Whether the caller reads only the first row.
     pub(crate) wants_first_row: bool,
+}
+
+/// How a statement gets to the server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sending {
+    Plain,
+    /// See `trust`.
+    Checked,
+    /// It was sent ahead, and the response is its own.
+    Done,
 }
 
 impl<'a> Run<'a> {
@@ -146,15 +157,27 @@ impl PostgresSession {
             }
             self.check_tier(&prepared, call)?;
         }
-        let failure = match self.start(&prepared, is_sent, run, response, call) {
+        let sending = match is_sent {
+            true => Sending::Done,
+            false if was_known && self.needs_check(&prepared) => Sending::Checked,
+            false => Sending::Plain,
+        };
+        let failure = match self.start(&prepared, sending, run, response, call) {
             Ok(first) => return Ok((prepared, first)),
             Err(failure) => failure,
         };
-        let again = self.renew(sql, &prepared, was_known, failure, given.values(), call)?;
+        let renewed = match was_known || is_sent {
+            true => self.renew_unbound(run, &prepared, (&failure, response), call)?,
+            false => None,
+        };
+        let again = match renewed {
+            Some(again) => again,
+            None => self.renew(sql, &prepared, was_known, failure, given.values(), call)?,
+        };
         if again.kind.inserts_in_block {
             self.check_tier(&again, call)?;
         }
-        match self.start(&again, false, run, response, call) {
+        match self.start(&again, Sending::Plain, run, response, call) {
             Ok(first) => Ok((again, first)),
             Err(failure) => Err(self.error_of(sql, &again, failure)),
         }
@@ -210,16 +233,16 @@ impl PostgresSession {
         placed(failure.error, sql, (style, self.dialect))
     }
 
-    /// Sends a prepared statement, unless it `is_sent` and `response` is its own, and waits for its first row or its end.
+    /// Sends a prepared statement, and waits for its first row or its end.
     fn start(
         &mut self,
         prepared: &Prepared,
-        is_sent: bool,
+        sending: Sending,
         run: &Run<'_>,
         response: &mut Response,
         call: &Call<'_>,
     ) -> Result<Progress, Failure> {
-        if !is_sent {
+        if sending != Sending::Done {
             // Anything received since the statement was prepared is not part of its response.
             self.drain(call).map_err(Failure::waiting)?;
             // In a transaction, a query runs to its end, as it does if its rows are closed.
@@ -228,7 +251,16 @@ impl PostgresSession {
                 && !self.transaction.is_due()
                 && !self.in_transaction();
             let queued = self.queue_prepared(|requests| {
+                if sending == Sending::Checked {
+                    message::command(SAVEPOINT, "", requests.messages)?;
+                }
                 let mut response = prepared.request(run.given, requests)?;
+                if sending == Sending::Checked {
+                    let before = requests.messages.len();
+                    message::command_after_bind(RELEASE, requests.messages)?;
+                    response.request_end += (requests.messages.len() - before) as u64;
+                    response.expect_check();
+                }
                 if is_limited {
                     message::limit_to_one_row(requests.messages);
                     response.is_limited = true;
@@ -240,6 +272,7 @@ impl PostgresSession {
         self.note_sent(&prepared.kind);
         let first = response.next(&mut self.channel, call);
         let first = first.map_err(|failure| self.failed_request(failure, response))?;
+        self.note_bound(prepared);
         if let Err(error) = prepared.check_columns(&response.columns) {
             // The statement has run, but its rows cannot be read.
             self.finish(response, call)?;
@@ -404,6 +437,7 @@ impl PostgresSession {
     ) -> Option<Arc<Prepared>> {
         let prepared = self.statements.get(sql).map(Arc::clone)?;
         let must_wait = !prepared.serves(params)
+            || self.needs_check(&prepared)
             || self.must_check_types(&prepared, params)
             || prepared.kind.inserts_in_block && prepared.tier != self.tier
             || self.is_picodata()

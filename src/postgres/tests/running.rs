@@ -243,7 +243,8 @@ fn a_statement_is_prepared_again_when_its_table_has_changed() {
     session.exec("ALTER TABLE t ADD COLUMN c int", ()).unwrap();
     let more = [&both[..], &[Value::Null]].concat();
     assert_eq!(session.query(sql, ()).unwrap(), [&more[..]]);
-    // The driver cannot see what a function does. The transaction can be retried.
+    // The driver cannot see what a function does, and trusts a statement that has run often. The transaction can be retried.
+    (0..6).for_each(|_| _ = session.query(sql, ()).unwrap());
     let unseen = "DO $$ BEGIN ALTER TABLE t ADD COLUMN d int; END $$";
     session.exec(unseen, ()).unwrap();
     let error = session.query(sql, ()).unwrap_err();

@@ -143,9 +143,9 @@ impl DeferredBegin for ReceiptSession {
         later.is_some_and(|later| later.may_begin_later())
     }
 
-    fn begin_with(&mut self, sql: &str) -> bool {
+    fn begin_with(&mut self, sql: &str, is_repeated: bool) -> bool {
         let later = self.inner().ok().and_then(Session::deferred_begin);
-        let is_deferred = later.is_some_and(|later| later.begin_with(sql));
+        let is_deferred = later.is_some_and(|later| later.begin_with(sql, is_repeated));
         (self.activity, self.opening) = (Activity::NONE, Opening::default());
         self.opening.set_deferred(is_deferred);
         is_deferred

@@ -167,7 +167,8 @@ impl ReceiptSession {
         };
         self.own = Own::Running;
         let inner = self.inner()?;
-        let begun = match (inner.deferred_begin()).is_some_and(|later| later.begin_with(sql)) {
+        let begun = match (inner.deferred_begin()).is_some_and(|later| later.begin_with(sql, false))
+        {
             true => Ok(()),
             false => inner.exec(&begin, NO_PARAMS, call).map(drop),
         };

@@ -1,0 +1,128 @@
+//! Keeps an outdated statement of the cache from failing a transaction on PostgreSQL.
+//!
+//! The server finds out that a statement is outdated when it binds it, and that error aborts the transaction. So the statement is
+//! *checked*: bound inside a savepoint, which is released before it runs. That takes no further round trip and no transaction id, but
+//! two commands. A statement is spared them once it has run [`RUNS`] times since the session's last reason for doubt: a rollback, an
+//! outdated statement, or a change of the schemas in which names are found. Only from then on would psycopg reuse one.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::error::Result;
+use crate::net::call::Call;
+use crate::pool::driver::Session;
+use crate::postgres::error::{Cause, Failure};
+use crate::postgres::kind::Kind;
+use crate::postgres::response::Response;
+use crate::postgres::session::PostgresSession;
+use crate::postgres::session::prepare::UNDO;
+use crate::postgres::session::run::Run;
+use crate::postgres::statements::Prepared;
+
+const RUNS: u64 = 6;
+/// A statement's trust is the level of its session at its last run, plus its runs at that level.
+const LEVEL: u64 = RUNS + 1;
+
+/// A session's reasons to doubt its statements.
+#[derive(Default)]
+pub(super) struct Doubts {
+    count: u64,
+    /// The transaction that has last changed how names are found. Its end may change that back.
+    renamed_in: Option<u64>,
+    /// Whether the transaction that is due runs again by itself if its first statement is outdated.
+    pub(super) is_repeated: bool,
+}
+
+impl Doubts {
+    pub(super) fn add(&mut self) {
+        // One is for the end of `renamed_in`.
+        self.count += 2;
+    }
+
+    #[inline]
+    pub(super) fn note_sent(&mut self, kind: &Kind, transaction: u64) {
+        if kind.facts.renames {
+            self.renamed_in = Some(transaction);
+        }
+        if kind.facts.renames || kind.rolls_back() {
+            self.add();
+        }
+    }
+}
+
+impl PostgresSession {
+    /// Returns the trust of a statement that is prepared now.
+    #[inline]
+    pub(super) fn level(&self) -> u64 {
+        let has_ended = |transaction| transaction != self.channel.transactions_ended;
+        LEVEL * (self.doubts.count + u64::from(self.doubts.renamed_in.is_some_and(has_ended)))
+    }
+
+    #[inline]
+    pub(super) fn note_bound(&self, prepared: &Prepared) {
+        let (level, trust) = (self.level(), prepared.trust.load(Ordering::Relaxed));
+        let trust = (trust.max(level) + 1).min(level + RUNS);
+        prepared.trust.store(trust, Ordering::Relaxed);
+    }
+
+    /// Reports whether a statement of the cache has to be checked.
+    #[inline]
+    pub(super) fn needs_check(&self, known: &Prepared) -> bool {
+        known.trust.load(Ordering::Relaxed) < self.level() + RUNS
+            && known.name.is_some()
+            && self.checks(known)
+            && match self.transaction.is_due() {
+                true => !self.doubts.is_repeated,
+                false => self.in_transaction(),
+            }
+    }
+
+    /// PostgreSQL reports that parameter from 14 on. Other servers of its protocol may have no savepoints.
+    fn checks(&self, known: &Prepared) -> bool {
+        self.greeting.in_hot_standby.is_some() && !known.kind.facts.is_own
+    }
+
+    /// Forgets the statement of a text if it has not run since the last reason for doubt. For requests that bind
+    /// many times.
+    pub(super) fn forget_if_doubted(&mut self, sql: &str) {
+        let (level, style) = (self.level(), self.channel.settings.time_style);
+        let known = self.statements.get(sql);
+        let old = known.filter(|known| {
+            known.trust.load(Ordering::Relaxed) < level
+                || known.time_style.is_some_and(|own| own != style)
+        });
+        if old.cloned().is_some_and(|old| self.checks(&old)) {
+            self.statements.remove(sql);
+        }
+    }
+
+    /// Prepares a statement of the cache again if the server has not bound it, its age may be the reason, and no transaction is lost.
+    #[cold]
+    pub(super) fn renew_unbound(
+        &mut self,
+        run: &Run<'_>,
+        old: &Prepared,
+        (failure, response): (&Failure, &Response),
+        call: &Call<'_>,
+    ) -> Result<Option<Arc<Prepared>>> {
+        // The old type of a parameter does not take its value, or was dropped.
+        let code = failure.error.sqlstate().unwrap_or_default();
+        let is_about_type = code.starts_with("22") || matches!(code, "42704" | "XX000");
+        let is_checked = response.is_in_check();
+        let may_help = match is_checked {
+            true => is_about_type || failure.cause == Cause::Stale,
+            false => is_about_type && response.is_unbound() && !self.in_transaction(),
+        };
+        if !may_help || !failure.is_answer() || self.is_picodata() {
+            return Ok(None);
+        }
+        if is_checked {
+            self.drain(call)?;
+            self.run_internal(UNDO, call)?;
+        }
+        self.forget_stale(run.sql);
+        let again = self.prepare_text(run.sql, old.kind, run.given.values(), call)?;
+        // An error of its own has to fail the transaction.
+        Ok(Some(again).filter(|again| is_checked || again.params != old.params))
+    }
+}
