@@ -224,6 +224,17 @@ def test_a_characteristic_lasts_for_one_checkout(postgres: sa.Engine, option: st
             assert connection.scalar(sa.text(f"SHOW transaction_{option.replace('only', '_only')}")) == expected
 
 
+@pytest.mark.parametrize("level", ["AUTOCOMMIT", "READ COMMITTED", None])
+def test_an_isolation_level_lasts_for_one_checkout(postgres: sa.Engine, level: Any) -> None:
+    engine, show = sa.create_engine(postgres.url, isolation_level=level), sa.text("SHOW transaction_isolation")
+    for other in ("SERIALIZABLE", "REPEATABLE READ"):
+        with engine.connect().execution_options(isolation_level=other) as connection:
+            assert connection.scalar(show) == other.lower()
+        with engine.connect() as connection:
+            assert connection.scalar(show) == "read committed"
+    engine.dispose()
+
+
 @pytest.mark.parametrize("level", ["AUTOCOMMIT", "READ COMMITTED"])
 def test_a_migration_outdates_the_statements_of_other_connections(postgres: sa.Engine, table: str, level: str) -> None:
     with postgres.connect() as reader, postgres.connect().execution_options(isolation_level=level) as writer:

@@ -10,6 +10,7 @@ import datetime
 import decimal
 from collections.abc import Callable
 from typing import Any, Optional
+from weakref import WeakSet
 
 from sqlalchemy import types as sqltypes
 from sqlalchemy.dialects.postgresql import base, json
@@ -156,6 +157,7 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         parent: Any = super()
         parent.__init__(**{"paramstyle": self.default_paramstyle, **kwargs})
         self._changes = SchemaChanges()
+        self._with_level: WeakSet[Any] = WeakSet()
 
     def on_connect(self) -> Callable[[Any], None] | None:
         parse = self._json_deserializer
@@ -187,6 +189,15 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         if level != "AUTOCOMMIT":
             dbapi_connection.execute(f"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}")
             dbapi_connection.commit()
+            self._with_level.add(self.own(dbapi_connection))
+
+    def reset_isolation_level(self, dbapi_conn: Any) -> None:
+        # AUTOCOMMIT names no level of the server, so it would leave that of the last checkout in the session.
+        if self._on_connect_isolation_level == "AUTOCOMMIT" and self.own(dbapi_conn) in self._with_level:
+            self.set_isolation_level(dbapi_conn, self.default_isolation_level)
+            self._with_level.discard(self.own(dbapi_conn))
+        parent: Any = super()
+        parent.reset_isolation_level(dbapi_conn)
 
     def set_readonly(self, connection: Any, value: bool) -> None:
         # SQLAlchemy resets it to False, which must not override a read-only default of the server.
