@@ -111,6 +111,19 @@ impl Dialer {
         self
     }
 
+    /// Returns a dialer that connects to `machine`, if that is known, whatever a host name resolves to.
+    pub(crate) fn to(&self, machine: Option<SocketAddr>) -> Dialer {
+        Dialer {
+            target: machine.map(SocketAddress::Ip),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the only machine that it connects to, if there is one.
+    pub(crate) fn machine(&self) -> Option<SocketAddr> {
+        self.target.as_ref()?.machine()
+    }
+
     /// Returns a dialer for each address that `address` resolves to, in the order to try them. There is at least one.
     ///
     /// Each dialer connects to its own address only, even if the host name resolves to others later. A user-supplied
@@ -251,7 +264,9 @@ fn connect_to(target: &SocketAddress, call: &Call<'_>) -> Result<Socket> {
     if is_connected_to_itself(&fd) {
         return Err(refused(Errno::CONNREFUSED));
     }
-    Socket::of(fd)
+    let mut socket = Socket::of(fd)?;
+    socket.remote.machine = target.machine();
+    Ok(socket)
 }
 
 /// Reports whether a socket is connected to itself. This can happen when a local port without a listener is dialled

@@ -29,6 +29,15 @@ pub(crate) enum SocketAddress {
     Abstract(String),
 }
 
+impl SocketAddress {
+    pub(super) fn machine(&self) -> Option<SocketAddr> {
+        match self {
+            SocketAddress::Ip(address) => Some(*address),
+            SocketAddress::Unix(_) | SocketAddress::Abstract(_) => None,
+        }
+    }
+}
+
 /// Resolves host names with the system's resolver (getaddrinfo), and adds the deadline that getaddrinfo lacks.
 ///
 /// getaddrinfo runs on a helper thread, one for each name that is being looked up. Callers that ask for the same

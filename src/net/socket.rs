@@ -14,7 +14,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::seats::Seat;
 use crate::net::tls::{TlsConnector, TlsRead, TlsSession};
-use crate::net::traffic::Traffic;
+use crate::net::traffic::{Remote, Traffic};
 use crate::process::Own;
 use crate::{platform, system};
 
@@ -51,6 +51,7 @@ pub(crate) struct Socket {
     watch: Option<Box<dyn NodeWatch>>,
     /// `Some` for a connection of a pool.
     traffic: Option<Arc<Traffic>>,
+    pub(crate) remote: Remote,
 }
 
 /// What is known of the node of a directory, beyond what its connection tells.
@@ -167,6 +168,7 @@ impl Socket {
             attachment: None,
             watch: None,
             traffic: None,
+            remote: Remote::default(),
         })
     }
 

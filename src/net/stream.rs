@@ -17,7 +17,7 @@ use crate::net::call::{Call, next_ask};
 use crate::net::deadline::Deadline;
 use crate::net::early_reads::EarlyReads;
 use crate::net::socket::{Idle, READ_SLEEP_MARGIN, Socket, disconnected};
-use crate::net::traffic::Traffic;
+use crate::net::traffic::{Traffic, Weight};
 use crate::system;
 
 /// The most that the first read takes, in bytes. An idle connection that has received only short responses needs no more
@@ -244,6 +244,25 @@ impl Stream {
         self.note(Traffic::end_wait);
         let verdict = self.socket.traffic().and_then(Traffic::verdict);
         verdict.unwrap_or_else(|| disconnected(error))
+    }
+
+    /// Records that the requests of the last call are answered.
+    #[inline]
+    pub(crate) fn clear_weight(&self) {
+        self.note(Traffic::clear_weight);
+    }
+
+    /// Records the weight of a request that is sent.
+    #[inline]
+    pub(crate) fn add_weight(&self, weight: Weight) {
+        if let Some(traffic) = self.socket.traffic() {
+            traffic.add_weight(weight);
+        }
+    }
+
+    /// See [`Traffic::spare`].
+    pub(crate) fn is_spared(&self) -> bool {
+        self.socket.traffic().is_some_and(Traffic::is_spared)
     }
 
     /// Sends what the socket accepts without waiting. Returns true if nothing is left to send.

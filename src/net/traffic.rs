@@ -3,13 +3,32 @@
 //! A machine that has lost power resets no connection. The pool's [lookout](crate::pool::lookout) reads this to notice the
 //! silence, and ends the connections once another server has taken over.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind};
 use crate::net::deadline::{AtomicMoment, Moment};
 use crate::net::socket::{Raw, WeakRaw};
+
+/// Where a connection has led. Its address may lead elsewhere the next time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Remote {
+    /// `None` for a Unix socket, and for one of the program's dial function.
+    pub(crate) machine: Option<SocketAddr>,
+    /// The uuid that an instance of Picodata has told.
+    pub(crate) instance: Option<Arc<str>>,
+}
+
+/// Whether a request can keep its server from answering anybody for long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Weight {
+    Light,
+    /// That depends on the server's settings.
+    Unknown,
+    Heavy,
+}
 
 /// Tells the lookout that a call has begun to wait.
 pub(crate) struct Bell {
@@ -91,6 +110,9 @@ pub(crate) struct Traffic {
     is_waiting: AtomicBool,
     /// The first wait after the last bytes were received; `NEVER` before it.
     unanswered_since: AtomicMoment,
+    /// The highest [`Weight`] among the requests of the current call.
+    weight: AtomicU8,
+    is_spared: AtomicBool,
     /// Why the lookout has ended the connection.
     verdict: OnceLock<String>,
 }
@@ -104,6 +126,8 @@ impl Traffic {
             connection: connection.downgrade(),
             is_waiting: AtomicBool::new(false),
             unanswered_since: AtomicMoment::new(Moment::NEVER),
+            weight: AtomicU8::new(Weight::Light as u8),
+            is_spared: AtomicBool::new(false),
             verdict: OnceLock::new(),
         }
     }
@@ -145,6 +169,32 @@ impl Traffic {
     pub(crate) fn silence(&self) -> Option<Duration> {
         let waited = || Moment::recent().since(self.unanswered_since.get());
         (self.is_waiting.load(Ordering::SeqCst)).then(|| waited().min(self.unheard_for()))
+    }
+
+    #[inline]
+    pub(super) fn clear_weight(&self) {
+        self.weight.store(Weight::Light as u8, Ordering::Relaxed);
+        self.is_spared.store(false, Ordering::Relaxed);
+    }
+
+    #[inline]
+    pub(super) fn add_weight(&self, weight: Weight) {
+        self.weight.fetch_max(weight as u8, Ordering::Relaxed);
+    }
+
+    /// Reports whether a request of at least this weight is unanswered.
+    pub(crate) fn weighs(&self, least: Weight) -> bool {
+        self.unanswered_since.get() != Moment::NEVER
+            && self.weight.load(Ordering::Relaxed) >= least as u8
+    }
+
+    /// Records that the current call may be why its server is silent.
+    pub(crate) fn spare(&self) {
+        self.is_spared.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_spared(&self) -> bool {
+        self.is_spared.load(Ordering::Relaxed)
     }
 
     /// Ends the connection, and with it the wait of a thread, or of a host program's event loop. What has been received can

@@ -155,7 +155,7 @@ impl PicodataBackend {
     /// Makes calls use the hosts as substitutes for each other.
     fn serve_substitutes(&self) {
         self.postgres.choose();
-        if self.seeds.len() > 1 {
+        if self.postgres.hosts.may_fail_over() {
             self.cluster.lookout.turn_on();
         }
         let name = self.postgres.hosts.name().to_string();

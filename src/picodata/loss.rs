@@ -3,23 +3,32 @@
 //! An instance runs its SQL on one thread, so a heavy statement can keep it from answering anybody. It counts as lost only if its
 //! machine accepts no connection, or if the cluster has declared it offline and it answers no login. Either way another
 //! instance must respond, or the fault may be in this machine's own network.
+//!
+//! The cluster also declares a busy instance offline. So a call that may be the cause is *spared*: it goes on waiting, and is not repeated.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::net::sockopt;
 
 use crate::net::socket::{Idle, Socket};
-use crate::picodata::members::Members;
+use crate::net::traffic::Weight;
+use crate::picodata::members::{Members, Visit};
 use crate::pool::cluster::Cluster;
-use crate::pool::driver::Attempt;
+use crate::pool::driver::{Attempt, Session};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{CONNECT_TIME, PAUSE, Pulse, is_silence};
+use crate::postgres::liveness::{CONNECT_TIME, PAUSE, is_silence};
 use crate::postgres::login::Login;
 
 /// The most instances that are asked for a sign of life each time.
 const WITNESSES: usize = 3;
 /// The keep-alive probes that a machine may miss before it is dialled again.
 const MISSED_PROBES: u32 = 2;
+/// How long the answer on an open connection may take.
+const PING_TIME: Duration = Duration::from_millis(500);
+
+const UNREACHABLE: &str = "the instance does not respond, and its machine cannot be reached";
+const OFFLINE: &str = "the instance does not respond, and the cluster no longer lists it as online";
 
 /// Returns why the instance counts as lost, and keeps calls away from it; or `None` once no call waits.
 pub(super) fn await_loss(
@@ -28,24 +37,80 @@ pub(super) fn await_loss(
     login: &Login,
     silence: &Silence<'_>,
 ) -> Option<String> {
-    let (server, mut pulse, mut kept) = (silence.server, Pulse::default(), None);
+    let (server, mut pulse, mut kept) = (silence.server, None, None);
     while silence.lasts(PAUSE) {
-        let reason = if cluster.at(server).is_some_and(|one| one.is_online()) {
-            (!is_reachable(login, &mut kept, silence)).then_some("its machine cannot be reached")
-        } else {
-            let beats = pulse.beats(login, silence, |call| {
-                members.connect(server, Attempt::ALONE, call)
-            });
-            (!beats).then_some("the cluster no longer lists it as online")
+        let listed = silence
+            .remote()
+            .instance
+            .as_ref()
+            .and_then(|uuid| members.instance(uuid));
+        let is_online = listed
+            .map(Arc::new)
+            .or_else(|| cluster.at(server))
+            .is_some_and(|one| one.is_online());
+        let verdict =
+            if (is_online || silence.has_spared()) && !is_reachable(login, &mut kept, silence) {
+                UNREACHABLE
+            } else if !is_online
+                && silence.has_call(Weight::Light)
+                && !answers(members, login, &mut pulse, silence)
+            {
+                OFFLINE
+            } else {
+                continue;
+            };
+        let Some(mut witness) = find_witness(cluster, members, silence) else {
+            continue;
         };
-        if let Some(reason) = reason
-            && has_witness(cluster, members, silence)
-        {
+        // The address may serve for another instance by now.
+        let is_its = |uuid: &Arc<str>| cluster.at(server).is_none_or(|one| one.uuid == *uuid);
+        if witness.address != *server && silence.remote().instance.as_ref().is_none_or(is_its) {
             cluster.leave_out(server);
-            return Some(format!("the instance does not respond, and {reason}"));
         }
+        if verdict == UNREACHABLE {
+            return Some(verdict.to_owned());
+        }
+        let asked = (silence.has_call(Weight::Unknown))
+            .then(|| witness.session.allows_heavy(&silence.within(CONNECT_TIME)));
+        let least = match asked {
+            Some(Err(_)) => continue,
+            Some(Ok(true)) => Weight::Unknown,
+            Some(Ok(false)) | None => Weight::Heavy,
+        };
+        if !silence.spare(least, verdict) {
+            return Some(verdict.to_owned());
+        }
+        members.logger.warn(format_args!(
+            "{server}: {verdict}; a statement with a high sql_vdbe_opcode_max may be the cause, and goes on waiting"
+        ));
     }
     None
+}
+
+/// Reports whether a session is known to be with another instance than the silent one.
+fn is_other(visit: &Visit, silence: &Silence<'_>) -> bool {
+    match (&visit.uuid, &silence.remote().instance) {
+        (Some(found), Some(silent)) => found != silent,
+        _ => visit.address != *silence.server,
+    }
+}
+
+/// Reports whether the instance says anything, be it a refusal. A session with it is `kept` for the next question.
+fn answers(
+    members: &Members,
+    login: &Login,
+    kept: &mut Option<Visit>,
+    silence: &Silence<'_>,
+) -> bool {
+    kept.take_if(|visit| visit.session.ping(&silence.within(PING_TIME)).is_err());
+    if kept.is_none() {
+        let call = silence.within(CONNECT_TIME + login.allowance(false));
+        match members.visit(silence.server, Attempt::ALONE, &call) {
+            Ok(visit) => *kept = Some(visit).filter(|visit| !is_other(visit, silence)),
+            Err(error) => return !is_silence(&error),
+        }
+    }
+    kept.is_some()
 }
 
 /// Reports whether the machine of the instance responds. A connection to it is kept, and the kernel probes that one.
@@ -59,7 +124,7 @@ fn is_reachable(login: &Login, kept: &mut Option<Socket>, silence: &Silence<'_>)
         *kept = Some(socket);
         return true;
     }
-    match login.dial(silence.server, &silence.within(CONNECT_TIME)) {
+    match login.dial(silence, &silence.within(CONNECT_TIME)) {
         Ok(socket) => {
             *kept = Some(socket).filter(start_probes);
             true
@@ -76,14 +141,15 @@ fn start_probes(socket: &Socket) -> bool {
         && sockopt::set_tcp_keepcnt(socket, MISSED_PROBES).is_ok()
 }
 
-fn has_witness(cluster: &Cluster, members: &Members, silence: &Silence<'_>) -> bool {
+/// Returns a session with another instance. The address of the silent one is tried last, if it may lead to others.
+fn find_witness(cluster: &Cluster, members: &Members, silence: &Silence<'_>) -> Option<Visit> {
     let mut others = cluster.addresses();
-    others.retain(|other| other != silence.server);
+    others.retain(|other| other != silence.server || silence.remote().instance.is_some());
     fastrand::shuffle(&mut others);
-    others.sort_by_key(|other| cluster.is_left_out(other));
-    let responds = |other: &Arc<str>| {
-        let connected = members.connect(other, Attempt::ALONE, &silence.within(CONNECT_TIME));
-        connected.is_ok()
+    others.sort_by_key(|other| (other == silence.server, cluster.is_left_out(other)));
+    let visit = |other: &Arc<str>| {
+        let visit = members.visit(other, Attempt::ALONE, &silence.within(CONNECT_TIME));
+        visit.ok().filter(|visit| is_other(visit, silence))
     };
-    others.iter().take(WITNESSES).any(responds)
+    others.iter().take(WITNESSES).find_map(visit)
 }

@@ -16,7 +16,7 @@ use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::Socket;
-use crate::net::traffic::{Bell, Listener, Peer, Traffic};
+use crate::net::traffic::{Bell, Listener, Peer, Remote, Traffic, Weight};
 use crate::net::waker::Waker;
 use crate::pool::timer::{Alarm, Timer};
 use crate::thread;
@@ -26,10 +26,13 @@ const PATIENCE: Duration = Duration::from_millis(250);
 /// The time between two looks while calls wait.
 const PERIOD: Duration = Duration::from_millis(125);
 
+/// An address, and where it has led. A name may move, and a load balancer leads to several servers.
+pub(super) type ServerId = (Arc<str>, Remote);
+
 /// The pool, as its lookout sees it.
 pub(super) trait Inquirer: Send + Sync {
     /// Calls [`Lookout::cut_if_lost`] for a silent server, on a thread of its own.
-    fn inquire(self: Arc<Self>, server: &Arc<str>);
+    fn inquire(self: Arc<Self>, server: &ServerId);
 }
 
 pub(crate) struct Lookout {
@@ -39,7 +42,7 @@ pub(crate) struct Lookout {
 
 #[derive(Default)]
 struct State {
-    servers: BTreeMap<Arc<str>, Server>,
+    servers: BTreeMap<ServerId, Server>,
     /// `Some` while the pool is open. The timer's thread must not be the last to hold the pool, which blocks when it is dropped.
     duty: Option<(Weak<dyn Inquirer>, Arc<Timer>)>,
     alarm: Option<Alarm>,
@@ -65,6 +68,7 @@ impl Server {
 /// The calls that wait for a silent server, as its backend sees them.
 pub(crate) struct Silence<'a> {
     pub(crate) server: &'a Arc<str>,
+    id: &'a ServerId,
     /// Ends when the pool closes.
     call: Call<'a>,
     lookout: &'a Lookout,
@@ -77,7 +81,7 @@ impl Silence<'_> {
         let (end, waker) = (Deadline::after(time), Waker::current());
         loop {
             let state = self.lookout.state.lock();
-            let silence = state.servers.get(self.server).and_then(Server::silence);
+            let silence = state.servers.get(self.id).and_then(Server::silence);
             drop(state);
             if self.call.check().is_err() || silence.is_none_or(|silence| silence < PATIENCE) {
                 return false;
@@ -88,6 +92,38 @@ impl Silence<'_> {
             let step = self.call.at_most(end.min(Deadline::after(PERIOD)));
             while step.wait(&waker).is_ok() {}
         }
+    }
+
+    pub(crate) fn remote(&self) -> &Remote {
+        &self.id.1
+    }
+
+    fn connections(&self) -> Vec<Arc<Traffic>> {
+        let state = self.lookout.state.lock();
+        let server = state.servers.get(self.id).into_iter();
+        server.flat_map(Server::connections).collect()
+    }
+
+    /// Reports whether a call waits that has at least this weight, and is not spared.
+    pub(crate) fn has_call(&self, least: Weight) -> bool {
+        (self.connections().iter())
+            .any(|one| one.weighs(least) && !one.is_spared() && one.silence().is_some())
+    }
+
+    /// Spares the calls of at least this weight. If there are any, cuts the other connections and returns true.
+    pub(crate) fn spare(&self, least: Weight, verdict: &str) -> bool {
+        let all = self.connections().into_iter();
+        let (heavy, others): (Vec<_>, Vec<_>) =
+            all.partition(|one| one.is_spared() || one.weighs(least));
+        heavy.iter().for_each(|one| one.spare());
+        if !heavy.is_empty() && self.lasts(Duration::ZERO) {
+            others.iter().for_each(|one| one.cut(verdict));
+        }
+        !heavy.is_empty()
+    }
+
+    pub(crate) fn has_spared(&self) -> bool {
+        self.connections().iter().any(|one| one.is_spared())
     }
 
     /// Returns the limits of one question to a server.
@@ -132,11 +168,14 @@ impl Lookout {
             server.connections.retain(|one| one.strong_count() > 0);
             server.is_asked_about || !server.connections.is_empty()
         });
-        let server = state.servers.entry(address).or_insert_with(|| Server {
-            peer: Arc::new(Peer::new(Arc::clone(&self.bell))),
-            connections: Vec::new(),
-            is_asked_about: false,
-        });
+        let server = state
+            .servers
+            .entry((address, socket.remote.clone()))
+            .or_insert_with(|| Server {
+                peer: Arc::new(Peer::new(Arc::clone(&self.bell))),
+                connections: Vec::new(),
+                is_asked_about: false,
+            });
         let traffic = Arc::new(Traffic::new(Arc::clone(&server.peer), socket.raw()));
         server.connections.push(Arc::downgrade(&traffic));
         socket.replace_traffic(Some(traffic));
@@ -145,12 +184,13 @@ impl Lookout {
     /// Cuts the connections to a silent server if `await_loss` returns a verdict while calls still wait. Returns that verdict.
     pub(super) fn cut_if_lost(
         &self,
-        server: &Arc<str>,
+        server: &ServerId,
         call: Call<'_>,
         await_loss: impl FnOnce(&Silence<'_>) -> Option<String>,
     ) -> Option<String> {
         let silence = Silence {
-            server,
+            server: &server.0,
+            id: server,
             call,
             lookout: self,
         };
@@ -179,8 +219,7 @@ impl Lookout {
             };
             is_awaited = true;
             if silence >= PATIENCE && !server.is_asked_about {
-                let (lookout, pool, address) =
-                    (Arc::clone(self), pool.clone(), Arc::clone(address));
+                let (lookout, pool, address) = (Arc::clone(self), pool.clone(), address.clone());
                 // Without a thread, the next look tries again.
                 let started = thread::start("quorate-lookout", move || {
                     if let Some(pool) = pool.upgrade() {

@@ -10,7 +10,7 @@ use crate::net::deadline::Deadline;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Backend;
 use crate::pool::inner::PoolInner;
-use crate::pool::lookout::Inquirer;
+use crate::pool::lookout::{Inquirer, ServerId};
 use crate::pool::timer::Timer;
 use crate::pool::worker::Worker;
 
@@ -44,7 +44,7 @@ impl RunningPool {
 }
 
 impl Inquirer for PoolInner {
-    fn inquire(self: Arc<Self>, server: &Arc<str>) {
+    fn inquire(self: Arc<Self>, server: &ServerId) {
         let running = self.enter_thread();
         let call = Call {
             closing: Some(&self.closing),
@@ -53,7 +53,7 @@ impl Inquirer for PoolInner {
         let lookout = &self.cluster.lookout;
         let verdict = lookout.cut_if_lost(server, call, |silence| self.backend.await_loss(silence));
         if let Some(verdict) = verdict {
-            (self.config.logger).warn(format_args!("{server}: {verdict}"));
+            (self.config.logger).warn(format_args!("{}: {verdict}", server.0));
             self.signal.wake();
         }
         // The close of the pool waits until this thread has released the user's objects in it.

@@ -7,7 +7,8 @@
 //! not match `target_session_attrs`, the next one is tried. A refused login is final (libpq's manual,
 //! "Specifying Multiple Hosts").
 
-use std::collections::HashSet;
+use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -15,12 +16,14 @@ use crate::config::Config;
 use crate::config::postgres::{LoadBalanceHosts, TargetSessionAttrs};
 use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::lock::Mutex;
+use crate::net::address::Address;
 use crate::net::call::Call;
 use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
+use crate::net::traffic::Remote;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{CONNECT_TIME, PAUSE, Pulse};
+use crate::postgres::liveness::{CONNECT_TIME, PAUSE, is_silence};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -36,6 +39,9 @@ const SLOW_MEMORY: Duration = Duration::from_secs(10);
 /// The time for which a connection is kept to become the pool's first one.
 const FIRST_KEPT: Duration = Duration::from_secs(1);
 
+/// The most servers that are remembered. A name may lead to ever new ones.
+const MOST_MET: usize = 256;
+
 /// Several hosts, of which each new connection uses the first suitable one.
 pub(crate) struct Hosts {
     hosts: Vec<Arc<str>>,
@@ -45,10 +51,18 @@ pub(crate) struct Hosts {
     attrs: TargetSessionAttrs,
     /// The hosts that have wasted time, and when.
     slow: Mutex<Vec<(Arc<str>, Instant)>>,
-    /// The hosts that were standbys when they were last connected to.
-    standbys: Mutex<HashSet<Arc<str>>>,
+    /// The servers that were connected to, the latest first.
+    met: Mutex<VecDeque<Met>>,
     /// The connection that found out which server is there, and when it was kept.
     first: Mutex<Option<(PostgresSession, Instant)>>,
+}
+
+/// What the last connection to a server has shown.
+struct Met {
+    host: Box<str>,
+    remote: Remote,
+    is_standby: bool,
+    login_time: Duration,
 }
 
 impl Hosts {
@@ -63,7 +77,7 @@ impl Hosts {
             order: config.postgres.load_balance_hosts,
             attrs: config.postgres.target_session_attrs,
             slow: Mutex::default(),
-            standbys: Mutex::default(),
+            met: Mutex::default(),
             first: Mutex::default(),
         }
     }
@@ -106,47 +120,95 @@ impl Hosts {
     /// The server's error if there is only one to try, or [`ErrorKind::Connect`] with the error of each server as its
     /// causes. An error that another server would return as well ends the search, and names its host.
     pub(crate) fn connect(&self, login: &Login, call: &Call<'_>) -> Result<PostgresSession> {
-        let session = self.search(login, call)?;
-        let host = session.node().unwrap_or_default();
-        match session.greeting.in_hot_standby {
-            Some(true) => self.standbys.lock().insert(host.into()),
-            _ => self.standbys.lock().remove(host),
+        let mut session = self.search(login, call)?;
+        let new = Met {
+            host: session.node().unwrap_or_default().into(),
+            remote: session.remote().clone(),
+            is_standby: session.greeting.in_hot_standby == Some(true),
+            login_time: session.login_time,
         };
+        let mut met = self.met.lock();
+        met.retain(|old| (&old.host, &old.remote) != (&new.host, &new.remote));
+        met.push_front(new);
+        met.truncate(MOST_MET);
         Ok(session)
     }
 
-    /// See [`Backend::await_loss`](crate::pool::driver::Backend::await_loss). A server is lost if it answers no login, and
-    /// another host can do its work. Only a primary can do that of a primary.
+    /// Reports whether one server may take the place of another: there are several hosts, or a name that may move.
+    pub(crate) fn may_fail_over(&self) -> bool {
+        let is_name = |host: &Arc<str>| {
+            Address::parse(host, None).is_ok_and(|address| {
+                !address.is_loopback()
+                    && address
+                        .host()
+                        .is_some_and(|host| host.parse::<IpAddr>().is_err())
+            })
+        };
+        self.hosts.len() > 1 || self.hosts.iter().any(is_name)
+    }
+
+    /// See [`Backend::await_loss`](crate::pool::driver::Backend::await_loss). A server is lost if it says nothing on a new
+    /// connection, and another one can do its work. Only a primary can do that of a primary.
     pub(crate) fn await_loss(&self, login: &Login, silence: &Silence<'_>) -> Option<String> {
-        let (server, mut pulse) = (silence.server, Pulse::default());
-        let connect =
-            |host: &str, call: &Call<'_>| login.connect(host.into(), Attempt::ALONE, call);
+        let (server, remote) = (silence.server, silence.remote());
+        let (is_standby, login_time) = (self.met.lock().iter())
+            .find(|one| *one.host == **server && one.remote == *remote)
+            .map_or((false, Duration::ZERO), |one| {
+                (one.is_standby, one.login_time)
+            });
+        let limited =
+            || silence.within((CONNECT_TIME + login.allowance(false)).max(2 * login_time));
         let attrs = match self.attrs {
             TargetSessionAttrs::PreferStandby => TargetSessionAttrs::Any,
             attrs => attrs,
         };
-        let role = match self.standbys.lock().contains(server) {
+        let role = match is_standby {
             true => TargetSessionAttrs::Any,
             false => TargetSessionAttrs::Primary,
         };
-        let can_replace = |host: &&Arc<str>| {
-            let call = silence.within(CONNECT_TIME + login.allowance(false));
-            let checked = connect(host, &call).and_then(|mut session| {
-                check_attrs(&mut session, attrs, &call)?;
-                check_attrs(&mut session, role, &call)
-            });
+        // A name that cannot be looked up offers no other server, and neither does the server's own while it still leads there.
+        let others_at = |host: &Arc<str>| {
+            let mut dialers = login.dialers(host, &limited()).unwrap_or_default();
+            let is_same = |one: &Dialer| one.machine() == remote.machine;
+            if host == server && dialers.iter().any(is_same) {
+                dialers.clear();
+            }
+            dialers.retain(|one| remote.machine.is_none() || !is_same(one));
+            dialers
+        };
+        let can_replace = |host: &str, dialer: &Dialer| {
+            let (place, call) = (
+                Destination {
+                    dialer: Some(dialer),
+                    ..host.into()
+                },
+                limited(),
+            );
+            let checked = login
+                .connect(place, Attempt::ALONE, &call)
+                .and_then(|mut session| {
+                    check_attrs(&mut session, attrs, &call)?;
+                    check_attrs(&mut session, role, &call)
+                });
             checked.is_ok()
         };
         while silence.lasts(PAUSE) {
-            if pulse.beats(login, silence, |call| connect(server, call)) {
+            let is_only = self.hosts.len() == 1 && others_at(server).is_empty();
+            if is_only
+                || !login
+                    .knock(silence, &limited())
+                    .is_err_and(|error| is_silence(&error))
+            {
                 continue;
             }
-            let hosts = self.in_order();
-            if let Some(other) = hosts
-                .iter()
-                .filter(|host| *host != server)
-                .find(can_replace)
-            {
+            let mut hosts = self.in_order();
+            hosts.sort_by_key(|host| host == server);
+            let has_other = |host: &&Arc<str>| {
+                others_at(host)
+                    .iter()
+                    .any(|dialer| can_replace(host, dialer))
+            };
+            if let Some(other) = hosts.iter().find(has_other) {
                 self.slow.lock().push((Arc::clone(server), system::now()));
                 return Some(format!(
                     "the server does not respond, and {other} can take its place"
@@ -252,8 +314,8 @@ impl Search<'_> {
         call: &Call<'_>,
     ) -> Result<Option<PostgresSession>> {
         let place = Destination {
-            address: host,
             dialer: Some(dialer),
+            ..host.into()
         };
         let mut session = self.login.connect(place, Attempt::ALONE, call)?;
         if session.options.server == Server::Picodata {

@@ -1,6 +1,7 @@
 //! How a text is sent, by its facts, and what an error can leave of it.
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::net::traffic::Weight;
 use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::picodata::hazards::UuidGuard;
 use crate::postgres::picodata::outcome::Reach;
@@ -21,6 +22,7 @@ pub(crate) struct Kind {
     pub(crate) global_write: GlobalWrite,
     /// Whether it is a block of Picodata with an INSERT, whose tier is checked.
     pub(crate) inserts_in_block: bool,
+    pub(crate) weight: Weight,
 }
 
 impl Kind {
@@ -45,6 +47,7 @@ impl Kind {
             uuids: None,
             global_write: GlobalWrite::No,
             inserts_in_block: false,
+            weight: Weight::Light,
         })
     }
 

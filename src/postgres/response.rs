@@ -182,7 +182,10 @@ impl Response {
     /// Returns the outcome of the request if its response never ends.
     pub(crate) fn lost_outcome(&self, channel: &Channel) -> Outcome {
         match channel.outcome(self.request_end) {
-            Outcome::Unknown if self.evidence.cannot_write() => Outcome::Rejected,
+            // Nobody is to repeat a query that may have brought its instance down.
+            Outcome::Unknown if self.evidence.cannot_write() && !channel.stream.is_spared() => {
+                Outcome::Rejected
+            }
             outcome => outcome,
         }
     }

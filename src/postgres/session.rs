@@ -36,12 +36,14 @@ mod types;
 mod unread_rows;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
+use crate::net::traffic::Remote;
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::capabilities::{
     Asynchronous, DeferredBegin, GatheredInserts, JoinedCommit, PicodataTexts, Pipeline,
@@ -106,6 +108,8 @@ pub(crate) struct PostgresSession {
     pub(super) applied: Applied,
     /// The tier of an instance of Picodata, once it is known.
     pub(crate) tier: Option<Arc<str>>,
+    /// How long it took to connect and to log in.
+    pub(super) login_time: Duration,
     /// The time of the last use, accurate to one kernel tick.
     used: Moment,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
@@ -131,6 +135,7 @@ impl PostgresSession {
             recoveries: Recoveries::default(),
             applied: Applied::default(),
             tier: None,
+            login_time: Duration::ZERO,
             names: Names::default(),
             doubts: Doubts::default(),
             options,
@@ -170,12 +175,17 @@ impl PostgresSession {
             self.follow_settings(call)?;
         }
         self.channel.command_tag.clear();
+        self.channel.stream.clear_weight();
         Ok(())
     }
 
     /// Keeps the status of the transaction that the server has reported, for the time until its next report.
     fn keep_status(&mut self) {
         self.transaction.note_status(self.in_transaction());
+    }
+
+    pub(crate) fn remote(&mut self) -> &mut Remote {
+        &mut self.channel.stream.socket().remote
     }
 
     pub(super) fn is_picodata(&self) -> bool {

@@ -42,7 +42,7 @@ pub(super) struct Members {
     cluster: Arc<Cluster>,
     pub(super) seeds: Vec<Arc<str>>,
     filter: Filter,
-    logger: Logger,
+    pub(super) logger: Logger,
     dial_timeout: Duration,
     state: Mutex<State>,
 }
@@ -160,9 +160,6 @@ impl Members {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
-        if self.state.lock().listed.is_empty() {
-            return self.login.connect(address.into(), attempt, call);
-        }
         let has_buckets = |one: &Instance| self.login.bucket_counts().of(&one.tier).is_some();
         let (address, mut dials) = (Arc::from(address), 1..DIALS);
         loop {
@@ -203,6 +200,16 @@ impl Members {
         call: &Call<'_>,
     ) -> Result<Visit> {
         let state = self.state.lock();
+        if state.listed.is_empty() {
+            drop(state);
+            // The topology is not read, so nothing can be verified.
+            let session = self.login.connect((&**address).into(), attempt, call)?;
+            return Ok(Visit {
+                address: Arc::clone(address),
+                session,
+                uuid: None,
+            });
+        }
         if (state.foreign.get(address)).is_some_and(|until| !until.has_passed()) {
             return Err(Error::new(ErrorKind::Connect, FOREIGN));
         }
@@ -325,10 +332,12 @@ impl Visit {
         call: &Call<'_>,
     ) -> Result<Visit> {
         let told = session.ask_optional(IDENTIFY_PICODATA, call)?;
+        let uuid = (told.ok().flatten()).map(|uuid| uuid.to_ascii_lowercase().into());
+        session.remote().instance.clone_from(&uuid);
         Ok(Visit {
             address: Arc::clone(address),
             session,
-            uuid: (told.ok().flatten()).map(|uuid| uuid.to_ascii_lowercase().into()),
+            uuid,
         })
     }
 }

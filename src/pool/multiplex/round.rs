@@ -166,7 +166,9 @@ impl Round<'_> {
             }
             self.loss = Some(error.copy());
         }
-        if failure.is_some_and(|error| first.request.is_read || self.may_pass(error)) {
+        let is_harmless =
+            |error: &Error| first.request.is_read && error.outcome() != Outcome::Unknown;
+        if failure.is_some_and(|error| is_harmless(error) || self.may_pass(error)) {
             first.ticket.end(None, &mut self.wakes);
         } else {
             self.deliver(first, answer);

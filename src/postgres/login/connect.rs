@@ -30,6 +30,7 @@ use crate::postgres::session::PostgresSession;
 
 // Codes that are sent in place of a protocol version (PostgreSQL's manual, "Message Formats").
 const SSL_REQUEST: u32 = 80_877_103;
+const GSSENC_REQUEST: u32 = 80_877_104;
 const CANCEL_REQUEST: u32 = 80_877_102;
 
 /// The SQLSTATE with which PostgreSQL and Picodata refuse a connection because it is not encrypted, or because it is.
@@ -305,6 +306,25 @@ fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
         }
     };
     Err(Error::new(ErrorKind::Connect, text).into())
+}
+
+/// Has a server say anything, without a session: no login, no lock and no limit of connections stands in the way.
+///
+/// It is asked for GSSAPI encryption, since it logs no error if the client leaves after that answer, as it does after the one for TLS.
+pub(super) fn knock(address: &str, options: &ConnectOptions, call: &Call<'_>) -> Result<()> {
+    let mut socket = options.dialer.dial(address, call)?;
+    let request = [8, GSSENC_REQUEST].map(u32::to_be_bytes).concat();
+    match write(&mut socket, &request, call).and_then(|()| read(&mut socket, &mut [0], call)) {
+        Ok(1..) => return Ok(()),
+        Err(error) if error.kind() != ErrorKind::Disconnected => return Err(error),
+        _ => {}
+    }
+    // A proxy has no server behind it, or does not know the request.
+    let asked = match options.encryption.ways(address)?.0 {
+        Encryption::Never => request_tls(&mut options.dialer.dial(address, call)?, call).map(drop),
+        encryption => dial(address, options, &encryption, call).map(drop),
+    };
+    asked.map_err(|refused| refused.error)
 }
 
 /// Asks the server to cancel the statement of the session with `key`. Does not wait for it.

@@ -28,10 +28,11 @@ use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::Socket;
 use crate::pool::driver::{Attempt, Session};
+use crate::pool::lookout::Silence;
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
 use crate::postgres::login::admission::{Admission, Fingerprint, PasswordTurn};
-use crate::postgres::login::connect::connect;
+use crate::postgres::login::connect::{connect, knock};
 use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
 use crate::postgres::picodata::bucket_counts::BucketCounts;
@@ -164,9 +165,18 @@ impl Login {
             .for_each_address(address, &call.at_most(own))
     }
 
-    /// Opens a connection to `address` on which nothing is said.
-    pub(crate) fn dial(&self, address: &str, call: &Call<'_>) -> Result<Socket> {
-        self.options.dialer.dial(address, call)
+    /// Opens a connection on which nothing is said, to the machine that keeps calls waiting.
+    pub(crate) fn dial(&self, silence: &Silence<'_>, call: &Call<'_>) -> Result<Socket> {
+        (self.options.dialer.to(silence.remote().machine)).dial(silence.server, call)
+    }
+
+    /// Asks the server on that machine for a sign of life.
+    pub(crate) fn knock(&self, silence: &Silence<'_>, call: &Call<'_>) -> Result<()> {
+        let options = ConnectOptions {
+            dialer: self.options.dialer.to(silence.remote().machine),
+            ..self.options.clone()
+        };
+        knock(silence.server, &options, call)
     }
 
     /// Opens a session, unless the server has refused the user before.
@@ -223,8 +233,10 @@ impl Login {
         let mut turn = admission
             .turn(self.opened, attempt)
             .of(identity.fingerprint);
+        let began = system::now();
         let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
+        session.login_time = system::elapsed(began);
         let server = self.server_of(&mut session, place.address, call)?;
         if session.options.server != server {
             session.options = Arc::new(ConnectOptions {

@@ -12,6 +12,7 @@ use crate::postgres::picodata::hazards::{
 };
 use crate::postgres::picodata::outcome::Reach;
 use crate::postgres::picodata::own_writes::GlobalWrite;
+use crate::postgres::picodata::weight::weight_of;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{ToDescribe, Typing, rewritten};
 use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text, has_insert, is_call};
@@ -38,6 +39,7 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
         return Err(no_notifications("picodata"));
     }
     kind.atomicity = Atomicity::Picodata(reach);
+    kind.weight = weight_of(sql, &facts, options);
     if is_call(sql) {
         kind.global_write = GlobalWrite::Perhaps;
     }

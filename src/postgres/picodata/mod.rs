@@ -12,6 +12,7 @@
 //! | `tiers` | keeps a block from an instance that would put its rows into the wrong bucket; `bucket_counts`: what that compares |
 //! | `texts` | a text of the program as a part of one of the driver |
 //! | `resume` | sends the rest of a batch again that was skipped after an error; `resumption`: what is kept for that |
+//! | `weight` | whether a statement may be why its instance is silent |
 //! | `gathered` | many rows of an INSERT as one statement |
 
 pub(crate) mod bucket_counts;
@@ -29,3 +30,4 @@ mod resume;
 pub(super) mod resumption;
 mod texts;
 pub(crate) mod tiers;
+mod weight;

@@ -28,6 +28,7 @@ impl PostgresSession {
     pub(crate) fn note_sent(&mut self, kind: &Kind) {
         self.leftovers.note_sent(&kind.facts);
         self.doubts.note_sent(kind, self.channel.transactions_ended);
+        self.channel.stream.add_weight(kind.weight);
         if kind.facts.listens {
             self.note_listening();
         }

@@ -425,6 +425,8 @@ impl PostgresSession {
         let Ok(response) = queued else {
             return None;
         };
+        self.channel.stream.clear_weight();
+        self.channel.stream.add_weight(prepared.kind.weight);
         self.submitted = Some((prepared, response));
         Some(self.channel.submit())
     }

@@ -12,6 +12,7 @@ use crate::simulation::postgres::message::{
 // Values of the field for the protocol version.
 const VERSION_3: i32 = 196_608;
 const SSL_REQUEST: i32 = 80_877_103;
+const GSSENC_REQUEST: i32 = 80_877_104;
 const CANCEL_REQUEST: i32 = 80_877_102;
 
 /// What a server process waits for.
@@ -161,7 +162,7 @@ impl Postgres {
         }
         let mut fields = Fields(body);
         match fields.i32() {
-            SSL_REQUEST => return network.answer(connection, b"N".to_vec()),
+            SSL_REQUEST | GSSENC_REQUEST => return network.answer(connection, b"N".to_vec()),
             CANCEL_REQUEST => {
                 let other = fields.i32() as usize;
                 self.cancel(other, network);
