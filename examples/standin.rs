@@ -4,10 +4,11 @@
 //!
 //! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25, 26.1 or 26.2, and one instance of each
 //! further tier. Prints `ready` and the connection string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
+//! `obey` has a few more, for tests/harmless.
 
 use std::io::BufRead;
 
-use quorate_testing::picodata::{PASSWORD, PicodataCluster, Release, USER};
+use quorate_testing::picodata::{Method, PASSWORD, PicodataCluster, Release, USER};
 
 fn main() {
     let number = |at| std::env::args().nth(at).and_then(|word| word.parse().ok());
@@ -52,6 +53,14 @@ fn obey(cluster: &PicodataCluster, line: &str) -> Result<String, String> {
         let leader = cluster.leader().ok_or("nobody leads")?;
         return Ok(leader.to_string());
     }
+    if command == "restore" {
+        cluster.restore();
+        return Ok(String::new());
+    }
+    if command == "password" {
+        cluster.put_user(USER, words.next().ok_or("which password?")?, Method::Md5);
+        return Ok(String::new());
+    }
     let index: usize = words
         .next()
         .and_then(|word| word.parse().ok())
@@ -60,6 +69,11 @@ fn obey(cluster: &PicodataCluster, line: &str) -> Result<String, String> {
     match command {
         "kill" => cluster.terminate(index),
         "freeze" => cluster.hang(index),
+        "offline" => cluster.offline(index),
+        "online" => cluster.online(index),
+        "lock-out" => cluster.lock_out(index, true),
+        "advertise" => cluster.advertise(index, words.next().ok_or("which address?")?),
+        "master" => cluster.change_master(cluster.instance(index).replicaset, index),
         "thaw" => cluster.resume(index),
         "restart" => {
             cluster.restart(index);

@@ -150,6 +150,11 @@ impl Error {
         self.detail.has_suspect_text && self.detail.outcome != Outcome::Unknown
     }
 
+    /// Reports whether a session has failed for its credentials or a certificate. Another server may have no such objection.
+    pub(crate) fn refuses_session(&self) -> bool {
+        matches!(self.kind(), ErrorKind::Authentication | ErrorKind::Tls)
+    }
+
     /// Changes the kind.
     pub(crate) fn with_kind(mut self, kind: ErrorKind) -> Self {
         self.detail.kind = kind;

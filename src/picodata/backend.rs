@@ -20,7 +20,7 @@ use crate::picodata::discovery::{release, unknown_roles};
 use crate::picodata::loss::await_loss;
 use crate::picodata::masters::MasterSessions;
 use crate::picodata::members::Members;
-use crate::picodata::nearest::{nearest, no_master};
+use crate::picodata::nearest::{NO_MASTER_YET, nearest};
 use crate::picodata::refusals::may_be_restarting;
 use crate::picodata::scan::TablePages;
 use crate::picodata::sharding::Sharding;
@@ -38,6 +38,8 @@ use crate::postgres::picodata::tiers::{for_another_tier, is_for_another_tier};
 use crate::postgres::server::Server;
 use crate::sql::{Text, Texts};
 use crate::value::params::ParamsRef;
+
+const NONE_ONLINE: &str = "no instance with the requested role and tier is online";
 
 /// Finds the instances of the cluster, and the one that is nearest to a row.
 pub(crate) struct PicodataBackend {
@@ -186,7 +188,7 @@ impl PicodataBackend {
 
 impl Backend for PicodataBackend {
     fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>> {
-        let lost = Cell::new(false);
+        let lost = Cell::new(None);
         let choose = || {
             self.cluster.choose(target, |snapshot| {
                 nearest(&self.sharding, target, snapshot, &lost)
@@ -198,8 +200,9 @@ impl Backend for PicodataBackend {
             self.discover_for_call(call)?;
             chosen = choose();
         }
-        if lost.get() {
-            return Err(no_master());
+        if let Some(reason) = lost.get() {
+            (target.refresh)();
+            return Err(Error::new(ErrorKind::Connect, reason));
         }
         match chosen {
             Some(endpoint) => Ok(Some(Route::to(endpoint))),
@@ -208,10 +211,12 @@ impl Backend for PicodataBackend {
                 (target.refresh)();
                 Err(unknown_roles(self.watch.login().user()))
             }
-            None if target.avoid.is_empty() => Err(Error::new(
-                ErrorKind::Connect,
-                "no instance with the requested role and tier is online",
-            )),
+            None if target.avoid.is_empty() => {
+                if self.cluster.awaits_master() {
+                    (target.refresh)();
+                }
+                Err(Error::new(ErrorKind::Connect, NONE_ONLINE))
+            }
             None => Ok(None),
         }
     }
@@ -222,7 +227,10 @@ impl Backend for PicodataBackend {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
-        Ok(Box::new(self.members.connect(endpoint, attempt, call)?))
+        let mut session = self.members.connect(endpoint, attempt, call)?;
+        let uuid = session.remote().instance.clone();
+        session.dismissal = uuid.map(|uuid| self.members.dismissal_of(uuid));
+        Ok(Box::new(session))
     }
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {
@@ -241,12 +249,14 @@ impl Backend for PicodataBackend {
     }
 
     fn refresh(&self, _ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {
-        self.watch.login().check_ever_refused()?;
         match self.cluster.is_known() {
             true if self.topology => self.read_topology(call),
             true => Ok(()),
             // If only calls read the topology, all of them might end before it is known.
-            false => self.ensure_discovered(call),
+            false => {
+                self.watch.login().check_ever_refused()?;
+                self.ensure_discovered(call)
+            }
         }
     }
 
@@ -279,10 +289,12 @@ impl Instances for PicodataBackend {
     fn may_return(&self, error: &Error) -> bool {
         self.waits_for_cluster
             && error.kind() == ErrorKind::Connect
-            && error
+            && (error
                 .causes()
                 .iter()
                 .any(|cause| may_be_restarting(&cause.error))
+                || error.message() == NONE_ONLINE && self.cluster.awaits_master()
+                || error.message() == NO_MASTER_YET)
             && self.is_picodata()
     }
 

@@ -15,7 +15,7 @@ use crate::net::socket::{Idle, Socket};
 use crate::net::traffic::Weight;
 use crate::picodata::members::{Members, Visit};
 use crate::pool::cluster::Cluster;
-use crate::pool::driver::{Attempt, Session};
+use crate::pool::driver::Session;
 use crate::pool::lookout::Silence;
 use crate::postgres::liveness::{CONNECT_TIME, PAUSE, is_silence};
 use crate::postgres::login::Login;
@@ -105,7 +105,7 @@ fn answers(
     kept.take_if(|visit| visit.session.ping(&silence.within(PING_TIME)).is_err());
     if kept.is_none() {
         let call = silence.within(CONNECT_TIME + login.allowance(false));
-        match members.visit(silence.server, Attempt::ALONE, &call) {
+        match members.visit(silence.server, &call) {
             Ok(visit) => *kept = Some(visit).filter(|visit| !is_other(visit, silence)),
             Err(error) => return !is_silence(&error),
         }
@@ -148,7 +148,7 @@ fn find_witness(cluster: &Cluster, members: &Members, silence: &Silence<'_>) -> 
     fastrand::shuffle(&mut others);
     others.sort_by_key(|other| (other == silence.server, cluster.is_left_out(other)));
     let visit = |other: &Arc<str>| {
-        let visit = members.visit(other, Attempt::ALONE, &silence.within(CONNECT_TIME));
+        let visit = members.visit(other, &silence.within(CONNECT_TIME));
         visit.ok().filter(|visit| is_other(visit, silence))
     };
     others.iter().take(WITNESSES).find_map(visit)

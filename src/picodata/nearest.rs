@@ -3,19 +3,25 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use crate::error::{Error, ErrorKind};
 use crate::picodata::sharding::Sharding;
 use crate::pool::driver::{RoutingHint, Target};
 use crate::sql::{Dialect, inserts_one_row, is_ddl};
 use crate::topology::{Instance, Snapshot};
 use crate::value::params::{BatchItem, Params};
 
-/// Returns the instance that is nearest to what a call is for. Sets `is_lost` if no instance could run the call.
+/// The cluster would keep such a call waiting until its deadline.
+const NO_MASTER: &str =
+    "the replicaset that the row belongs to has no master that is online; nothing was sent";
+/// The same if a replica can take over, which the call waits for.
+pub(super) const NO_MASTER_YET: &str =
+    "the replicaset that the row belongs to has no master that is online yet; nothing was sent";
+
+/// Returns the instance that is nearest to what a call is for. Sets `lost` to the reason if no instance could run the call.
 pub(super) fn nearest<'s>(
     sharding: &Sharding,
     target: &Target<'_>,
     snapshot: &'s Snapshot,
-    is_lost: &Cell<bool>,
+    lost: &Cell<Option<&'static str>>,
 ) -> Option<&'s Arc<Instance>> {
     match target.hint {
         RoutingHint::Any => None,
@@ -28,7 +34,10 @@ pub(super) fn nearest<'s>(
                 && has_no_master(&owner.replicaset, snapshot)
                 && inserts_one_row(sql, Dialect::Postgres)
             {
-                is_lost.set(true);
+                lost.set(Some(match has_member(&owner.replicaset, snapshot) {
+                    true => NO_MASTER_YET,
+                    false => NO_MASTER,
+                }));
             }
             master.filter(|_| owner.is_settled)
         }
@@ -67,16 +76,10 @@ fn online_master<'s>(replicaset: &str, snapshot: &'s Snapshot) -> Option<&'s Arc
 /// Reports whether the replicaset is known to have no instance that accepts writes. A user who may not read the
 /// replicasets knows only some of the masters.
 fn has_no_master(replicaset: &str, snapshot: &Snapshot) -> bool {
-    let mut cluster = snapshot.instances().iter();
-    snapshot.master(replicaset).is_some()
-        || !cluster.any(|one| *one.replicaset == *replicaset && one.is_online())
+    snapshot.master(replicaset).is_some() || !has_member(replicaset, snapshot)
 }
 
-/// Returns the error for a row whose replicaset has no master. The cluster would keep the call
-/// waiting until its deadline.
-pub(super) fn no_master() -> Error {
-    Error::new(
-        ErrorKind::Connect,
-        "the replicaset that the row belongs to has no master that is online; nothing was sent",
-    )
+fn has_member(replicaset: &str, snapshot: &Snapshot) -> bool {
+    let mut cluster = snapshot.instances().iter();
+    cluster.any(|one| *one.replicaset == *replicaset && one.is_online())
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind};
 
-/// Reports whether every other instance would return the same error.
+/// Reports whether waiting does not mend an error.
 pub(super) fn is_final(error: &Error) -> bool {
     matches!(
         error.kind(),

@@ -22,6 +22,9 @@ use crate::system;
 /// waits no longer than a third of its remaining time.
 const MAX_CONNECT_WAIT: Duration = Duration::from_secs(2);
 
+/// The most endpoints that may refuse the password of one call. A function of the program may give another one each time.
+const MOST_REFUSALS: u32 = 3;
+
 /// The endpoints one call has tried, and their errors.
 #[derive(Default)]
 struct Search {
@@ -36,6 +39,9 @@ struct Search {
     backoff: Option<Backoff>,
     /// The error of the last attempt, if this process had run out of a resource.
     exhausted: Option<Error>,
+    /// The first refusal of a session, which is the error of the call if no other endpoint serves it.
+    refusal: Option<Error>,
+    refused_passwords: u32,
 }
 
 impl Search {
@@ -55,7 +61,10 @@ impl Search {
         if self.waits || self.full == 0 {
             let text = "no instance of the cluster can be reached";
             let causes = std::mem::take(&mut self.causes);
-            return Err(Error::unreachable(text, causes));
+            return Err(self
+                .refusal
+                .take()
+                .unwrap_or_else(|| Error::unreachable(text, causes)));
         }
         self.waits = true;
         self.avoid.truncate(self.avoid.len() - self.full);
@@ -279,6 +288,23 @@ impl PoolInner {
                         return Err(error);
                     }
                     continue;
+                }
+                Err(Unavailable::Failed(error)) if error.refuses_session() && !route.exclusive => {
+                    let address = &endpoint.address;
+                    self.report(address, &error);
+                    let error = error.with_node(&**address);
+                    search.refused_passwords +=
+                        u32::from(error.kind() == ErrorKind::Authentication);
+                    search.avoid(address, error.copy());
+                    let is_left = |other: &Arc<str>| {
+                        !search.avoid.contains(other) && !self.cluster.is_left_out(other)
+                    };
+                    let has_others =
+                        search.full > 0 || self.cluster.addresses().iter().any(is_left);
+                    if !has_others || search.refused_passwords >= MOST_REFUSALS {
+                        return Err(error);
+                    }
+                    search.refusal.get_or_insert(error);
                 }
                 Err(Unavailable::Failed(error) | Unavailable::Unfinished(error)) => {
                     let address = &endpoint.address;

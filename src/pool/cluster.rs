@@ -18,8 +18,8 @@ use crate::pool::lookout::Lookout;
 use crate::pool::shared_commits::SharedCommits;
 use crate::system;
 use crate::topology::{
-    BalanceStrategy, Candidate, Change, Filter, Health, Instance, InstanceState, Snapshot, choose,
-    diff,
+    BalanceStrategy, Candidate, Change, Filter, Health, Instance, InstanceState, RoleFilter,
+    Snapshot, choose, diff,
 };
 
 /// The maximum number of candidates that are compared without an allocation.
@@ -205,6 +205,12 @@ impl Cluster {
         self.snapshot()
             .iter()
             .any(|one| self.filter.lacks_role_of(one))
+    }
+
+    /// Reports whether calls go to masters, and an instance is online that is one or can become one.
+    pub(crate) fn awaits_master(&self) -> bool {
+        let is_fit = |one: &Arc<Instance>| self.filter.admits_in_any_role(one);
+        self.filter.role == RoleFilter::Master && self.snapshot().iter().any(is_fit)
     }
 
     /// Returns the addresses of the instances that receive calls and may be masters.

@@ -3,7 +3,7 @@
 //!
 //! The pool treats them as one endpoint. Each new connection uses the first host that is suitable, in the
 //! order of the string, or in a new random order each time (`load_balance_hosts=random`). The same applies
-//! to the addresses that a name resolves to. If a host cannot be reached, accepts no connection now, or does
+//! to the addresses that a name resolves to. If a host cannot be reached, accepts no connection now, fails in TLS, or does
 //! not match `target_session_attrs`, the next one is tried. A refused login is final (libpq's manual,
 //! "Specifying Multiple Hosts").
 
@@ -339,11 +339,11 @@ impl Search<'_> {
 
     /// Records the error of a server, or returns it if no other server can do better.
     fn failed(&mut self, host: &Arc<str>, error: Error, call: &Call<'_>) -> Result<()> {
-        let is_transient = matches!(
+        let is_its_own = matches!(
             error.kind(),
-            ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Timeout
+            ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Timeout | ErrorKind::Tls
         );
-        if !is_transient || call.check().is_err() {
+        if !is_its_own || call.check().is_err() {
             return Err(error);
         }
         self.causes.push(NodeCause {
@@ -358,6 +358,13 @@ impl Search<'_> {
             return Ok(session);
         }
         let mut causes = self.causes;
+        // That one needs an operator, and the others may pass.
+        if let Some(at) = causes
+            .iter()
+            .position(|one| one.error.kind() == ErrorKind::Tls)
+        {
+            causes = vec![causes.swap_remove(at)];
+        }
         if causes.len() == 1
             && let Some(only) = causes.pop()
         {

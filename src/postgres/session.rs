@@ -36,6 +36,7 @@ mod types;
 mod unread_rows;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -55,6 +56,7 @@ use crate::pool::driver::{
 };
 use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::{Channel, Requests, given_up};
+use crate::postgres::encryption::Encryption;
 use crate::postgres::error::{Cause, Failure};
 use crate::postgres::kind::Kind;
 use crate::postgres::login::startup::Greeting;
@@ -108,6 +110,8 @@ pub(crate) struct PostgresSession {
     pub(super) applied: Applied,
     /// The tier of an instance of Picodata, once it is known.
     pub(crate) tier: Option<Arc<str>>,
+    /// Set once that instance gets no more calls from the pool.
+    pub(crate) dismissal: Option<Arc<AtomicBool>>,
     /// How long it took to connect and to log in.
     pub(super) login_time: Duration,
     /// The time of the last use, accurate to one kernel tick.
@@ -133,8 +137,9 @@ impl PostgresSession {
             greeting,
             statements: StatementCache::new(options.statement_cache),
             recoveries: Recoveries::default(),
-            applied: Applied::default(),
+            applied: Applied::new(&options.own_writes),
             tier: None,
+            dismissal: None,
             login_time: Duration::ZERO,
             names: Names::default(),
             doubts: Doubts::default(),
@@ -186,6 +191,10 @@ impl PostgresSession {
 
     pub(crate) fn remote(&mut self) -> &mut Remote {
         &mut self.channel.stream.socket().remote
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        !matches!(self.options.encryption, Encryption::Never)
     }
 
     pub(super) fn is_picodata(&self) -> bool {
@@ -394,6 +403,13 @@ impl Session for PostgresSession {
     fn idle(&mut self) -> Idle {
         if self.reading.is_open() || !self.batch.is_empty() {
             return Idle::UnexpectedData;
+        }
+        if self
+            .dismissal
+            .as_ref()
+            .is_some_and(|one| one.load(Ordering::Relaxed))
+        {
+            return Idle::Closed;
         }
         self.used = Moment::recent();
         self.channel.idle()

@@ -132,9 +132,8 @@ impl fmt::Display for Instance {
 /// The instances of a cluster at one moment, sorted by uuid. It never changes: reading the cluster again
 /// creates a new one.
 ///
-/// No two instances have the same uuid, and no two have the same address. The cluster's tables name an address
-/// twice after an instance was expelled and another one joined in its place. Then the online instance is kept,
-/// and of two in the same state the one that joined last (the higher raft id).
+/// No two instances have the same uuid. Of several with one address, one stands for it: an online one, then one that is not avoided,
+/// then the one that joined last. The others are kept if they are avoided, as behind a load balancer, and not expelled.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshot {
     instances: Vec<Arc<Instance>>,
@@ -155,26 +154,15 @@ impl Snapshot {
     pub(crate) fn new(mut instances: Vec<Instance>) -> Self {
         instances.sort_by(|a, b| a.uuid.cmp(&b.uuid).then_with(|| precedence(b, a)));
         instances.dedup_by(|later, kept| later.uuid == kept.uuid);
-        let mut best: HashMap<Arc<str>, usize> = HashMap::with_capacity(instances.len());
-        for (index, instance) in instances.iter().enumerate() {
-            best.entry(Arc::clone(&instance.address))
-                .and_modify(|kept| {
-                    if precedence(instance, &instances[*kept]) == Ordering::Greater {
-                        *kept = index;
-                    }
-                })
-                .or_insert(index);
-        }
+        let mut best = by_address(&instances);
         if best.len() < instances.len() {
             let mut index = 0;
             instances.retain(|instance| {
                 let kept = best.get(&instance.address) == Some(&index);
                 index += 1;
-                kept
+                kept || instance.is_avoided && instance.state != InstanceState::Expelled
             });
-            for (index, instance) in instances.iter().enumerate() {
-                best.insert(Arc::clone(&instance.address), index);
-            }
+            best = by_address(&instances);
         }
         let mut masters: HashMap<Arc<str>, usize> = HashMap::new();
         for (index, instance) in instances.iter().enumerate() {
@@ -247,6 +235,18 @@ impl Snapshot {
                 && Address::parse(&instance.address, None).is_ok_and(|other| other.is_loopback())
         })
     }
+}
+
+/// Returns the index of the instance that stands for each address.
+fn by_address(instances: &[Instance]) -> HashMap<Arc<str>, usize> {
+    let mut best = HashMap::with_capacity(instances.len());
+    for (index, instance) in instances.iter().enumerate() {
+        let kept = best.entry(Arc::clone(&instance.address)).or_insert(index);
+        if precedence(instance, &instances[*kept]) == Ordering::Greater {
+            *kept = index;
+        }
+    }
+    best
 }
 
 /// Compares two descriptions of one instance or one address. The greater one is used.

@@ -26,6 +26,7 @@ mod owed;
 mod partial_writes;
 mod pool;
 mod queue;
+mod readers;
 mod repeated_transactions;
 mod silence;
 mod statements;

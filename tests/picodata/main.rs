@@ -1,6 +1,7 @@
 //! Picodata: on its stand-in, and on PostgreSQL servers with its tables.
 
 mod addresses;
+mod balancers;
 mod batches;
 mod doubles;
 mod faults;
@@ -16,6 +17,7 @@ mod pool;
 mod real_cluster;
 mod rebalancing;
 mod receipts;
+mod refusals;
 mod rights;
 mod roles;
 mod scan;

@@ -244,3 +244,20 @@ fn a_join_waits_for_the_masters_after_an_unknown_outcome() {
     let join = "SELECT count(*) FROM item JOIN setting ON item.id = setting.id";
     assert_eq!(count(&mut own, join), 1);
 }
+
+#[test]
+fn the_writes_that_a_restore_has_taken_back_are_not_awaited() {
+    for sql in [COUNT, "SELECT count(*) FROM setting LEFT JOIN item ON true"] {
+        let (cluster, pool, _) = start(Release::V26_2, "");
+        (0..20).for_each(|id| _ = pool.exec("INSERT INTO setting VALUES ($1)", [id]).unwrap());
+        cluster.restore();
+        pool.reset();
+        (0..4).for_each(|_| assert_eq!(pool.query_row::<i64>(sql, ()).unwrap(), 20));
+        assert_eq!(runs(&cluster, 0, BARRIER) + runs(&cluster, 1, BARRIER), 1);
+        for id in 20..24 {
+            (0..2).for_each(|index| cluster.lag(index, 3));
+            pool.exec("INSERT INTO setting VALUES ($1)", [id]).unwrap();
+            assert_eq!(pool.query_row::<i64>(sql, ()).unwrap(), id + 1);
+        }
+    }
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::common::picodata::USER;
 use crate::common::wait_for;
-use crate::helpers::{INSERT, ITEM, SOON, comes_to_use, newest, url};
+use crate::helpers::{INSERT, ITEM, SOON, comes_to_use, newest, open, url};
 use quorate::{Config, ErrorKind, Outcome, Pool};
 
 #[test]
@@ -65,5 +65,66 @@ fn a_call_stops_waiting_for_an_instance_that_is_lost_but_not_for_a_busy_one() {
     thread::scope(|scope| {
         scope.spawn(|| lose(true, "its machine cannot be reached"));
         scope.spawn(|| lose(false, "no longer lists it as online"));
+    });
+}
+
+#[test]
+fn a_query_that_may_be_why_its_instance_is_offline_is_neither_cut_nor_repeated() {
+    const COUNT: &str = "SELECT count(*) FROM item";
+    let run = |place: &str, dies: bool| {
+        let cluster = newest(3).start();
+        let (mut sql, mut options) = (COUNT.to_owned(), "timeout=0".to_owned());
+        match place {
+            "statement" => sql += " OPTION (sql_vdbe_opcode_max = 0)",
+            "session" => options += "&options=sql_vdbe_opcode_max%3D0",
+            _ => cluster.set_opcode_max(0),
+        }
+        let (pool, warnings) = open(&url(USER, &cluster.address(0), &options));
+        pool.exec(ITEM, ()).unwrap();
+        let bystander = if place == "statement" {
+            COUNT
+        } else {
+            "SELECT 7"
+        };
+        let prepared = [sql.as_str(), bystander].map(|sql| {
+            let mut connection = wait_for("a connection to the instance", SOON, || {
+                Some(pool.acquire().unwrap()).filter(|one| one.node() == cluster.address(2))
+            });
+            connection.exec(sql, ()).unwrap();
+            (connection, sql.to_owned())
+        });
+        cluster.hang(2);
+        let [heavy, light] =
+            prepared.map(|(mut one, sql)| thread::spawn(move || one.query_row::<i64>(sql, ())));
+        cluster.offline(2);
+        wait_for("the verdict", SOON, || {
+            (light.is_finished() && warnings("does not respond") > 0).then_some(())
+        });
+        light.join().unwrap().unwrap();
+        if dies {
+            cluster.kill(2);
+            let error = heavy.join().unwrap().unwrap_err();
+            assert!(
+                error.kind() == ErrorKind::Disconnected && !error.is_retryable(),
+                "{error}"
+            );
+        } else {
+            cluster.resume(2);
+            assert_eq!(heavy.join().unwrap().unwrap(), 0);
+        }
+        assert!(
+            (0..2).all(|index| !cluster.counters(index).runs.contains_key(&sql)),
+            "{place}"
+        );
+    };
+    thread::scope(|scope| {
+        for (place, dies) in [
+            ("statement", false),
+            ("statement", true),
+            ("session", false),
+            ("cluster", false),
+        ] {
+            scope.spawn(move || run(place, dies));
+        }
     });
 }

@@ -330,3 +330,64 @@ fn a_slow_statement_is_not_disturbed_beside_another_primary() {
     pool.exec("SELECT pg_sleep(4)", ()).unwrap();
     assert_eq!(other.open_connections(), 0);
 }
+
+#[test]
+fn a_slow_statement_needs_no_login_and_no_lookup() {
+    let server = PostgresCluster::start(
+        &PostgresOptions::new()
+            .tls()
+            .user(USER, PASSWORD, Auth::Scram)
+            .setting("log_connections", "on"),
+    );
+    let other = Proxy::start(&server.address());
+    let url = format!(
+        "postgres://{USER}:{PASSWORD}@{},{}/postgres",
+        server.address(),
+        other.address()
+    );
+    let mut config = quorate::Config::parse(&url).unwrap();
+    let unknown = Arc::new(Mutex::new(String::new()));
+    let name = Arc::clone(&unknown);
+    config.set_dial(move |address, _| match *name.lock().unwrap() == address {
+        true => Err(std::io::Error::other("no such host")),
+        false => std::net::TcpStream::connect(address).map(Into::into),
+    });
+    let pools = [
+        Pool::open(&url).unwrap(),
+        Pool::with_config(config).unwrap(),
+    ];
+    let held = pools.each_ref().map(|pool| pool.acquire().unwrap());
+    *unknown.lock().unwrap() = server.address();
+    let before = server.log().len();
+    std::thread::scope(|scope| {
+        for mut connection in held {
+            scope.spawn(move || connection.exec("SELECT pg_sleep(4)", ()).unwrap());
+        }
+    });
+    let log = server.log().split_off(before);
+    assert!(
+        !log.is_empty() && log.lines().all(|line| line.contains("connection received")),
+        "{log}"
+    );
+}
+
+#[test]
+fn a_host_that_fails_in_tls_is_passed_over() {
+    let (pair, options) = (
+        shared(),
+        PostgresOptions::new()
+            .tls()
+            .user(USER, PASSWORD, Auth::Scram),
+    );
+    let server = PostgresCluster::start(&options);
+    let pool = open(
+        &[&pair.primary.address(), &server.address()],
+        "sslmode=require",
+    );
+    assert_eq!(spread(&pool, 2), [(server.address(), 2)].into());
+    let error = pair
+        .open("sslmode=require")
+        .exec("SELECT 1", ())
+        .unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Tls, "{error}");
+}

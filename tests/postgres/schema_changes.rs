@@ -201,3 +201,97 @@ fn a_value_is_not_cut_to_the_type_that_its_column_had() {
         }
     }
 }
+
+#[test]
+fn each_tenant_has_its_own_types() {
+    let (_cluster, pool) = start();
+    for name in ["north", "south", "public"] {
+        let sql = format!(
+            "CREATE SCHEMA IF NOT EXISTS {name}; CREATE TYPE {name}.state AS ENUM ('new'); CREATE TABLE {name}.job (state {name}.state)"
+        );
+        pool.exec(sql, ()).unwrap();
+    }
+    let insert = "INSERT INTO job VALUES ($1)";
+    let mut batch = Batch::new();
+    batch
+        .queue("SELECT * FROM job WHERE state = $1", ["new"])
+        .unwrap();
+    let mut connection = pool.acquire().unwrap();
+    for set in [
+        "SET LOCAL search_path = @",
+        "SELECT set_config('search_path', '@', true)",
+        "SET SCHEMA '@'",
+    ] {
+        for tenant in ["public", "north", "south", "public"] {
+            let mut transaction = connection.begin(TransactionMode::Deferred).unwrap();
+            if tenant != "public" {
+                transaction.exec(set.replace('@', tenant), ()).unwrap();
+            }
+            for _ in 0..10 {
+                transaction.exec(insert, ["new"]).unwrap();
+                transaction
+                    .exec_many(format!("{insert} "), [["new"], ["new"]])
+                    .unwrap();
+                assert_eq!(
+                    transaction
+                        .query_row::<String>("SELECT * FROM job", ())
+                        .unwrap(),
+                    "new"
+                );
+                transaction.send_batch(&batch).unwrap().close().unwrap();
+            }
+            transaction.commit().unwrap();
+        }
+    }
+    let written = pool.query_row::<i64>("SELECT count(*) FROM north.job", ());
+    assert_eq!(written.unwrap(), 90);
+}
+
+#[test]
+fn a_migration_fails_no_transaction_after_a_rollback() {
+    let (_cluster, pool) = start();
+    let insert = "INSERT INTO note (n) VALUES ($1) RETURNING *";
+    let mut connection = pool.acquire().unwrap();
+    let new_type = "DROP TABLE note; DROP TYPE IF EXISTS kind; CREATE TYPE kind AS ENUM ('a'); CREATE TABLE note (n kind)";
+    for (change, value) in [
+        ("SELECT", "1"),
+        ("ALTER TABLE note ADD m int", "1"),
+        ("ALTER TABLE note ALTER n TYPE text", "a"),
+        (new_type, "a"),
+        (new_type, "a"),
+    ] {
+        pool.exec(change, ()).unwrap();
+        connection
+            .exec("INSERT INTO note (n) VALUES ($1)", [value])
+            .unwrap();
+        let mut transaction = connection.begin(TransactionMode::Deferred).unwrap();
+        transaction.exec("DELETE FROM note", ()).unwrap();
+        (0..10).for_each(|_| _ = transaction.exec(insert, [value]).unwrap());
+        // No row is that of a subtransaction.
+        let own = "SELECT count(*) FROM note WHERE xmin::text = txid_current()::text";
+        assert_eq!(transaction.query_row::<i64>(own, ()).unwrap(), 10);
+        transaction.rollback().unwrap();
+    }
+    let mut transaction = connection.begin(TransactionMode::Deferred).unwrap();
+    assert_eq!(
+        transaction.exec(insert, ["b"]).unwrap_err().sqlstate(),
+        Some("22P02")
+    );
+    transaction.commit().unwrap_err();
+}
+
+#[test]
+fn a_literal_time_follows_the_time_zone() {
+    let (_cluster, pool) = start();
+    let mut connection = pool.acquire().unwrap();
+    for hours in [0, 3, 0] {
+        connection
+            .exec(format!("SET TIME ZONE {hours}"), ())
+            .unwrap();
+        let seconds = connection.query_row::<i64>(
+            "SELECT extract(epoch FROM timestamptz '1970-01-01')::int",
+            (),
+        );
+        assert_eq!(seconds.unwrap(), -3600 * hours);
+    }
+}

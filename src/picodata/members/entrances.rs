@@ -3,6 +3,8 @@
 //! A host of the configuration becomes the *entrance* of the instance behind it, for as long as the listed address does not lead
 //! there. The listed one is preferred, since a host may be a load balancer. While there is an entrance, calls go only to addresses
 //! that have led to the cluster, and the worker tries the others.
+//!
+//! A load balancer is the entrance of one instance, and serves for all behind it. If that one gets no calls, it is dialled for another.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +13,6 @@ use crate::net::address::Address;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::picodata::members::{Members, State, Visit};
-use crate::pool::driver::Attempt;
 use crate::topology::{Filter, Instance};
 
 /// The first and the longest pause before the worker tries an address again.
@@ -28,13 +29,30 @@ impl Members {
     ) -> bool {
         let mut state = self.state.lock();
         state.reached.insert(Arc::clone(&visit.address));
+        let gets_calls = |uuid: &Arc<str>| {
+            state
+                .listed
+                .get(uuid)
+                .is_some_and(|one| self.filter.admits(one))
+        };
+        let mut entrances = state.entrances.iter();
+        if entrances.any(|(uuid, at)| *at == visit.address && gets_calls(uuid))
+            && !visit.uuid.as_ref().is_some_and(gets_calls)
+        {
+            return false;
+        }
         state.entrances.retain(|_, at| *at != visit.address);
         let one = visit.uuid.as_ref().and_then(|uuid| state.listed.get(uuid));
         let Some(one) = one.filter(|one| one.is_online()).cloned() else {
             return true;
         };
         let is_shared = state.is_shared(&one);
-        if !is_shared && is_same_place(&visit.address, &one.address) {
+        // A certificate may be for only one of the names of a place.
+        let is_same = match visit.session.is_encrypted() {
+            true => visit.address == one.address,
+            false => is_same_place(&visit.address, &one.address),
+        };
+        if !is_shared && is_same {
             state.reached.insert(one.address);
             return true;
         }
@@ -52,7 +70,7 @@ impl Members {
     /// Reports whether the listed address of an instance leads to it.
     fn leads_to(&self, one: &Instance, limit: Duration, call: &Call<'_>) -> bool {
         let limited = call.at_most(Deadline::after(limit));
-        let visit = self.visit(&one.address, Attempt::ALONE, &limited);
+        let visit = self.visit(&one.address, &limited);
         if let Err(error) = &visit {
             (self.logger).debug(format_args!("{one}: trying the listed address: {error}"));
         }
@@ -61,16 +79,46 @@ impl Members {
 
     /// Finds the instances behind the hosts of the configuration that the cluster does not list. Each host has `limit`.
     pub(in crate::picodata) fn find_entrances(&self, limit: Duration, call: &Call<'_>) {
+        let visit = |seed: &Arc<str>| {
+            let visit = self.visit(seed, &call.at_most(Deadline::after(limit)));
+            visit
+                .inspect_err(|error| self.logger.debug(format_args!("{seed}: {error}")))
+                .ok()
+        };
+        let mut responding = Vec::new();
         for seed in &self.seeds {
-            if call.check().is_err() || !self.state.lock().takes_up(seed) {
-                continue;
-            }
-            let limited = call.at_most(Deadline::after(limit));
-            match self.visit(seed, Attempt::ALONE, &limited) {
-                Ok(visit) => _ = self.check_listed(&visit, limit, call),
-                Err(error) => (self.logger).debug(format_args!("{seed}: {error}")),
+            let is_stranded = self.is_stranded();
+            if call.check().is_ok()
+                && self.state.lock().takes_up(seed, is_stranded)
+                && let Some(visit) = visit(seed)
+            {
+                self.check_listed(&visit, limit, call);
+                responding.push(seed);
             }
         }
+        for seed in responding.into_iter().cycle().take(self.dials()) {
+            if call.check().is_err() || !self.is_stranded() {
+                return;
+            }
+            let gets_calls = |visit: &Visit| {
+                self.found_by(visit)
+                    .is_some_and(|one| self.filter.admits(&one))
+            };
+            if let Some(visit) = visit(seed).filter(gets_calls) {
+                self.check_listed(&visit, limit, call);
+            }
+        }
+    }
+
+    /// Reports whether there are instances for calls, and no way is known to any of them.
+    pub(in crate::picodata) fn is_stranded(&self) -> bool {
+        let state = self.state.lock();
+        let mut wanted = state
+            .listed
+            .values()
+            .filter(|one| self.filter.admits(one))
+            .peekable();
+        wanted.peek().is_some() && wanted.all(|one| state.is_out_of_reach(one))
     }
 
     /// Tries the addresses that are due, while there is an entrance or a listed address fails. Each has `limit`, and none is
@@ -105,6 +153,23 @@ impl Members {
 }
 
 impl State {
+    pub(super) fn is_out_of_reach(&self, one: &Instance) -> bool {
+        let mut entrances = self.entrances.values();
+        !self.entrances.is_empty()
+            && !self.entrances.contains_key(&one.uuid)
+            && (!self.reached.contains(&one.address) || entrances.any(|at| *at == one.address))
+    }
+
+    /// Records that an entrance leads to another instance than it did.
+    pub(super) fn pass_entrance(&mut self, address: &Arc<str>, to: &Instance) {
+        if self.entrances.values().any(|at| at == address) {
+            self.entrances.retain(|_, at| at != address);
+            self.entrances
+                .insert(Arc::clone(&to.uuid), Arc::clone(address));
+            self.attempts.remove(address);
+        }
+    }
+
     /// Reports whether several instances list the same address, as containers do that each listen on their own 127.0.0.1.
     fn is_shared(&self, one: &Instance) -> bool {
         let mut all = self.listed.values();
@@ -112,12 +177,12 @@ impl State {
     }
 
     /// Reports whether a host of the configuration may be a missing entrance, and it is its turn.
-    fn takes_up(&mut self, seed: &Arc<str>) -> bool {
+    fn takes_up(&mut self, seed: &Arc<str>, is_stranded: bool) -> bool {
         let is_used = |one: &Instance| match self.entrances.get(&one.uuid) {
             Some(entrance) => entrance == seed && one.is_online(),
             None => self.entrances.is_empty() && is_same_place(seed, &one.address),
         };
-        !self.listed.values().any(is_used) && self.takes_turn(seed)
+        (is_stranded || !self.listed.values().any(is_used)) && self.takes_turn(seed)
     }
 
     /// Returns an instance whose listed address has not led to it, and takes that address's turn. Those with an entrance are first.

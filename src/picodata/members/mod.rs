@@ -13,6 +13,7 @@ pub(super) mod wildcards;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::config::Config;
@@ -24,7 +25,7 @@ use crate::net::deadline::Deadline;
 use crate::picodata::discovery::literal;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Attempt;
-use crate::postgres::login::{IDENTIFY_PICODATA, Login};
+use crate::postgres::login::{Destination, IDENTIFY_PICODATA, Login};
 use crate::postgres::session::PostgresSession;
 use crate::topology::{Filter, Instance, InstanceState};
 
@@ -34,8 +35,12 @@ const FOREIGN: &str = "the address leads to a server that is not an instance of 
 const FOREIGN_PAUSE: Duration = Duration::from_secs(10);
 /// How many of the known uuids a server is asked for, if its own is not among them.
 const SAMPLE: usize = 8;
-/// How often an address is dialled for one session, while it leads to instances that get no calls.
-const DIALS: usize = 4;
+/// How often an address is dialled for one session at least and at most, while it leads to instances that get no calls.
+const DIALS: (usize, usize) = (4, 32);
+/// How long calls pass over an address that has refused a session, while they have another one.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+/// How many instances in a row may refuse a password before that counts for all.
+const OWN_REFUSALS: u32 = 2;
 
 pub(super) struct Members {
     login: Arc<Login>,
@@ -59,6 +64,10 @@ struct State {
     attempts: HashMap<Arc<str>, (Deadline, Duration)>,
     /// Until when an address counts as one of another cluster.
     foreign: HashMap<Arc<str>, Deadline>,
+    /// The addresses whose last session failed for its password or a certificate, and until when they are passed over.
+    refusing: HashMap<Arc<str>, (Deadline, Error)>,
+    /// Tells the sessions of an instance that it gets no more calls, whichever address has led to it. By uuid.
+    dismissals: HashMap<Arc<str>, Arc<AtomicBool>>,
     /// The addresses about which a warning was logged.
     explained: HashSet<Arc<str>>,
 }
@@ -105,6 +114,15 @@ impl Members {
                 state.forget(&one.address);
             }
         }
+        let is_new = |one: &Instance| {
+            self.filter.admits(one)
+                != (before.get(&one.uuid)).is_some_and(|was| self.filter.admits(was))
+        };
+        if instances.iter().any(is_new) {
+            state
+                .attempts
+                .retain(|address, _| !self.seeds.contains(address));
+        }
         for was in before.values() {
             if (state.listed.get(&was.uuid)).is_none_or(|is| is.address != was.address) {
                 state.forget(&was.address);
@@ -139,11 +157,43 @@ impl Members {
     /// Reports whether calls should keep away from one of the [`instances`](Members::instances), since the cluster's addresses
     /// are not this machine's and its own has not been found to work.
     pub(super) fn is_out_of_reach(&self, one: &Instance) -> bool {
-        let state = self.state.lock();
-        let mut entrances = state.entrances.values();
-        !state.entrances.is_empty()
-            && !state.entrances.contains_key(&one.uuid)
-            && (!state.reached.contains(&one.address) || entrances.any(|at| *at == one.address))
+        self.state.lock().is_out_of_reach(one)
+    }
+
+    /// Has the pool close its idle sessions with the instances that get no calls.
+    pub(super) fn dismiss(&self) {
+        let State {
+            listed, dismissals, ..
+        } = &mut *self.state.lock();
+        dismissals.retain(|uuid, dismissal| {
+            let stays = listed.get(uuid).is_some_and(|one| self.filter.admits(one));
+            dismissal.store(!stays, Ordering::Relaxed);
+            stays
+        });
+    }
+
+    /// Returns what tells a session of the pool that its instance gets no more calls.
+    pub(super) fn dismissal_of(&self, uuid: Arc<str>) -> Arc<AtomicBool> {
+        Arc::clone(self.state.lock().dismissals.entry(uuid).or_default())
+    }
+
+    fn found_by(&self, visit: &Visit) -> Option<Instance> {
+        self.instance(visit.uuid.as_ref()?)
+    }
+
+    /// Returns how many dials a load balancer may need to lead to one instance.
+    fn dials(&self) -> usize {
+        (3 * self.state.lock().listed.len()).clamp(DIALS.0, DIALS.1)
+    }
+
+    /// Ends a refusal if the program has another password by now. Until then, the worker opens no session.
+    pub(super) fn try_new_password(&self, address: &Arc<str>, call: &Call<'_>) {
+        if self.login.check_ever_refused().is_err()
+            && self.cluster.has_suspects()
+            && let Err(error) = self.visit(address, call)
+        {
+            self.logger.debug(format_args!("{address}: {error}"));
+        }
     }
 
     /// Forgets what was found at each address, but for the entrances.
@@ -151,6 +201,7 @@ impl Members {
         let mut state = self.state.lock();
         state.attempts.clear();
         state.foreign.clear();
+        state.refusing.clear();
     }
 
     /// Opens a session for calls, which go to the instance at `address`.
@@ -161,11 +212,11 @@ impl Members {
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
         let has_buckets = |one: &Instance| self.login.bucket_counts().of(&one.tier).is_some();
-        let (address, mut dials) = (Arc::from(address), 1..DIALS);
+        let (address, mut dials) = (Arc::from(address), 1..self.dials());
         loop {
             let Visit {
                 mut session, uuid, ..
-            } = self.visit(&address, attempt, call)?;
+            } = self.open(&address, Some(attempt), call)?;
             let Some(found) = uuid.and_then(|uuid| self.instance(&uuid)) else {
                 return Ok(session);
             };
@@ -182,20 +233,70 @@ impl Members {
                 return Ok(session);
             }
             if dials.next().is_none() {
+                self.state.lock().pass_entrance(&address, &found);
                 let text = format!("the address has led to {found}, which gets no calls");
                 return Err(Error::new(ErrorKind::Connect, text));
             }
         }
     }
 
-    /// Opens a session with whichever member is at `address`.
+    /// Opens a session with whichever member is at `address`, for the pool's own questions.
     ///
     /// # Errors
     ///
     /// Those of a login, and [`ErrorKind::Connect`] if the server is not a member, or may not be and refuses the session.
-    pub(super) fn visit(
+    pub(super) fn visit(&self, address: &Arc<str>, call: &Call<'_>) -> Result<Visit> {
+        self.open(address, None, call)
+    }
+
+    /// Like [`visit`](Members::visit). Only a call of the program has an `attempt`.
+    fn open(
         &self,
         address: &Arc<str>,
+        attempt: Option<Attempt<'_>>,
+        call: &Call<'_>,
+    ) -> Result<Visit> {
+        let mut others = self.cluster.addresses();
+        let is_admitted = self.login.check_ever_refused().is_ok();
+        let state = self.state.lock();
+        others.retain(|other| other != address && !state.refusing.contains_key(other));
+        let has_others = is_admitted && !others.is_empty();
+        if let Some((until, refusal)) = state.refusing.get(address)
+            && has_others
+            && !until.has_passed()
+        {
+            return Err(refusal.copy());
+        }
+        drop(state);
+        let place = Destination {
+            is_unasked: attempt.is_none(),
+            own_refusals: if has_others { OWN_REFUSALS } else { 0 },
+            ..(&**address).into()
+        };
+        let visit = self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
+        match &visit {
+            Err(error) if error.refuses_session() => {
+                let refusal = (Deadline::after(REFUSAL_PAUSE), error.copy());
+                let before = self
+                    .state
+                    .lock()
+                    .refusing
+                    .insert(Arc::clone(address), refusal);
+                if before.is_none() && has_others {
+                    self.logger.warn(format_args!(
+                        "{address}: {error}; new connections go to other instances"
+                    ));
+                }
+            }
+            _ => _ = self.state.lock().refusing.remove(address),
+        }
+        visit
+    }
+
+    fn log_in(
+        &self,
+        address: &Arc<str>,
+        place: Destination<'_>,
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<Visit> {
@@ -203,7 +304,7 @@ impl Members {
         if state.listed.is_empty() {
             drop(state);
             // The topology is not read, so nothing can be verified.
-            let session = self.login.connect((&**address).into(), attempt, call)?;
+            let session = self.login.connect(place, attempt, call)?;
             return Ok(Visit {
                 address: Arc::clone(address),
                 session,
@@ -224,11 +325,11 @@ impl Members {
             .map(|one| Arc::clone(&one.uuid));
         drop(state);
         let opened = match is_trusted {
-            true => self.login.connect((&**address).into(), attempt, call),
+            true => self.login.connect(place, attempt, call),
             false => {
                 (self
                     .login
-                    .connect_unproven((address, &meant.unwrap_or_default()), attempt, call))
+                    .connect_unproven((place, &meant.unwrap_or_default()), attempt, call))
                 .map_err(|error| self.of_stranger(address, error))
             }
         };
@@ -255,8 +356,7 @@ impl Members {
     /// Returns the error of a login at an address that has not led to the cluster yet. If calls can go to one that has, a refusal
     /// is only that of this address.
     fn of_stranger(&self, address: &Arc<str>, error: Error) -> Error {
-        let is_refusal = matches!(error.kind(), ErrorKind::Authentication | ErrorKind::Tls);
-        if !is_refusal || self.login.check_ever_refused().is_err() {
+        if !error.refuses_session() || self.login.check_ever_refused().is_err() {
             return error;
         }
         let addresses = self.cluster.addresses();
@@ -321,6 +421,7 @@ impl State {
         self.reached.remove(address);
         self.attempts.remove(address);
         self.foreign.remove(address);
+        self.refusing.remove(address);
     }
 }
 

@@ -181,11 +181,8 @@ impl Watch {
             match asked {
                 Ok(_) if tiers.as_ref().is_some_and(Vec::is_empty) => return,
                 Ok(answer) => answers.push(answer),
-                Err(error)
-                    if call.check().is_err() || error.kind() == ErrorKind::Authentication =>
-                {
-                    break;
-                }
+                Err(_) if call.check().is_err() => break,
+                Err(error) if error.refuses_session() => {}
                 Err(_) if address == *source => {}
                 Err(_) => _ = self.cluster.failed(&address),
             }

@@ -29,7 +29,7 @@ use crate::picodata::sharding::Sharding;
 use crate::picodata::watch::buckets::Waiting;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Attempt;
-use crate::postgres::login::Login;
+use crate::postgres::login::{Destination, Login};
 use crate::postgres::session::PostgresSession;
 use crate::system;
 use crate::topology::{Filter, Instance, Snapshot};
@@ -232,10 +232,18 @@ impl Watch {
         }
         let (source, has_leader) = (Arc::clone(&reading.visit.address), reading.has_leader);
         self.keep(reading.visit);
+        if self.members.is_stranded() {
+            let limited = call
+                .first_half()
+                .at_most(Deadline::after(2 * self.patience()));
+            self.members.find_entrances(self.patience(), &limited);
+        }
         self.find_arbiters(&source, memory, call);
         let has_changed = self.apply(memory);
         // Callers wait for the first reading.
         if !is_first {
+            self.members
+                .try_new_password(&source, &call.at_most(Deadline::after(self.patience())));
             self.members.explore(self.patience(), call);
             self.apply(memory);
             self.survey(&source, has_leader, has_changed, memory, call);
@@ -272,10 +280,12 @@ impl Watch {
         self.avoid(&mut instances, |one| self.members.is_out_of_reach(one));
         self.avoid(&mut instances, |one| memory.arbiters.contains(&one.tier));
         self.avoid(&mut instances, |one| memory.cut_off.contains(&one.uuid));
+        self.choose_for_addresses(&mut instances);
         let snapshot = Snapshot::new(instances);
         self.sharding.set_servers(&snapshot);
         let leader = snapshot.leader().cloned();
         let changes = self.cluster.apply(snapshot);
+        self.members.dismiss();
         for change in &changes {
             self.logger.info(format_args!("{change}"));
             if let Some(event) = change.event() {
@@ -303,6 +313,23 @@ impl Watch {
         }
     }
 
+    /// Lets one instance stand for each address. Calls for the others there go to any instance, since the pool cannot choose them.
+    fn choose_for_addresses(&self, instances: &mut [Instance]) {
+        let rank = |one: &Instance| {
+            (
+                self.filter.admits(one),
+                one.is_online(),
+                !one.is_avoided,
+                one.raft_id,
+            )
+        };
+        instances.sort_by_key(rank);
+        let mut taken = HashSet::new();
+        for one in instances.iter_mut().rev() {
+            one.is_avoided |= !taken.insert(Arc::clone(&one.address));
+        }
+    }
+
     fn take(&self, address: &str) -> Option<Visit> {
         self.sessions.lock().remove(address).map(|(visit, _)| visit)
     }
@@ -315,9 +342,10 @@ impl Watch {
     /// Opens a session with the member at an address.
     fn visit(&self, address: &Arc<str>, call: &Call<'_>) -> Result<Visit> {
         let Some(service) = self.service_at(address) else {
-            return self.members.visit(address, Attempt::ALONE, call);
+            return self.members.visit(address, call);
         };
-        let session = (service.login).connect((&**address).into(), Attempt::ALONE, call)?;
+        let session =
+            (service.login).connect(Destination::unasked(address), Attempt::ALONE, call)?;
         self.members.verify(address, session, call)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::postgres::Scheme;
-use crate::error::{Error, NodeCause, Result};
+use crate::error::{Error, ErrorKind, NodeCause, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::picodata::discovery::{
@@ -17,6 +17,7 @@ use crate::picodata::refusals::{is_final, is_permanent_refusal};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Found, Memory, Reading, Watch};
 use crate::pool::driver::Attempt;
+use crate::postgres::login::Destination;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
@@ -34,7 +35,8 @@ impl Watch {
     pub(in crate::picodata) fn connect_to_any(&self, call: &Call<'_>) -> Result<PostgresSession> {
         let hosts = self.members.seeds.clone();
         self.try_each(hosts, Vec::new(), NO_HOST, call, |host, call| {
-            self.login.connect((&**host).into(), Attempt::ALONE, call)
+            self.login
+                .connect(given_host(host, &self.members.seeds), Attempt::ALONE, call)
         })
     }
 
@@ -138,7 +140,8 @@ impl Watch {
     /// Reads the topology of whichever cluster a given host leads to.
     fn meet(&self, host: &Arc<str>, call: &Call<'_>) -> Result<Answer> {
         let began = system::now();
-        let mut session = (self.login()).connect((&**host).into(), Attempt::ALONE, call)?;
+        let mut session =
+            (self.login()).connect(given_host(host, self.given()), Attempt::ALONE, call)?;
         if session.options.server == Server::Postgres && !has_topology(&mut session, call)? {
             return Ok(Err(self.plain(session)));
         }
@@ -200,12 +203,19 @@ impl Watch {
         visit: impl Fn(&Arc<str>, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         let mut servers = servers.into_iter().peekable();
+        let mut refusal = None;
         while let Some(address) = servers.next() {
             // A slow login must not keep a pool from ever finding its servers.
             let is_last_chance = servers.peek().is_none() && !self.cluster.is_known();
             let limit = SOURCE_TIMEOUT.saturating_add(self.login().allowance(is_last_chance));
             match visit(&address, &call.at_most(Deadline::after(limit))) {
                 Ok(found) => return Ok(found),
+                Err(error)
+                    if error.kind() == ErrorKind::Tls
+                        || error.refuses_session() && self.login().may_try_others(&error) =>
+                {
+                    refusal.get_or_insert(error.with_node(&*address));
+                }
                 Err(error)
                     if is_final(&error)
                         || (!self.is_picodata() && is_permanent_refusal(&error)) =>
@@ -214,9 +224,16 @@ impl Watch {
                 }
                 Err(error) => {
                     causes.push(cause(&address, error));
-                    call.check()?;
+                    if let Err(end) = call.check() {
+                        return Err(refusal
+                            .filter(|_| end.kind() == ErrorKind::Timeout)
+                            .unwrap_or(end));
+                    }
                 }
             }
+        }
+        if let Some(refusal) = refusal {
+            return Err(refusal);
         }
         // Without the wrapping, which would call the error a transient failure to connect.
         if causes
@@ -228,6 +245,14 @@ impl Watch {
             return Err(first.error.with_node(first.node));
         }
         Err(Error::unreachable(fault, causes))
+    }
+}
+
+/// Returns the place of a first login. Nothing speaks for the password yet, so it gets only one more chance at another host.
+fn given_host<'a>(host: &'a Arc<str>, all: &[Arc<str>]) -> Destination<'a> {
+    Destination {
+        own_refusals: u32::from(all.last() != Some(host)),
+        ..(&**host).into()
     }
 }
 

@@ -13,6 +13,10 @@
 //! | 2 | a pool that was opened later |
 //! | 3 | nothing |
 //!
+//! Somebody else may have locked the user out at one instance, which answers as it does to a wrong password. So the first refusals in a
+//! row count only for their addresses, by the same table, while the pool has others. Once the password has worked elsewhere, it cannot
+//! raise that instance's count, and is tried there again after a minute.
+//!
 //! `Pool::reset` clears the refusals, and other credentials start with none. If a pool's password changes, the new one is tried at
 //! once; on Picodata, no more than three are refused in a row.
 //!
@@ -85,6 +89,10 @@ struct State {
     /// When a server last accepted the user.
     admitted: Option<Instant>,
     refused: Option<Refusal>,
+    /// The refusals of Picodata at each address, since its last login.
+    places: HashMap<Box<str>, Refusal>,
+    /// The number of addresses that have begun to refuse since the last login anywhere.
+    in_a_row: u32,
 }
 
 struct Refusal {
@@ -96,6 +104,8 @@ struct Refusal {
     /// How many of `count` may have brought a lockout nearer, on any server.
     risky: u32,
     when: Instant,
+    /// The credentials that another address has accepted since.
+    proven: Option<Fingerprint>,
     error: Error,
 }
 
@@ -117,7 +127,12 @@ impl Admission {
         let known = known.get_or_insert_default();
         let process = process::id();
         known.retain(|_, (_, admission)| {
-            Arc::strong_count(admission) > 1 || admission.is_refused.load(Ordering::Acquire)
+            Arc::strong_count(admission) > 1
+                || admission.is_refused.load(Ordering::Acquire)
+                || admission
+                    .state
+                    .try_lock()
+                    .is_none_or(|state| !state.places.is_empty())
         });
         let admission = match known.get(&credentials) {
             Some((of, admission)) if *of == process => return Arc::clone(admission),
@@ -130,19 +145,25 @@ impl Admission {
 
     /// Returns a copy for a forked child, in which no other thread of the parent continues.
     fn of_child(&self) -> Admission {
-        let refused = self.state.try_lock().and_then(|state| {
-            state.refused.as_ref().map(|refusal| Refusal {
-                error: refusal.error.copy(),
-                ..*refusal
-            })
-        });
+        let copy = |refusal: &Refusal| Refusal {
+            error: refusal.error.copy(),
+            ..*refusal
+        };
+        let state = self
+            .state
+            .try_lock()
+            .map_or_else(State::default, |state| State {
+                admitted: None,
+                refused: state.refused.as_ref().map(copy),
+                places: (state.places.iter())
+                    .map(|(address, one)| (address.clone(), copy(one)))
+                    .collect(),
+                in_a_row: state.in_a_row,
+            });
         Admission {
             trying: SingleFlight::default(),
-            is_refused: AtomicBool::new(refused.is_some()),
-            state: Mutex::new(State {
-                admitted: None,
-                refused,
-            }),
+            is_refused: AtomicBool::new(state.refused.is_some()),
+            state: Mutex::new(state),
         }
     }
 
@@ -181,18 +202,31 @@ impl Admission {
     #[cold]
     fn check_refusal(&self, opened: Instant, credentials: Fingerprint) -> Result<()> {
         let state = self.state.lock();
-        let Some(refusal) = state
-            .refused
-            .as_ref()
-            .filter(|refusal| refusal.count > 0 && !refusal.lets_try(credentials))
-        else {
-            return Ok(());
-        };
-        let is_newer = opened > refusal.when;
-        let may_ask = is_newer || system::elapsed(refusal.when) >= refusal.pause();
-        match may_ask && !refusal.is_final(is_newer) {
-            true => Ok(()),
-            false => Err(refusal.told()),
+        (state.refused.as_ref()).map_or(Ok(()), |refusal| refusal.check(opened, credentials))
+    }
+
+    /// Like [`check`](Admission::check), also for the refusals of one address.
+    pub(crate) fn check_at(
+        &self,
+        address: &str,
+        opened: Instant,
+        credentials: Fingerprint,
+    ) -> Result<()> {
+        self.check(opened, || credentials)?;
+        let state = self.state.lock();
+        (state.places.get(address)).map_or(Ok(()), |refusal| refusal.check(opened, credentials))
+    }
+
+    /// Returns the server's error if it has refused the user, unless the credentials are new, and leave a call the last attempt.
+    pub(crate) fn check_unasked(&self, credentials: Fingerprint) -> Result<()> {
+        match &self.state.lock().refused {
+            Some(refusal)
+                if credentials == refusal.credentials
+                    || refusal.towards_lockout >= MAX_REFUSALS_PER_POOL =>
+            {
+                Err(refusal.told())
+            }
+            _ => Ok(()),
         }
     }
 
@@ -203,6 +237,7 @@ impl Admission {
             opened,
             credentials: Fingerprint::default(),
             attempt,
+            place: None,
             turn: None,
             was_not_sent: false,
             is_being_checked: false,
@@ -222,31 +257,19 @@ impl Admission {
     fn refused(&self, error: Error, credentials: Fingerprint, was_checked: bool) -> Error {
         let mut state = self.state.lock();
         state.admitted = None;
-        // Only the refusals of a server count, and not, for instance, that it would be sent a password in clear text.
-        let is_counted = error.sqlstate().is_some();
-        let may_lock = is_counted && error.message().contains(REFUSAL_OF_PICODATA);
-        let before = state.refused.as_ref();
-        let of_same = before.filter(|refusal| refusal.credentials == credentials);
-        let count = of_same.map_or(0, |refusal| refusal.count) + u32::from(is_counted);
-        let is_risky = may_lock || is_counted && was_checked && !is_checked_by_postgres(&error);
-        let risky = of_same.map_or(0, |refusal| refusal.risky) + u32::from(is_risky);
-        let towards_lockout =
-            before.map_or(0, |refusal| refusal.towards_lockout) + u32::from(may_lock);
-        let refusal = state.refused.insert(Refusal {
-            credentials,
-            count,
-            towards_lockout,
-            risky,
-            when: system::now(),
-            error,
-        });
+        let refusal = Refusal::after(state.refused.as_ref(), error, credentials, was_checked);
+        let refusal = state.refused.insert(refusal);
         self.is_refused.store(true, Ordering::Release);
         refusal.told()
     }
 
     /// Forgets that the user was refused.
     pub(crate) fn forget(&self) {
-        self.state.lock().refused = None;
+        let mut state = self.state.lock();
+        *state = State {
+            admitted: state.admitted,
+            ..State::default()
+        };
         self.is_refused.store(false, Ordering::Release);
     }
 }
@@ -258,6 +281,8 @@ pub(crate) struct PasswordTurn<'a> {
     opened: Instant,
     credentials: Fingerprint,
     attempt: Attempt<'a>,
+    /// The address, and how many addresses in a row may refuse the password each for itself.
+    place: Option<(&'a str, u32)>,
     turn: Option<Turn<'a, ()>>,
     /// Whether the password was not sent, because a server refused it in the meantime.
     was_not_sent: bool,
@@ -265,7 +290,14 @@ pub(crate) struct PasswordTurn<'a> {
     is_being_checked: bool,
 }
 
-impl PasswordTurn<'_> {
+impl<'a> PasswordTurn<'a> {
+    pub(crate) fn at(self, address: &'a str, own_refusals: u32) -> Self {
+        PasswordTurn {
+            place: Some((address, own_refusals)),
+            ..self
+        }
+    }
+
     /// Names the credentials of the login, for a pool whose credentials may change.
     pub(crate) fn of(self, credentials: Fingerprint) -> Self {
         PasswordTurn {
@@ -292,7 +324,8 @@ impl PasswordTurn<'_> {
         })?);
         // Until now, this thread was waiting for another one.
         (self.attempt.begins)();
-        let checked = admission.check(self.opened, || self.credentials);
+        let (address, _) = self.place.unwrap_or_default();
+        let checked = admission.check_at(address, self.opened, self.credentials);
         self.is_being_checked = checked.is_ok();
         checked.inspect_err(|_| self.was_not_sent = true)
     }
@@ -315,18 +348,47 @@ impl PasswordTurn<'_> {
     /// Records that the server has accepted the user, and lets the next thread try.
     pub(crate) fn admitted(&mut self) {
         self.is_being_checked = false;
-        self.admission.admitted();
+        self.note_admitted();
         self.give_back();
+    }
+
+    fn note_admitted(&self) {
+        self.admission.admitted();
+        let mut state = self.admission.state.lock();
+        state.in_a_row = 0;
+        state.places.remove(self.place.unwrap_or_default().0);
+        for refusal in state.places.values_mut() {
+            refusal.proven = Some(self.credentials);
+        }
+    }
+
+    /// Records a refusal for the address of the login. Returns true if it counts for no other one.
+    fn note_refused(&self, error: &Error) -> bool {
+        let Some((address, own_refusals)) = self.place.filter(|_| is_counted_by_instance(error))
+        else {
+            return false;
+        };
+        let mut state = self.admission.state.lock();
+        let before = state.places.remove(address);
+        let refusal = Refusal::after(before.as_ref(), error.copy(), self.credentials, true);
+        state.places.insert(address.into(), refusal);
+        state.admitted = None;
+        state.in_a_row += u32::from(before.is_none());
+        state.refused.is_none() && state.in_a_row.max(1) <= own_refusals
     }
 
     /// Records the result of the login before the next thread may try.
     pub(crate) fn end<T>(self, login: Result<T>) -> Result<T> {
         match login {
             Ok(done) => {
-                self.admission.admitted();
+                self.note_admitted();
                 Ok(done)
             }
-            Err(error) if error.kind() == ErrorKind::Authentication && !self.was_not_sent => {
+            Err(error)
+                if error.kind() == ErrorKind::Authentication
+                    && !self.was_not_sent
+                    && !self.note_refused(&error) =>
+            {
                 Err(self
                     .admission
                     .refused(error, self.credentials, self.is_being_checked))
@@ -337,6 +399,42 @@ impl PasswordTurn<'_> {
 }
 
 impl Refusal {
+    /// Returns the record of a refusal that follows those `before`.
+    fn after(
+        before: Option<&Refusal>,
+        error: Error,
+        credentials: Fingerprint,
+        was_checked: bool,
+    ) -> Self {
+        // Only the refusals of a server count, and not, for instance, that it would be sent a password in clear text.
+        let is_counted = error.sqlstate().is_some();
+        let may_lock = is_counted && error.message().contains(REFUSAL_OF_PICODATA);
+        let of_same = before.filter(|refusal| refusal.credentials == credentials);
+        let is_risky = may_lock || is_counted && was_checked && !is_checked_by_postgres(&error);
+        Refusal {
+            credentials,
+            count: of_same.map_or(0, |refusal| refusal.count) + u32::from(is_counted),
+            towards_lockout: before.map_or(0, |refusal| refusal.towards_lockout)
+                + u32::from(may_lock),
+            risky: of_same.map_or(0, |refusal| refusal.risky) + u32::from(is_risky),
+            when: system::now(),
+            proven: None,
+            error,
+        }
+    }
+
+    /// Returns the server's error, unless a pool that was opened at this time may send these credentials.
+    fn check(&self, opened: Instant, credentials: Fingerprint) -> Result<()> {
+        let is_newer = opened > self.when;
+        let has_paused = system::elapsed(self.when) >= self.pause();
+        let may_ask = (is_newer || has_paused) && !self.is_final(is_newer)
+            || has_paused && self.proven == Some(credentials);
+        match self.count == 0 || self.lets_try(credentials) || may_ask {
+            true => Ok(()),
+            false => Err(self.told()),
+        }
+    }
+
     /// Returns the time after which a call may try again.
     fn pause(&self) -> Duration {
         if self.risky > 0 {
@@ -375,6 +473,12 @@ impl Refusal {
     }
 }
 
+/// Reports whether an instance of Picodata has refused a password that it checks itself. A directory counts for all instances.
+pub(super) fn is_counted_by_instance(error: &Error) -> bool {
+    let text = error.message();
+    error.sqlstate().is_some() && text.contains(REFUSAL_OF_PICODATA) && !text.contains("LDAP: ")
+}
+
 /// Reports whether PostgreSQL has compared a password with its own record. Its text may be translated, but only its errors name a
 /// routine; a proxy may pass on the text alone.
 fn is_checked_by_postgres(error: &Error) -> bool {
@@ -399,183 +503,4 @@ fn lock_soon<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::error::Outcome;
-    use crate::net::deadline::Deadline;
-    use std::sync::atomic::AtomicU32;
-
-    fn same() -> Fingerprint {
-        Fingerprint::default()
-    }
-
-    fn refusal() -> Error {
-        Error::new(ErrorKind::Authentication, "wrong password")
-            .with_sqlstate("28P01")
-            .with_outcome(Outcome::NotSent)
-    }
-
-    /// Moves the last refusal this far into the past.
-    fn wait(admission: &Admission, time: Duration) {
-        if let Some(refusal) = &mut admission.state.lock().refused {
-            refusal.when -= time;
-        }
-    }
-
-    #[test]
-    fn several_pools_together_try_a_password_three_times() {
-        let admission = Admission::default();
-        let opened = Instant::now() - 3 * PAUSE;
-        admission.check(opened, same).unwrap();
-        let error = admission.refused(refusal(), same(), true);
-        assert_eq!(error.message(), "wrong password");
-        assert!(
-            admission.check(opened, same).is_err() && admission.check_any_refusal(|| None).is_err()
-        );
-        // A minute later, a call may try again, and nothing else.
-        wait(&admission, PAUSE);
-        admission.check(opened, same).unwrap();
-        assert!(admission.check_any_refusal(|| None).is_err());
-        let error = admission.refused(refusal(), same(), true);
-        for error in [error, admission.check(opened, same).unwrap_err()] {
-            for part in ["refused 2 times", "reset", "wrong password"] {
-                assert!(error.message().contains(part), "{error}");
-            }
-            assert_eq!(error.sqlstate(), Some("28P01"));
-        }
-        wait(&admission, PAUSE);
-        assert!(admission.check(opened, same).is_err());
-        // The password may have been corrected before a new pool is opened.
-        let newer = Instant::now();
-        admission.check(newer, same).unwrap();
-        admission.refused(refusal(), same(), true);
-        assert!(
-            admission.check(newer, same).is_err() && admission.check(Instant::now(), same).is_err()
-        );
-        admission.forget();
-        admission.check(opened, same).unwrap();
-        admission.refused(refusal(), same(), true);
-        admission.admitted();
-        admission.check_any_refusal(|| None).unwrap();
-    }
-
-    #[test]
-    fn a_refusal_that_cannot_lock_the_user_out_is_tried_again_after_a_growing_pause() {
-        let of_postgres = |text: &str, sqlstate: &str| {
-            let error = Error::new(ErrorKind::Authentication, text).with_sqlstate(sqlstate);
-            error.with_field(ErrorField::Routine, "auth_failed")
-        };
-        let of_picodata = Error::new(
-            ErrorKind::Authentication,
-            "authentication failed for user 'app'",
-        );
-        let growing = [5, 10, 20, 40, 60, 60];
-        for (error, was_checked, expected) in [
-            (
-                of_postgres("Passwort-Authentifizierung fehlgeschlagen", "28P01"),
-                true,
-                &growing[..],
-            ),
-            (
-                of_postgres("no pg_hba.conf entry", "28000"),
-                false,
-                &growing,
-            ),
-            (
-                of_postgres("LDAP authentication failed", "28000"),
-                true,
-                &[60],
-            ),
-            (of_picodata.with_sqlstate("28P01"), true, &[60]),
-        ] {
-            let admission = Admission::default();
-            let opened = Instant::now() - 3 * PAUSE;
-            let pause = |_| {
-                admission.refused(error.copy(), same(), was_checked);
-                (1..=24).map(|step| 5 * step).find(|_| {
-                    wait(&admission, FIRST_PAUSE);
-                    admission.check(opened, same).is_ok()
-                })
-            };
-            let pauses: Vec<_> = (0..6).map_while(pause).collect();
-            assert_eq!(pauses, expected, "{error}");
-        }
-    }
-
-    #[test]
-    fn one_of_many_concurrent_logins_is_refused() {
-        let admission = Admission::default();
-        let opened = Instant::now();
-        let call = Call::until(Deadline::after(Duration::from_secs(20)));
-        let sent = AtomicU32::new(0);
-        std::thread::scope(|scope| {
-            for _ in 0..16 {
-                scope.spawn(|| {
-                    let mut turn = admission.turn(opened, Attempt::ALONE);
-                    let login = turn.take(&call).and_then(|()| {
-                        sent.fetch_add(1, Ordering::Relaxed);
-                        std::thread::sleep(Duration::from_millis(20));
-                        Err::<(), _>(refusal())
-                    });
-                    assert_eq!(turn.end(login).unwrap_err().sqlstate(), Some("28P01"));
-                });
-            }
-        });
-        assert_eq!(sent.into_inner(), 1);
-        let error = admission.check(opened, same).unwrap_err();
-        assert_eq!(
-            error.message(),
-            "wrong password",
-            "the others count nothing"
-        );
-    }
-
-    #[test]
-    fn a_new_password_is_tried_at_once_unless_the_user_may_be_locked_out() {
-        for (text, expected) in [
-            ("password authentication failed for user \"app\"", 10),
-            ("authentication failed for user 'app'", 3),
-        ] {
-            let admission = Admission::default();
-            let opened = Instant::now();
-            let is_tried = |password: &u32| {
-                let credentials = Fingerprint::of(password);
-                let is_tried = admission.check(opened, || credentials).is_ok();
-                let error = Error::new(ErrorKind::Authentication, text).with_sqlstate("28P01");
-                admission.refused(error, credentials, true);
-                assert!(admission.check(opened, || credentials).is_err());
-                is_tried
-            };
-            assert_eq!((0..10).take_while(is_tried).count(), expected);
-        }
-    }
-
-    #[test]
-    fn errors_of_the_client_are_not_counted() {
-        let admission = Admission::default();
-        let opened = Instant::now();
-        for _ in 0..5 {
-            admission.refused(
-                Error::new(ErrorKind::Authentication, "none is configured"),
-                same(),
-                false,
-            );
-            admission.check(opened, same).unwrap();
-            // Only a call may try again.
-            assert!(admission.check_any_refusal(|| None).is_err());
-        }
-    }
-
-    #[test]
-    fn equal_credentials_share_their_login_state() {
-        let of = |password: &str| Admission::of(("user", password, "10.0.0.1:1"));
-        let first = of("a");
-        assert!(Arc::ptr_eq(&first, &of("a")) && !Arc::ptr_eq(&first, &of("b")));
-        first.refused(refusal(), same(), true);
-        drop(first);
-        of("c");
-        assert!(of("a").check_any_refusal(|| None).is_err());
-        // A child knows the refusal too, and has its own locks.
-        assert!(of("a").of_child().check_any_refusal(|| None).is_err());
-    }
-}
+mod tests;

@@ -31,7 +31,9 @@ use crate::pool::driver::{Attempt, Session};
 use crate::pool::lookout::Silence;
 use crate::postgres::cancellations::Cancellations;
 use crate::postgres::encryption::Encryption;
-use crate::postgres::login::admission::{Admission, Fingerprint, PasswordTurn};
+use crate::postgres::login::admission::{
+    Admission, Fingerprint, PasswordTurn, is_counted_by_instance,
+};
 use crate::postgres::login::connect::{connect, knock};
 use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
@@ -79,6 +81,19 @@ pub(crate) struct Destination<'a> {
     pub(crate) address: &'a str,
     /// Connects to one of the addresses that the host name resolves to; any of them if `None`.
     pub(crate) dialer: Option<&'a Dialer>,
+    /// How many instances of Picodata in a row may refuse the password, each only for itself.
+    pub(crate) own_refusals: u32,
+    /// Whether no call has asked for the session. It repeats no refused password then.
+    pub(crate) is_unasked: bool,
+}
+
+impl<'a> Destination<'a> {
+    pub(crate) fn unasked(address: &'a str) -> Self {
+        Destination {
+            is_unasked: true,
+            ..address.into()
+        }
+    }
 }
 
 impl Login {
@@ -193,14 +208,14 @@ impl Login {
     /// `meant`. If the user is refused there, only that address is not tried again, and only for that instance.
     pub(crate) fn connect_unproven(
         &self,
-        (address, meant): (&str, &str),
+        (place, meant): (Destination<'_>, &str),
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
         if self.check_ever_refused().is_err() {
-            return self.connect(address.into(), attempt, call);
+            return self.connect(place, attempt, call);
         }
-        let credentials = self.source.fingerprint();
+        let (address, credentials) = (place.address, self.source.fingerprint());
         let place = Fingerprint::of((credentials, address, meant));
         let admission = Admission::of(place);
         // With the three attempts at the pool's own hosts, a second one could lock the user out.
@@ -228,11 +243,15 @@ impl Login {
             (attempt.begins)();
         }
         let identity = self.source.identity(place.address, call)?;
-        admission.check(self.opened, || identity.fingerprint)?;
+        if place.is_unasked {
+            admission.check_unasked(identity.fingerprint)?;
+        }
+        admission.check_at(place.address, self.opened, identity.fingerprint)?;
         (attempt.begins)();
         let mut turn = admission
             .turn(self.opened, attempt)
-            .of(identity.fingerprint);
+            .of(identity.fingerprint)
+            .at(place.address, place.own_refusals);
         let began = system::now();
         let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
@@ -348,6 +367,11 @@ impl Login {
         self.admission.check_any_refusal(known)
     }
 
+    /// Reports whether a refusal of the user concerns only the instance of Picodata that has sent it.
+    pub(crate) fn may_try_others(&self, error: &Error) -> bool {
+        is_counted_by_instance(error) && self.check_ever_refused().is_ok()
+    }
+
     pub(crate) fn own_writes(&self) -> &OwnWrites {
         &self.options.own_writes
     }
@@ -381,6 +405,8 @@ impl<'a> From<&'a str> for Destination<'a> {
         Destination {
             address,
             dialer: None,
+            own_refusals: 0,
+            is_unasked: false,
         }
     }
 }

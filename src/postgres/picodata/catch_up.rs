@@ -6,6 +6,9 @@
 //!
 //! A write with an unknown outcome gets a barrier too, so that a reader finds it if raft has committed it. But queries need no
 //! leader, and its loss is a common cause of that outcome. So if that barrier fails, the pool waits for the write no longer.
+//!
+//! A restore from a backup takes the log back, and ends all sessions. So a session that stays below an index which is older than itself
+//! takes a barrier too. If it is still below after that, the index is lost, and the pool forgets it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,6 +102,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<bool> {
         let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
+        let mut doubt = patience.half();
         while !self.applied.includes(writes) {
             self.drain(call)?;
             let index = match writes.unplaced {
@@ -109,6 +113,17 @@ impl PostgresSession {
                 None => self.take_barrier(call)?,
                 Some(index) if index >= writes.index => {}
                 Some(_) if patience.has_passed() => return Ok(false),
+                Some(index) if index < self.applied.inherited && doubt.has_passed() => {
+                    doubt = Deadline::NONE;
+                    if let Err(error) = self.take_barrier(&call.at_most(patience)) {
+                        call.check()?;
+                        (self.options.logger)
+                            .debug(format_args!("reading the raft leader's index: {error}"));
+                        if self.channel.is_broken {
+                            return Ok(false);
+                        }
+                    }
+                }
                 Some(_) => backoff.pause(call)?,
             }
         }
@@ -123,6 +138,7 @@ impl PostgresSession {
         if let Some(index) = self.read_index(call)? {
             (self.options.own_writes).place(index, |writes| writes.number <= number);
             self.options.own_writes.end_doubts(number, Some(index));
+            self.options.own_writes.rewind(&self.applied);
         }
         Ok(())
     }

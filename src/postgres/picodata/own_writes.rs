@@ -92,9 +92,18 @@ pub(crate) struct Applied {
     pub(super) has_unplaced: bool,
     /// Whether the server tells no index.
     pub(super) is_old: bool,
+    /// The highest index that the pool had noted when the session was opened.
+    pub(super) inherited: u64,
 }
 
 impl Applied {
+    pub(crate) fn new(own: &OwnWrites) -> Self {
+        Applied {
+            inherited: own.seen_by(None).index,
+            ..Applied::default()
+        }
+    }
+
     pub(super) fn includes(&self, writes: Writes) -> bool {
         self.number >= writes.number
             || self.index >= writes.index
@@ -128,6 +137,19 @@ impl OwnWrites {
     /// Forgets the writes, whose indexes are those of another cluster's log.
     pub(crate) fn clear(&self) {
         self.tables.write().clear();
+    }
+
+    /// Takes back the indexes that the log has lost. `applied` is that of a session just after a barrier.
+    pub(super) fn rewind(&self, applied: &Applied) {
+        for (_, writes) in self.tables.write().iter_mut() {
+            if applied.index < writes.index && writes.index <= applied.inherited {
+                writes.index = applied.index;
+                if writes.number > applied.number {
+                    // The lost index has hidden that of a write after the barrier.
+                    writes.unplaced = Unplaced::Several;
+                }
+            }
+        }
     }
 
     /// Records a write of the session `writer`, which is 0 before its first one. `index` is that of its instance afterwards.

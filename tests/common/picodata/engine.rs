@@ -32,6 +32,8 @@ pub struct Facts {
     pub me: String,
     /// The index of raft's log that it has applied.
     pub applied: u64,
+    /// What ALTER SYSTEM has set.
+    pub opcode_max: Option<u64>,
     pub limbo_owner: u64,
     pub leader_id: u64,
     pub leader_uuid: Option<String>,

@@ -56,6 +56,8 @@ pub const ADMIN: &str = "admin";
 /// The user that may only log in, until it is granted more.
 pub const FEW: &str = "few";
 
+const FIRST_INDEX: u64 = 100;
+
 pub struct PicodataCluster {
     server: Server,
     ca_pem: Option<String>,
@@ -147,7 +149,7 @@ impl Builder {
                 wildcard: None,
                 virtuals: HashMap::new(),
                 quorum_lost_at: None,
-                raft_index: 100,
+                raft_index: FIRST_INDEX,
             }
         });
         let cluster = PicodataCluster { server, ca_pem };
@@ -244,6 +246,34 @@ impl PicodataCluster {
         let user = user.to_owned();
         self.server
             .call(move |world| world.users.get(&user).map_or(0, |user| user.failures))
+    }
+
+    /// Makes one instance refuse every password, or accept the right one again.
+    pub fn lock_out(&self, index: usize, on: bool) {
+        self.server
+            .call(move |world| world.nodes[index].locks_out = on);
+    }
+
+    /// Gives an instance a certificate for only this name.
+    pub fn certify(&self, index: usize, name: &str) {
+        let address: std::net::SocketAddr = self.address(index).parse().unwrap();
+        let names = vec![name.to_owned()];
+        self.server
+            .call(move |world| world.tls.as_mut().unwrap().issue(address.ip(), names));
+    }
+
+    /// Takes raft's log back to its start and ends all sessions, as a restore from a backup does. The rows stay.
+    pub fn restore(&self) {
+        self.server.call(|world| {
+            world.raft_index = FIRST_INDEX;
+            world.nodes.iter_mut().for_each(|node| node.generation += 1);
+        });
+    }
+
+    /// Sets the `sql_vdbe_opcode_max` that EXPLAIN shows, as ALTER SYSTEM does.
+    pub fn set_opcode_max(&self, most: u64) {
+        self.server
+            .call(move |world| world.engine.facts().opcode_max = Some(most));
     }
 
     pub fn is_blocked(&self, user: &str) -> bool {

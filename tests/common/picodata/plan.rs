@@ -329,6 +329,12 @@ fn action(engine: &Engine, sql: &str, words: &mut Vec<Token>) -> Result<Action, 
         ("deallocate", "all") => Action::Deallocate(None),
         ("deallocate", _) => Action::Deallocate(Some(name_at(1, words)?)),
         ("select" | "with" | "values" | "(", _) => Action::Query(translate(sql, words)?),
+        ("explain", "(") if sql.starts_with("EXPLAIN (CONTEXT)") => {
+            let most = engine.facts().opcode_max.unwrap_or(45_000);
+            Action::Query(format!(
+                "SELECT 'sql_vdbe_opcode_max = {most}' AS \"EXPLAIN\""
+            ))
+        }
         ("explain", _) => Action::Query("SELECT 'projection' AS \"EXPLAIN\"".to_owned()),
         ("insert", "into") => {
             let conflict = take_conflict(words);

@@ -313,6 +313,10 @@ impl Session {
             .users
             .get(&self.user)
             .map(|user| user.password.clone());
+        if world.nodes[self.node].locks_out {
+            let text = format!("authentication failed for user '{}'", self.user);
+            return Err(PgError::new("28P01", text));
+        }
         let broken = || PgError::new("58030", "IO error: unexpected message");
         match &self.phase {
             Phase::Md5(salt) => {

@@ -33,21 +33,25 @@ impl Certificates {
     /// Returns a configuration for TLS 1.2 and 1.3, with a certificate
     /// for the address and for `localhost`.
     pub fn config(&mut self, address: IpAddr) -> Arc<ServerConfig> {
-        let issue = || {
-            let names = [address.to_string(), "localhost".to_owned()];
-            let key = KeyPair::generate().unwrap();
-            let certificate = CertificateParams::new(names).unwrap();
-            let certificate = certificate.signed_by(&key, &self.issuer).unwrap();
-            let config = ServerConfig::builder_with_provider(ring::default_provider().into())
-                .with_protocol_versions(rustls::ALL_VERSIONS)
-                .unwrap()
-                .with_no_client_auth()
-                .with_single_cert(
-                    vec![CertificateDer::from(certificate)],
-                    PrivateKeyDer::try_from(key.serialize_der()).unwrap(),
-                );
-            Arc::new(config.unwrap())
-        };
-        Arc::clone(self.configs.entry(address).or_insert_with(issue))
+        if !self.configs.contains_key(&address) {
+            self.issue(address, vec![address.to_string(), "localhost".to_owned()]);
+        }
+        Arc::clone(&self.configs[&address])
+    }
+
+    /// Gives an address a new certificate, for these names.
+    pub fn issue(&mut self, address: IpAddr, names: Vec<String>) {
+        let key = KeyPair::generate().unwrap();
+        let certificate = CertificateParams::new(names).unwrap();
+        let certificate = certificate.signed_by(&key, &self.issuer).unwrap();
+        let config = ServerConfig::builder_with_provider(ring::default_provider().into())
+            .with_protocol_versions(rustls::ALL_VERSIONS)
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(
+                vec![CertificateDer::from(certificate)],
+                PrivateKeyDer::try_from(key.serialize_der()).unwrap(),
+            );
+        self.configs.insert(address, Arc::new(config.unwrap()));
     }
 }

@@ -72,6 +72,8 @@ pub struct Node {
     /// A counter that increases whenever all connections must be dropped.
     pub generation: u64,
     pub counters: Counters,
+    /// Whether the instance refuses every password, as after too many wrong ones.
+    pub locks_out: bool,
     pub lag: Option<super::lag::Lag>,
     pub cut_off: Option<super::partition::CutOff>,
     /// The faults to inject: the text that a statement must contain, the fault, and how many more times.

@@ -1,0 +1,71 @@
+//! The reads of a pool whose writers wait for the lock.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use quorate::{ErrorKind, Outcome, Pool, Result, TransactionMode};
+
+use crate::common::database::TestDatabase;
+use crate::common::wait_for;
+
+const INSERT: &str = "INSERT INTO t VALUES (1)";
+const WRITERS: usize = 40;
+
+const WRITES: [fn(&Pool) -> Result<()>; 5] = [
+    |pool| pool.exec(INSERT, ()).map(drop),
+    |pool| pool.query_row::<i64>(format!("{INSERT} RETURNING n"), ()).map(drop),
+    |pool| pool.exec(format!("BEGIN IMMEDIATE; {INSERT}; COMMIT"), ()).map(drop),
+    |pool| pool.acquire()?.exec(INSERT, ()).map(drop),
+    |pool| {
+        let mut transaction = pool.begin(TransactionMode::Immediate)?;
+        transaction.exec(INSERT, ())?;
+        transaction.commit()
+    },
+];
+
+#[test]
+fn reads_go_on_however_many_writers_wait() {
+    let db = TestDatabase::new("busy_timeout=25s&pool_max_conns=6");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    let pool: &Pool = &db;
+    pool.exec("CREATE TABLE t (n)", ()).unwrap();
+    let count = || pool.query_row::<usize>("SELECT count(*) FROM t", ()).unwrap();
+    for (round, write) in WRITES.into_iter().enumerate() {
+        let (owner, begun) = (pool.begin(TransactionMode::Immediate).unwrap(), AtomicUsize::new(0));
+        thread::scope(|scope| {
+            for _ in 0..WRITERS {
+                scope.spawn(|| {
+                    begun.fetch_add(1, Ordering::SeqCst);
+                    write(pool).unwrap();
+                });
+            }
+            wait_for("the writers", Duration::from_secs(20), || (begun.load(Ordering::SeqCst) == WRITERS).then_some(()));
+            (0..50).for_each(|_| assert_eq!(count(), round * WRITERS));
+            owner.commit().unwrap();
+        });
+    }
+    assert_eq!(count(), WRITES.len() * WRITERS);
+    assert!(pool.stats().connects <= 6 && pool.stats().grouped_writes > 0);
+}
+
+#[test]
+fn a_writer_that_has_waited_in_the_pool_is_refused_by_the_node() {
+    let db = TestDatabase::new("busy_timeout=600ms&pool_max_conns=4");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    let pool: &Pool = &db;
+    pool.exec("CREATE TABLE t (n)", ()).unwrap();
+    let _owner = pool.begin(TransactionMode::Immediate).unwrap();
+    thread::scope(|scope| {
+        for write in WRITES.repeat(2) {
+            scope.spawn(move || {
+                let error = write(pool).unwrap_err();
+                assert_eq!((error.kind(), error.outcome()), (ErrorKind::Busy, Outcome::Rejected), "{error}");
+            });
+        }
+    });
+}

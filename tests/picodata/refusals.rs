@@ -1,0 +1,133 @@
+//! A password or a certificate that fails at one instance, or for a moment.
+
+use std::sync::{Arc, Mutex};
+
+use crate::common::picodata::{Method, PASSWORD, PicodataCluster, USER};
+use crate::common::proxy::Proxy;
+use crate::helpers::{comes_to_use, newest, open, read_again, url, used};
+use quorate::{Config, ErrorKind, Pool};
+
+/// Each call opens a connection.
+const ANEW: &str = "pool_max_conn_lifetime=1ms&pool_max_conn_lifetime_jitter=0";
+
+fn verifying(cluster: &PicodataCluster, hosts: &str) -> (Pool, tempfile::NamedTempFile) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, cluster.ca_pem()).unwrap();
+    let options = format!(
+        "{ANEW}&sslmode=verify-full&sslrootcert={}",
+        file.path().display()
+    );
+    (open(&url(USER, hosts, &options)).0, file)
+}
+
+#[test]
+fn a_lockout_counts_for_its_instance() {
+    for (locked, others) in [(&[0][..], &[1, 2][..]), (&[2], &[0, 1]), (&[1, 2], &[0])] {
+        for topology in ["on", "off"] {
+            let cluster = newest(3).start();
+            let url = url(
+                USER,
+                &cluster.addresses().join(","),
+                &format!("{ANEW}&topology={topology}"),
+            );
+            let (pool, _) = open(&url);
+            comes_to_use(&cluster, &pool, &[0, 1, 2]);
+            locked
+                .iter()
+                .for_each(|index| cluster.lock_out(*index, true));
+            comes_to_use(&cluster, &pool, others);
+            comes_to_use(&cluster, &open(&url).0, others);
+            for index in locked {
+                assert!((1..=2).contains(&cluster.counters(*index).auth_failures));
+                cluster.lock_out(*index, false);
+            }
+            pool.reset();
+            comes_to_use(&cluster, &pool, &[0, 1, 2]);
+        }
+    }
+}
+
+#[test]
+fn a_changed_password_is_not_tried_at_every_instance() {
+    let cluster = newest(8).start();
+    let (pool, _) = open(&url(USER, &cluster.address(0), ""));
+    comes_to_use(&cluster, &pool, &Vec::from_iter(0..8));
+    cluster.put_user(USER, "another", Method::Md5);
+    let mut held = Vec::new();
+    for _ in 0..40 {
+        match pool.acquire() {
+            Ok(connection) => held.push(connection),
+            Err(error) => assert_eq!(error.kind(), ErrorKind::Authentication, "{error}"),
+        }
+    }
+    read_again(&pool, 5);
+    assert_eq!(cluster.auth_failures(USER), 3);
+    assert!((0..8).all(|index| cluster.counters(index).auth_failures <= 1));
+    drop(held);
+    assert_eq!(used(&cluster, &pool).len(), 8);
+}
+
+#[test]
+fn a_pool_follows_its_cluster_after_a_refused_login() {
+    for loses_source in [false, true] {
+        let cluster = newest(2).replication_factor(2).start();
+        let secret = Arc::new(Mutex::new(PASSWORD));
+        let mut config = Config::parse(&url(USER, &cluster.address(0), "role=master")).unwrap();
+        let current = Arc::clone(&secret);
+        config.set_credentials(move |credentials| {
+            credentials.set_password(*current.lock().unwrap());
+            Ok(())
+        });
+        let pool = Pool::with_config(config).unwrap();
+        let held = pool.acquire().unwrap();
+        cluster.put_user(USER, "another", Method::Md5);
+        assert_eq!(
+            pool.exec("SELECT 1", ()).unwrap_err().kind(),
+            ErrorKind::Authentication
+        );
+        drop(held);
+        if loses_source {
+            cluster.disconnect(0);
+        }
+        read_again(&pool, 5);
+        assert_eq!(cluster.auth_failures(USER), 1);
+        *secret.lock().unwrap() = "another";
+        cluster.change_master(0, 1);
+        read_again(&pool, 3);
+        assert_eq!(used(&cluster, &pool), [1].into());
+    }
+}
+
+#[test]
+fn a_bad_certificate_counts_for_its_instance_until_it_is_replaced() {
+    let cluster = newest(2).tls().start();
+    let hosts = cluster.addresses().join(",");
+    let (pool, _file) = verifying(&cluster, &hosts);
+    comes_to_use(&cluster, &pool, &[0, 1]);
+    cluster.certify(0, "another.invalid");
+    comes_to_use(&cluster, &pool, &[1]);
+    comes_to_use(&cluster, &verifying(&cluster, &hosts).0, &[1]);
+    cluster.certify(1, "another.invalid");
+    read_again(&pool, 2);
+    assert_eq!(
+        pool.exec("SELECT 1", ()).unwrap_err().kind(),
+        ErrorKind::Tls
+    );
+    for index in [0, 1] {
+        cluster.certify(index, cluster.address(index).split(':').next().unwrap());
+    }
+    comes_to_use(&cluster, &pool, &[0, 1]);
+}
+
+#[test]
+fn a_certificate_may_be_only_for_localhost() {
+    let cluster = newest(1).tls().start();
+    let port = Proxy::start(&cluster.address(0));
+    cluster.advertise(0, port.address());
+    cluster.certify(0, "localhost");
+    let (pool, _file) = verifying(&cluster, &port.address().replace("127.0.0.1", "localhost"));
+    for _ in 0..3 {
+        assert_eq!(used(&cluster, &pool), [0].into());
+        read_again(&pool, 3);
+    }
+}
