@@ -22,7 +22,7 @@ use crate::pool::timer::{Alarm, Timer};
 use crate::thread;
 
 /// The silence after which the backend is asked.
-const PATIENCE: Duration = Duration::from_millis(250);
+pub(crate) const PATIENCE: Duration = Duration::from_millis(250);
 /// The time between two looks while calls wait.
 const PERIOD: Duration = Duration::from_millis(125);
 

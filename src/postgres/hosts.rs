@@ -23,7 +23,7 @@ use crate::net::socket::Idle;
 use crate::net::traffic::Remote;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{CONNECT_TIME, PAUSE, is_silence};
+use crate::postgres::liveness::{CONNECT_TIME, Pulse};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -156,8 +156,10 @@ impl Hosts {
             .map_or((false, Duration::ZERO), |one| {
                 (one.is_standby, one.login_time)
             });
-        let limited =
-            || silence.within((CONNECT_TIME + login.allowance(false)).max(2 * login_time));
+        let time = CONNECT_TIME
+            .saturating_add(login.allowance(false))
+            .max(2 * login_time);
+        let (limited, mut pulse) = (|| silence.within(time), Pulse::new(is_standby, time));
         let attrs = match self.attrs {
             TargetSessionAttrs::PreferStandby => TargetSessionAttrs::Any,
             attrs => attrs,
@@ -192,13 +194,12 @@ impl Hosts {
                 });
             checked.is_ok()
         };
-        while silence.lasts(PAUSE) {
-            let is_only = self.hosts.len() == 1 && others_at(server).is_empty();
-            if is_only
-                || !login
-                    .knock(silence, &limited())
-                    .is_err_and(|error| is_silence(&error))
-            {
+        while silence.lasts(pulse.pause()) {
+            if self.hosts.len() == 1 && others_at(server).is_empty() {
+                pulse.skip();
+                continue;
+            }
+            if pulse.beats(login, silence) {
                 continue;
             }
             let mut hosts = self.in_order();

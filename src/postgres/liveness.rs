@@ -5,11 +5,65 @@ use std::io;
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind};
+use crate::pool::lookout::{PATIENCE, Silence};
+use crate::postgres::login::Login;
 
 /// The time between two questions.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 /// How long a new connection may take. Linux sends a lost SYN again after a second.
 pub(crate) const CONNECT_TIME: Duration = Duration::from_secs(2);
+
+/// The questions to one PostgreSQL server, for as long as calls wait for it.
+///
+/// That another host has become a primary speaks against a silent primary. Nothing but its silence speaks against a standby, so that
+/// gets more time: it is asked in place of the first pause, and once it has answered, it may take as long as any login.
+pub(super) struct Pulse {
+    is_standby: bool,
+    time: Duration,
+    /// The result of the last question.
+    is_alive: Option<bool>,
+}
+
+impl Pulse {
+    /// `time` is the least that a question gets.
+    pub(super) fn new(is_standby: bool, time: Duration) -> Self {
+        Pulse {
+            is_standby,
+            time,
+            is_alive: None,
+        }
+    }
+
+    /// Returns the time until the next question.
+    pub(super) fn pause(&self) -> Duration {
+        match self.is_standby && self.is_alive.is_none() {
+            true => Duration::ZERO,
+            false => PAUSE,
+        }
+    }
+
+    /// Records that no question was needed.
+    pub(super) fn skip(&mut self) {
+        self.is_alive = Some(true);
+    }
+
+    /// Returns false if the server was asked, and has given no sign of life.
+    pub(super) fn beats(&mut self, login: &Login, silence: &Silence<'_>) -> bool {
+        let [dialling, answering] = match self.is_alive {
+            None if self.is_standby => [self.time.saturating_add(PAUSE + PATIENCE); 2],
+            Some(true) if self.is_standby => [self.time, self.time.max(login.allowance(true))],
+            _ => [self.time; 2],
+        }
+        .map(|time| silence.within(time));
+        let socket = login.dial(silence, &dialling);
+        let is_alive = match socket.and_then(|socket| login.knock(socket, silence, &answering)) {
+            // A proxy that turns to closing new connections drains its server. A lost one would have left a question unanswered first.
+            Ok(has_answered) => has_answered || self.is_alive == Some(true),
+            Err(error) => !is_silence(&error),
+        };
+        *self.is_alive.insert(is_alive)
+    }
+}
 
 /// Reports whether an attempt to connect was made, and got no word from the server's machine. A closed port is one: a server that
 /// drains its connections still serves them.

@@ -23,6 +23,7 @@ use crate::net::tls::is_own_limit;
 use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::Channel;
 use crate::postgres::encryption::Encryption;
+use crate::postgres::liveness::is_silence;
 use crate::postgres::login::admission::PasswordTurn;
 use crate::postgres::login::startup::{Key, StartUp, ended};
 use crate::postgres::options::ConnectOptions;
@@ -311,11 +312,16 @@ fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
 /// Has a server say anything, without a session: no login, no lock and no limit of connections stands in the way.
 ///
 /// It is asked for GSSAPI encryption, since it logs no error if the client leaves after that answer, as it does after the one for TLS.
-pub(super) fn knock(address: &str, options: &ConnectOptions, call: &Call<'_>) -> Result<()> {
-    let mut socket = options.dialer.dial(address, call)?;
+/// Returns false if the other side closes the connection without a word. `socket` is a new one to `address`.
+pub(super) fn knock(
+    mut socket: Socket,
+    address: &str,
+    options: &ConnectOptions,
+    call: &Call<'_>,
+) -> Result<bool> {
     let request = [8, GSSENC_REQUEST].map(u32::to_be_bytes).concat();
     match write(&mut socket, &request, call).and_then(|()| read(&mut socket, &mut [0], call)) {
-        Ok(1..) => return Ok(()),
+        Ok(1..) => return Ok(true),
         Err(error) if error.kind() != ErrorKind::Disconnected => return Err(error),
         _ => {}
     }
@@ -324,7 +330,10 @@ pub(super) fn knock(address: &str, options: &ConnectOptions, call: &Call<'_>) ->
         Encryption::Never => request_tls(&mut options.dialer.dial(address, call)?, call).map(drop),
         encryption => dial(address, options, &encryption, call).map(drop),
     };
-    asked.map_err(|refused| refused.error)
+    match asked.map_err(|refused| refused.error) {
+        Err(error) if error.kind() == ErrorKind::Connect && is_silence(&error) => Ok(false),
+        asked => asked.map(|()| true),
+    }
 }
 
 /// Asks the server to cancel the statement of the session with `key`. Does not wait for it.

@@ -185,13 +185,18 @@ impl Login {
         (self.options.dialer.to(silence.remote().machine)).dial(silence.server, call)
     }
 
-    /// Asks the server on that machine for a sign of life.
-    pub(crate) fn knock(&self, silence: &Silence<'_>, call: &Call<'_>) -> Result<()> {
+    /// Asks the server on that machine for a sign of life, over such a connection.
+    pub(crate) fn knock(
+        &self,
+        socket: Socket,
+        silence: &Silence<'_>,
+        call: &Call<'_>,
+    ) -> Result<bool> {
         let options = ConnectOptions {
             dialer: self.options.dialer.to(silence.remote().machine),
             ..self.options.clone()
         };
-        knock(silence.server, &options, call)
+        knock(socket, silence.server, &options, call)
     }
 
     /// Opens a session, unless the server has refused the user before.
