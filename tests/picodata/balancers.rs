@@ -50,7 +50,10 @@ fn instances_with_one_address_take_all_rows() {
         read_again(&pool, 1);
     }
     assert_eq!(
-        pool.exec_many(INSERT, (30..130).map(|id| [id])).unwrap(),
+        pool.acquire()
+            .unwrap()
+            .exec_many(INSERT, (30..130).map(|id| [id]))
+            .unwrap(),
         100
     );
     assert_eq!(

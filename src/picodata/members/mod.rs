@@ -276,7 +276,8 @@ impl Members {
         let visit = self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
         match &visit {
             Err(error) if error.refuses_session() => {
-                let refusal = (Deadline::after(REFUSAL_PAUSE), error.copy());
+                let pause = REFUSAL_PAUSE * u32::from(has_others);
+                let refusal = (Deadline::after(pause), error.copy());
                 let before = self
                     .state
                     .lock()

@@ -150,6 +150,13 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
             columns: vec![("EXPLAIN".to_owned(), Type::Text)],
             ..statement(engine, sql, words[4..].to_vec(), &mut types)?
         }
+    } else if is_new && begins(&["explain", "(", "context", ")"]) {
+        let most = engine.facts().opcode_max.unwrap_or(45_000);
+        Plan {
+            action: Action::Query(format!("SELECT 'sql_vdbe_opcode_max = {most}'")),
+            columns: vec![("EXPLAIN".to_owned(), Type::Text)],
+            ..statement(engine, sql, words[4..].to_vec(), &mut types)?
+        }
     } else if let Some(token) = words
         .iter()
         .find(|token| token.is(";") || token.is("[") && !is_new)
@@ -329,12 +336,6 @@ fn action(engine: &Engine, sql: &str, words: &mut Vec<Token>) -> Result<Action, 
         ("deallocate", "all") => Action::Deallocate(None),
         ("deallocate", _) => Action::Deallocate(Some(name_at(1, words)?)),
         ("select" | "with" | "values" | "(", _) => Action::Query(translate(sql, words)?),
-        ("explain", "(") if sql.starts_with("EXPLAIN (CONTEXT)") => {
-            let most = engine.facts().opcode_max.unwrap_or(45_000);
-            Action::Query(format!(
-                "SELECT 'sql_vdbe_opcode_max = {most}' AS \"EXPLAIN\""
-            ))
-        }
         ("explain", _) => Action::Query("SELECT 'projection' AS \"EXPLAIN\"".to_owned()),
         ("insert", "into") => {
             let conflict = take_conflict(words);
