@@ -16,7 +16,7 @@ pub(crate) const CONNECT_TIME: Duration = Duration::from_secs(2);
 /// The questions to one PostgreSQL server, for as long as calls wait for it.
 ///
 /// That another host has become a primary speaks against a silent primary. Nothing but its silence speaks against a standby, so that
-/// gets more time: it is asked in place of the first pause, and once it has answered, it may take as long as any login.
+/// gets more time to answer, and to make up for it is asked without a first pause.
 pub(super) struct Pulse {
     is_standby: bool,
     time: Duration,
@@ -49,12 +49,12 @@ impl Pulse {
 
     /// Returns false if the server was asked, and has given no sign of life.
     pub(super) fn beats(&mut self, login: &Login, silence: &Silence<'_>) -> bool {
-        let [dialling, answering] = match self.is_alive {
-            None if self.is_standby => [self.time.saturating_add(PAUSE + PATIENCE); 2],
-            Some(true) if self.is_standby => [self.time, self.time.max(login.allowance(true))],
-            _ => [self.time; 2],
-        }
-        .map(|time| silence.within(time));
+        let dialling = self.time.saturating_add(PAUSE - self.pause());
+        let more = (PAUSE + PATIENCE) * u32::from(self.is_standby);
+        let (dialling, answering) = (
+            silence.within(dialling),
+            silence.within(self.time.saturating_add(more)),
+        );
         let socket = login.dial(silence, &dialling);
         let is_alive = match socket.and_then(|socket| login.knock(socket, silence, &answering)) {
             // A proxy that turns to closing new connections drains its server. A lost one would have left a question unanswered first.
