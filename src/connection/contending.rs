@@ -1,10 +1,12 @@
 //! A write that waits for dqlite's lock returns the pool's last connection meanwhile (`pool/contenders`).
 //!
-//! Only the first statement after a checkout does that: nothing tells its session from any other one yet.
+//! Only the first statement after a checkout does that: nothing tells its session from any other one yet. A deferred transaction
+//! that has seen nothing begins again on the next session.
 
 use std::time::Duration;
 
 use crate::connection::recovery::RecoveringSession;
+use crate::connection::transaction_state::Begun;
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -13,20 +15,27 @@ use crate::pool::driver::Session;
 use crate::pool::node_pool::Lease;
 use crate::pool::writers::time_to_wait;
 use crate::sql::Text;
+use crate::value::params::ParamsRef;
 
 /// The wait of one statement.
 pub(super) struct Contending {
     pub(super) contender: Contender,
     may_leave: bool,
+    in_transaction: bool,
     /// The end of its `busy_timeout`, once it has waited elsewhere than in its final place.
     end: Deadline,
 }
 
 impl Contending {
     /// Reports whether a statement that the node has refused for the lock has only had its glance, and has left nothing behind.
-    pub(super) fn repeats(&self, lease: &Lease) -> bool {
-        let is_clean = |one: &dyn Session| !one.in_transaction() && !one.has_session_state();
-        self.contender.is_glancing() && lease.peek().is_some_and(is_clean)
+    pub(super) fn repeats(&self, lease: &mut Lease) -> bool {
+        let is_unchanged = match self.in_transaction {
+            true => lease.has_blank_transaction(),
+            false => !lease.in_transaction(),
+        };
+        self.contender.is_glancing()
+            && is_unchanged
+            && !lease.peek().is_some_and(Session::has_session_state)
     }
 
     /// Returns when the next attempt stops waiting at the node, if that is before its `busy_timeout` would end.
@@ -55,12 +64,15 @@ impl RecoveringSession {
             *contending = None;
             return Ok(());
         };
+        let (facts, in_transaction) =
+            (self.pool.backend.texts().facts(sql), lease.in_transaction());
         let own = contending.get_or_insert_with(|| Contending {
             contender: lease.contenders().enter(),
             may_leave: is_first
                 && timeout > GLANCE
-                && !lease.in_transaction()
-                && !self.pool.backend.texts().facts(sql).marks,
+                && !facts.marks
+                && (!in_transaction || !facts.has_several()),
+            in_transaction,
             end: Deadline::NONE,
         });
         // The last attempt is the node's to refuse, so that the error is the same wherever the statement has waited.
@@ -71,6 +83,13 @@ impl RecoveringSession {
                 own.end = own.end.min(Deadline::after(timeout));
             }
             return Ok(());
+        }
+        if in_transaction {
+            // If this fails, the pool closes the session, which has the same effect.
+            let _ = lease
+                .session()?
+                .exec(&Text::rollback(), ParamsRef::Positional(&[]), call);
+            self.begun = Begun::Next;
         }
         self.lease = None;
         // One that has not been to the node yet would have waited for a connection.

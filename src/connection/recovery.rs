@@ -73,8 +73,8 @@ pub(super) struct RecoveringSession {
     pub(super) is_replaced: bool,
     /// Whether the statement of the next call was sent already, or a part of it.
     pub(super) is_submitted: bool,
-    /// Whether no call was made since the checkout.
-    is_unused: bool,
+    /// Whether no call was made since the checkout, but for one that has begun a transaction.
+    pub(super) is_unused: bool,
     /// When the last attempt was sent.
     pub(super) sent: Moment,
     /// The result of a statement that a group or a round has run. There is no session then, and it lasts until there is one.

@@ -53,6 +53,7 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
         TransactionMode::Deferred => Facts::BEGIN,
         _ => Facts::BEGIN_LOCKED,
     };
+    let was_unused = connection.session.is_unused;
     if let Err(error) = connection.exec_text(&Text::known(mode.statement(), facts), ()) {
         // It may have run before the call ended. The caller's next statement must not become a part of it.
         if connection.session.transaction.lost().is_none() {
@@ -61,6 +62,7 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
         return Err(error.into_rolled_back());
     }
     connection.session.note_begun();
+    connection.session.is_unused = was_unused && mode == TransactionMode::Deferred;
     Ok(())
 }
 

@@ -52,6 +52,11 @@ pub(crate) struct Contender {
 }
 
 impl Contenders {
+    /// Returns the number of those that have stepped aside.
+    pub(super) fn waiting(&self) -> u32 {
+        u32::try_from(self.0.lock().aside.len()).unwrap_or(u32::MAX)
+    }
+
     pub(crate) fn enter(self: &Arc<Self>) -> Contender {
         let mut state = self.0.lock();
         state.arrivals += 1;

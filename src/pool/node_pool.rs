@@ -342,6 +342,11 @@ impl NodePool {
         Some(Lease::new(Arc::clone(self), slot))
     }
 
+    /// Returns the number of calls that wait without a connection.
+    pub(super) fn waiting(&self) -> u32 {
+        self.queue.waiting() + self.shared.len() + self.contenders.waiting()
+    }
+
     /// Waits for a permit.
     pub(super) fn wait(&self, call: &Call<'_>) -> Result<Permit<'_>, Unavailable> {
         let start = system::now();

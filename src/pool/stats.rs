@@ -210,8 +210,7 @@ impl PoolInner {
                 connections,
                 idle,
                 in_use: queue.map_or(0, Queue::in_use),
-                waiting: (active.get(&address))
-                    .map_or(0, |one| one.queue.waiting() + one.shared.len()),
+                waiting: (active.get(&address)).map_or(0, |one| one.waiting()),
                 left_out: self.cluster.is_left_out(&address),
                 latency: self.cluster.latency(&address),
                 address,
@@ -242,7 +241,7 @@ impl PoolInner {
             stats.connections += connections;
             stats.idle += idle;
             stats.in_use += endpoint.queue.in_use();
-            stats.waiting += endpoint.queue.waiting() + endpoint.shared.len();
+            stats.waiting += endpoint.waiting();
         }
         stats
     }

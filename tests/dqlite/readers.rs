@@ -12,10 +12,22 @@ use crate::common::wait_for;
 const INSERT: &str = "INSERT INTO t VALUES (1)";
 const WRITERS: usize = 40;
 
-const WRITES: [fn(&Pool) -> Result<()>; 5] = [
+const WRITES: [fn(&Pool) -> Result<()>; 6] = [
+    |pool| {
+        let mut transaction = pool.begin(TransactionMode::Deferred)?;
+        transaction.exec(INSERT, ())?;
+        transaction.rollback()?;
+        pool.exec(INSERT, ()).map(drop)
+    },
     |pool| pool.exec(INSERT, ()).map(drop),
-    |pool| pool.query_row::<i64>(format!("{INSERT} RETURNING n"), ()).map(drop),
-    |pool| pool.exec(format!("BEGIN IMMEDIATE; {INSERT}; COMMIT"), ()).map(drop),
+    |pool| {
+        pool.query_row::<i64>(format!("{INSERT} RETURNING n"), ())
+            .map(drop)
+    },
+    |pool| {
+        pool.exec(format!("BEGIN IMMEDIATE; {INSERT}; COMMIT"), ())
+            .map(drop)
+    },
     |pool| pool.acquire()?.exec(INSERT, ()).map(drop),
     |pool| {
         let mut transaction = pool.begin(TransactionMode::Immediate)?;
@@ -32,9 +44,15 @@ fn reads_go_on_however_many_writers_wait() {
     }
     let pool: &Pool = &db;
     pool.exec("CREATE TABLE t (n)", ()).unwrap();
-    let count = || pool.query_row::<usize>("SELECT count(*) FROM t", ()).unwrap();
+    let count = || {
+        pool.query_row::<usize>("SELECT count(*) FROM t", ())
+            .unwrap()
+    };
     for (round, write) in WRITES.into_iter().enumerate() {
-        let (owner, begun) = (pool.begin(TransactionMode::Immediate).unwrap(), AtomicUsize::new(0));
+        let (owner, begun) = (
+            pool.begin(TransactionMode::Immediate).unwrap(),
+            AtomicUsize::new(0),
+        );
         thread::scope(|scope| {
             for _ in 0..WRITERS {
                 scope.spawn(|| {
@@ -42,7 +60,9 @@ fn reads_go_on_however_many_writers_wait() {
                     write(pool).unwrap();
                 });
             }
-            wait_for("the writers", Duration::from_secs(20), || (begun.load(Ordering::SeqCst) == WRITERS).then_some(()));
+            wait_for("the writers", Duration::from_secs(20), || {
+                (begun.load(Ordering::SeqCst) == WRITERS).then_some(())
+            });
             (0..50).for_each(|_| assert_eq!(count(), round * WRITERS));
             owner.commit().unwrap();
         });
@@ -64,8 +84,31 @@ fn a_writer_that_has_waited_in_the_pool_is_refused_by_the_node() {
         for write in WRITES.repeat(2) {
             scope.spawn(move || {
                 let error = write(pool).unwrap_err();
-                assert_eq!((error.kind(), error.outcome()), (ErrorKind::Busy, Outcome::Rejected), "{error}");
+                assert_eq!(
+                    (error.kind(), error.outcome()),
+                    (ErrorKind::Busy, Outcome::Rejected),
+                    "{error}"
+                );
             });
         }
+    });
+}
+
+#[test]
+fn a_later_statement_of_a_script_has_its_whole_wait() {
+    let db = TestDatabase::new("busy_timeout=25s&pool_max_conns=3");
+    let pool: &Pool = &db;
+    pool.exec("CREATE TABLE t (n)", ()).unwrap();
+    let owner = pool.begin(TransactionMode::Immediate).unwrap();
+    thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                pool.exec("SAVEPOINT s; RELEASE s; INSERT INTO t VALUES (?)", [1])
+                    .unwrap()
+            });
+        }
+        // The work of a program, during which it holds the lock.
+        thread::sleep(Duration::from_secs(1));
+        owner.commit().unwrap();
     });
 }

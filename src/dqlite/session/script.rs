@@ -245,6 +245,10 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
+        if index > 0 {
+            // That was for the first part. This one cannot be repeated, so it has the whole `busy_timeout`.
+            self.end_of_waits = Deadline::NONE;
+        }
         let mut backoff = Backoff::new(LOCK_PAUSE.0, LOCK_PAUSE.1);
         let waiting = call.at_most(Deadline::after(self.setup.busy_timeout()));
         loop {
