@@ -112,4 +112,5 @@ include scripts/make/simulation.mk
 include scripts/make/mutants.mk
 include tests/conformance/conformance.mk
 include tests/picodata/picodata.mk
+include tests/harmless/harmless.mk
 include tests/manual/manual.mk

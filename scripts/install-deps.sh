@@ -77,6 +77,11 @@ need_pgbouncer() {
     has pgbouncer || need "the pooler PgBouncer (pgbouncer)" pgbouncer
 }
 
+need_haproxy() {
+    has haproxy || need "the load balancer HAProxy" haproxy
+    has openssl || need openssl openssl
+}
+
 need_test_servers() {
     # Unpacks the stored data of a release.
     has xz || need xz xz-utils
@@ -457,6 +462,13 @@ faults)
     need_test_servers
     need_networks
     ;;
+harmless)
+    need_go
+    need_postgres
+    need_pgbouncer
+    need_networks
+    need_haproxy
+    ;;
 archive)
     need_networks
     need_disks
@@ -498,13 +510,14 @@ ci | all)
     need_libdqlite
     need_c_programs
     need_test_servers
+    need_haproxy
     need_libpq
     need_packages
     need_component fmt rustfmt
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|harmless|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
     exit 2
     ;;
 esac
@@ -519,7 +532,7 @@ after_packages() {
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
     python) make_python_environment python-venv requirements.txt ;;
-    go | faults | peers | workflows) make_go ;;
+    go | faults | harmless | peers | workflows) make_go ;;
     libraries)
         make_go
         make_python_environment libraries-venv libraries/requirements.txt

@@ -99,6 +99,7 @@ PARTS = {
     "power-btrfs": targets("test-power-btrfs"),
     "archive": targets("test-archive"),
     "bystanders": targets("bystanders"),
+    "harmless": targets("harmless"),
     "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),
     "sessions": targets("sessions"),

@@ -111,6 +111,7 @@ REST = [
     test("released", f"{MAKE} test-released-quick", "python-tools"),
     test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile"),
     test("judge", f"{MAKE} test-judge-quick", "python-tools", "go-check"),
+    test("host-names", f"{MAKE} harmless EVENTS=postgres/name", "go-check"),
     test("c", f"{MAKE} ffi-quick"),
     test(
         "sanitized-writers",
