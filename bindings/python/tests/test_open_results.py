@@ -232,6 +232,7 @@ def run(db: quorate.Connection, texts: str) -> None:
         ("BEGIN; INSERT INTO large VALUES (0)", "large", "SAVEPOINT s; INSERT INTO log VALUES (1); ROLLBACK TO s"),
         ("BEGIN; CREATE TABLE made AS SELECT * FROM large", "made", "INSERT INTO log VALUES (1); COMMIT"),
         ("", "(SELECT n, n AS rowid FROM large, pragma_table_info('log'))", "INSERT INTO log VALUES (1)"),
+        (f"{SEARCH}; BEGIN; {SEARCH.replace('search', 'more')}", "search", "INSERT INTO more VALUES (1); COMMIT"),
         (SEARCH, "search", "BEGIN; INSERT INTO log VALUES (1); ROLLBACK; CREATE TEMP TABLE made (n); PRAGMA foreign_keys = 1"),
     ],
 )
@@ -377,6 +378,13 @@ def test_a_result_keeps_the_rows_that_a_trigger_on_a_shadow_table_deletes(db: qu
     cursor = db.execute(LARGE)
     db.execute("INSERT INTO search VALUES (0)")
     assert (numbers(cursor), numbers(db.execute(LARGE))) == (list(range(1, ROWS + 1)), [])
+
+
+def test_a_search_by_rank_keeps_its_rows_when_another_table_is_altered(db: quorate.Connection) -> None:
+    run(db, SEARCH)
+    cursor = db.execute("SELECT (SELECT n FROM search(large.n) ORDER BY rank), zeroblob(100000) FROM large")
+    db.execute("ALTER TABLE log ADD more")
+    assert numbers(cursor) == list(range(1, ROWS + 1))
 
 
 def test_a_result_outlives_the_schema_of_its_generated_column(db: quorate.Connection, dqlite: str) -> None:

@@ -268,7 +268,9 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 	const struct trees *written = &client->parking.written;
 	quorate_list_trees(query, false, &sources->trees);
 	/* A module may have writes in its memory, which it stores at any later statement. */
-	survey.is_opaque |= survey.has_module && (sources->trees.count > MOST_TREES || quorate_has_written_virtual_table(db));
+	struct trees pending = { .count = 0 };
+	quorate_list_pending_trees(db, &pending);
+	survey.is_opaque |= survey.has_module && (sources->trees.count > MOST_TREES || overlap(&pending, &sources->trees));
 	/* The program of EXPLAIN points into the schema. */
 	sources->is_opaque = survey.is_opaque || sqlite3_stmt_isexplain(query);
 	sources->has_module = survey.has_module;

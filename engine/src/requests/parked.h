@@ -121,6 +121,8 @@ bool quorate_uses_database(sqlite3_stmt *statement);
 bool quorate_has_changed_schema(sqlite3 *db);
 void quorate_clear_interrupt(sqlite3 *db);
 bool quorate_has_fixed_encoding(sqlite3 *db);
+/* Lists the shadow tables of the virtual tables that the open transaction has written. */
+void quorate_list_pending_trees(sqlite3 *db, struct trees *trees);
 /* Returns 1 for the oldest savepoint, and 0 for an unknown one. NULL stands for the newest. */
 unsigned quorate_savepoint_depth(sqlite3 *db, const char *name);
 /* Ends the reading of the main database, also within a transaction, unless a statement is open. */
