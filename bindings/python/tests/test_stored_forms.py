@@ -1,6 +1,7 @@
 """UUIDs and times on dqlite, beside the forms in which other programs store them."""
 
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 from itertools import product
 from uuid import UUID
 
@@ -146,3 +147,57 @@ def test_a_foreign_key_takes_the_form_of_its_parent(db, key, stored):
     db.execute("INSERT INTO child VALUES (?, ?)", [1, DAY])
     assert db.execute("SELECT n FROM parent NATURAL JOIN child").fetchall() == [(1,)]
     assert db.execute("SELECT n FROM parent WHERE (n, at) IN (VALUES (?, ?))", [1, DAY]).fetchall() == [(1,)]
+
+
+COLUMNS = [
+    "?1 BETWEEN at AND end",
+    't.at = ?1 /* a "comment" */',
+    "at IS NOT DISTINCT FROM ?1",
+    '?1 <= t."end"',
+    "CASE WHEN ?1 BETWEEN at AND end THEN end END",
+    "(at, 1) = (?1, 1)",
+    "at > ?1 IS NULL",
+    "(SELECT max(at >= ?1) FROM t)",
+    "at < ?1 OR window",
+]
+
+
+@pytest.mark.parametrize(
+    "frame",
+    [
+        "SELECT {0} FROM t",
+        "SELECT DISTINCT {0}, 1, {0}\nFROM t UNION SELECT 1, {0}, 3 FROM t",
+        "SELECT * FROM (SELECT {0} FROM t)",
+        "WITH w AS (SELECT ALL {0} FROM t) SELECT * FROM w",
+        "UPDATE t SET window = 1 RETURNING {0}, at;",
+    ],
+)
+def test_a_result_column_has_the_name_that_it_has_with_a_string(db, frame):
+    db.execute("CREATE TABLE t (at DATE, end DATE, window)")
+    db.execute("INSERT INTO t VALUES (?1, ?1, 0)", SHORT[:1])
+    for column, alias, value in product(COLUMNS, ["", " AS a", " a", " 'a'", " end", ' "a"'], [DAY, Decimal("1.5")]):
+        sql = frame.format(column + alias)
+        wanted, found = ([name for name, *_ in db.execute(sql, [one]).description] for one in ("text", value))
+        assert found == wanted, sql
+
+
+@pytest.mark.parametrize("key", ["", "UNIQUE"])
+@pytest.mark.parametrize("odd", ["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.00", "2024-03-01T00:00Z", "2024-03-01 00:00:00Z"])
+def test_a_time_that_was_read_in_an_odd_form_equals_each_form(db, odd, key):
+    db.execute(f"CREATE TABLE t (at DATETIME {key})")
+    (read,) = db.execute("INSERT INTO t VALUES (?) RETURNING at", [odd]).fetchone()
+    tests = ["at = ?1", "NOT at <> ?1", "at IS ?1", "at IN (?1, 0)", f"at IN (?1{', ?1' * 9})", "(at, 1) = (?1, 1)"]
+    for forms in ([odd], SHORT[:1], ["2024-03-01 00:00:00+00:00"], [odd, *SHORT[:2]]):
+        db.execute("DELETE FROM t")
+        db.executemany("INSERT INTO t VALUES (?)", zip([*forms, LATER[0]]))
+        for test in tests:
+            assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [read]).fetchone() == (len(forms),), (forms, test)
+
+
+def test_pages_by_times_in_odd_forms_have_each_row_once(db):
+    db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
+    db.executemany("INSERT INTO t (at) VALUES (?)", zip(["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.000Z"] * 2))
+    pages = [("", 0)]
+    for _ in range(5):
+        pages += db.execute("SELECT at, n FROM t WHERE at > ?1 OR at = ?1 AND n > ?2 ORDER BY at, n LIMIT 1", pages[-1])
+    assert [n for _, n in pages] == [0, 2, 4, 1, 3]

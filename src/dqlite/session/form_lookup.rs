@@ -57,7 +57,7 @@ impl Lookup {
             let literal = |index: usize| self.literals.get(index - values.len());
             let found = index.and_then(|index| values.get(*index).or_else(|| literal(*index)));
             let found = found.cloned().unwrap_or_default();
-            let time = Time::of_any(&found.as_ref()).map(|time| time.time);
+            let time = Time::of(&found.as_ref()).map(|time| time.time);
             time.map_or(found, Value::Timestamp)
         };
         let value = of(self.parameters.get(position).map(|(index, _)| index));
@@ -134,11 +134,13 @@ impl Lookup {
         };
         for (at, one) in (4..).zip(&self.narrowed_by) {
             let (c, v) = (column(&one.column), format!("quorate_given.column{at}"));
+            let t = format!("replace({v},' ','T')");
             condition += &match one.is_time {
                 // The driver's form, and those in which Python writes a time back.
                 true => format!(
                     " AND {c} IN ({v},replace({v},'+00:00',''),replace({v},' 00:00:00+00:00',''),\
-                     substr(replace({v},'+00:00','00000'),1,26))"
+                     substr(replace({v},'+00:00','00000'),1,26),{t},replace({t},'+00:00',''),replace({t},'+00:00','Z'),\
+                     substr(replace({t},'+00:00',substr('.000',1+(length({v})>25))),1,23)||'Z')"
                 ),
                 false => format!(" AND {c}={v}"),
             };
@@ -209,7 +211,7 @@ fn quoted(name: &str) -> String {
 
 /// Reports whether a value has forms.
 pub(super) fn has_forms(value: &ValueRef<'_>) -> bool {
-    matches!(value, ValueRef::Uuid(_)) || Time::of_any(value).is_some()
+    matches!(value, ValueRef::Uuid(_)) || Time::of(value).is_some()
 }
 
 /// Returns the table that a step of a plan reads whole, in lower case.

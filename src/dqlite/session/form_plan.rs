@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::form_lookup::{Lookup, Narrowing, Role, scanned_table};
 use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::operands::sorts_odd_time;
 use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::tables::{Column, Key};
@@ -226,7 +227,7 @@ fn lookups_in(
     given: &Given<'_>,
 ) -> Vec<(Option<Lookup>, Lookup)> {
     let is_time = |index: &usize| {
-        (given.values.get(*index)).is_some_and(|value| Time::of_any(&value.as_ref()).is_some())
+        (given.values.get(*index)).is_some_and(|value| Time::of(&value.as_ref()).is_some())
     };
     let is_stored = |name: &str| {
         columns
@@ -301,17 +302,19 @@ fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<
     // The statement may derive the stored form from these.
     let converted = flows.iter().filter(|flow| flow.path.fate == Fate::Other);
     let converted: HashSet<_> = converted.map(|flow| flow.index).collect();
+    let sorts_odd = sorts_odd_time(flows, |index| Time::of(&values.get(index)?.as_ref()));
     let mut all = HashMap::new();
     for (place, flow) in flows.iter().enumerate() {
         let value = values.get(flow.index).map_or(ValueRef::Null, Value::as_ref);
         for (step, path) in flow.paths().enumerate() {
-            let is_compared = Time::of(&value).is_some() && path.arithmetic.is_empty();
+            let is_compared = path.arithmetic.is_empty()
+                && Time::of(&value).is_some_and(|time| !(sorts_odd && time.is_odd()));
             let is_adapted = step == 0 && path.row.is_none() && path.functions.is_empty();
             let (role, is_time) = match path.fate {
                 // An UPDATE with a computed time is how a program gives a row the driver's form.
                 Fate::Stored => (
                     Role::Stored,
-                    Time::of_any(&value).is_some_and(|time| inserts || time.chosen.is_some()),
+                    Time::of(&value).is_some_and(|time| inserts || time.chosen.is_some()),
                 ),
                 Fate::Compared(Comparison::Equal) => (Role::Equal, is_compared),
                 Fate::Compared(Comparison::Sorted) => (Role::Ordered, is_compared),

@@ -43,7 +43,7 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
     let mut hasher = DefaultHasher::new();
     sql.hash(&mut hasher);
     for (index, value) in values.iter().enumerate().filter(|(_, one)| has_forms(one)) {
-        let is_compared_as_text = matches!(value, ValueRef::Typed(..)) && Time::of(value).is_none();
+        let is_compared_as_text = Time::of(value).is_some_and(|time| time.is_odd());
         (index, std::mem::discriminant(value), is_compared_as_text).hash(&mut hasher);
     }
     hasher.finish()
@@ -51,7 +51,7 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
 
 impl Unchecked<'_> {
     fn time(&self, index: usize) -> Option<Time<'_>> {
-        Time::of_any(&self.values.get(index)?.as_ref())
+        Time::of(&self.values.get(index)?.as_ref())
     }
 
     fn refusal(&self, index: usize, lookup: &Lookup) -> Error {
@@ -186,6 +186,7 @@ impl DqliteSession {
                 None => as_form(first),
                 Some(Some(text)) => text,
                 // No release has refused these.
+                Some(None) if time.is_odd() => continue,
                 Some(None)
                     if self.is_as_0_3 || forms.iter().all(|form| [&sent, &own].contains(&form)) =>
                 {

@@ -7,6 +7,7 @@ use crate::sql::dialect::Dialect;
 use crate::sql::parameter::Numbering;
 use crate::sql::parameters::path::{Fate, Path, Wrapping};
 use crate::sql::parameters::terms::{Clause, FEW, MOST, Term, Terms};
+use crate::sql::parameters::unnamed::Unnamed;
 use crate::sql::parameters::uses::Uses;
 use crate::sql::token::TokenKind;
 use crate::sql::words::each_statement;
@@ -45,6 +46,8 @@ pub(crate) struct Flow {
     pub(crate) is_cast: bool,
     pub(crate) usage: Usage,
     pub(crate) equality: Option<Equality>,
+    /// The result column of SQLite whose name has the placeholder.
+    pub(crate) unnamed: Option<Unnamed>,
 }
 
 impl Flow {
@@ -69,6 +72,10 @@ pub(crate) fn flows(sql: &str, dialect: Dialect) -> Vec<Flow> {
     let terms = terms_of(sql, dialect);
     let (mut numbering, mut uses) = (Numbering::new(dialect), Uses::default());
     let mut found = Vec::new();
+    let unnamed = match dialect {
+        Dialect::Sqlite => terms.unnamed_columns(),
+        _ => Vec::new(),
+    };
     for (at, token) in terms.tokens.iter().enumerate() {
         if token.kind != TokenKind::Parameter {
             continue;
@@ -80,6 +87,7 @@ pub(crate) fn flows(sql: &str, dialect: Dialect) -> Vec<Flow> {
         let query = terms.follow(at, at, &mut path);
         let later = query.map(|query| uses.of(&terms, query, &path, FEW));
         let is_cast = terms.cast_of(at).is_some();
+        let column = unnamed.get(unnamed.partition_point(|one| one.bytes.end <= token.start));
         found.push(Flow {
             index: (number as usize).saturating_sub(1),
             place: token.start..token.end,
@@ -91,6 +99,7 @@ pub(crate) fn flows(sql: &str, dialect: Dialect) -> Vec<Flow> {
                 terms.usage(&path)
             },
             equality: terms.equality(at, &path),
+            unnamed: column.filter(|one| one.bytes.start <= token.start).cloned(),
             path,
         });
     }

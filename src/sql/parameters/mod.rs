@@ -8,4 +8,5 @@ pub(super) mod path;
 pub(super) mod terms;
 #[cfg(test)]
 mod tests;
+mod unnamed;
 mod uses;

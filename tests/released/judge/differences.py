@@ -17,8 +17,8 @@ COERCED = r"((NULL|-1|9007199254740993|integers) in (?i:BOOLEAN)|'' in DATE(TIME
 GO = r"parameters go \S+ \S+ "
 STRINGERS = r"(\*mail.Address|\*net.TCPAddr|url.URL|main.(embeddedTime|everything|publicError|string(Array|List|Map|Public)))$"
 
-# Answers that are wrong in each release, as docs/types.md says: a time with a T is compared as a string.
-LIMITS = re.compile(r"use \S+T\S+ .*(in both: |: (at|\?1|NOT|page|\(at, n\)|\(page, at\)) )")
+# Answers that are wrong in each release, as docs/dqlite.md says: a time with a T does not sort with one that has a space.
+LIMITS = re.compile(r"use \S+T\S+ .*: .*([<>]|BETWEEN)")
 
 CORRECTED = [
     ("a pool lost a transaction in silence", ANY + r"wrappers \w+ Conn goroutine validates=false", "right", "error"),

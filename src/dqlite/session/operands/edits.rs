@@ -1,4 +1,4 @@
-//! Changes to a text that leave each parameter its number and its name.
+//! Changes to a text that leave each parameter its number and its name, and each result column its name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,6 +14,7 @@ pub(crate) enum Layer {
     /// It gives the operand an affinity, which another wrapper would hide.
     Cast,
     Row,
+    Alias,
 }
 
 pub(crate) struct Edits<'a> {
@@ -96,8 +97,26 @@ impl<'a> Edits<'a> {
             .insert((bytes.len(), layer, bytes.start, open.into(), close.into()));
     }
 
+    fn name_changed_columns(&mut self) {
+        let mut columns = Vec::from_iter(self.flows.iter().filter_map(|one| one.unnamed.as_ref()));
+        if columns.is_empty() {
+            return;
+        }
+        columns.dedup_by_key(|one| one.next);
+        let wrapped = self.wrappers.iter().map(|(_, _, start, ..)| start);
+        let changed: BTreeSet<usize> = wrapped.chain(self.replaced.keys()).copied().collect();
+        for one in columns {
+            if changed.range(one.bytes.clone()).next().is_some() {
+                let name = self.part(&(one.bytes.start..one.next)).trim_ascii_end();
+                let alias = format!("AS \"{}\"", name.replace('"', "\"\""));
+                self.wrap(&one.bytes, Layer::Alias, "", alias);
+            }
+        }
+    }
+
     /// Returns the changed text, if there is any change.
-    pub(crate) fn apply(&self) -> Option<String> {
+    pub(crate) fn apply(mut self) -> Option<String> {
+        self.name_changed_columns();
         // Of those that end together, the inner one closes first; of those that begin together, the outer one opens first.
         let closes = (self.wrappers.iter())
             .map(|(len, _, start, _, close)| (start + len..start + len, close));
