@@ -18,6 +18,7 @@ mod draining;
 mod effects;
 mod exchange;
 mod files;
+mod form_keys;
 mod form_lookup;
 mod form_plan;
 mod forms;

@@ -78,3 +78,10 @@ impl Statement<'_> {
         })
     }
 }
+
+/// Returns the condition in SQLite's definition of a partial index, which can have no subquery.
+pub(crate) fn index_condition(sql: &str) -> Option<&str> {
+    let mut rest =
+        Tokens::new(sql, Dialect::Sqlite).skip_while(|token| !token.is_word(sql, "where"));
+    sql.get(rest.next()?.end..rest.last()?.end)
+}

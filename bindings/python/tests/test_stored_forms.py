@@ -201,3 +201,26 @@ def test_pages_by_times_in_odd_forms_have_each_row_once(db):
     for _ in range(5):
         pages += db.execute("SELECT at, n FROM t WHERE at > ?1 OR at = ?1 AND n > ?2 ORDER BY at, n LIMIT 1", pages[-1])
     assert [n for _, n in pages] == [0, 2, 4, 1, 3]
+
+
+@pytest.mark.parametrize("key", ["(at)", "(room, at)", "(at, room)", "(room, at) WHERE t.id > 0 -- where", "(at) WHERE id > 0"])
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO t VALUES (3, 7, ?)",
+        "UPDATE t SET at = ? WHERE id = 2",
+        "UPDATE t AS a SET at = ?, room = 7 WHERE a.id = 2",
+        "UPDATE main.t SET at = (?) WHERE room = 7 AND at IS NULL",
+    ],
+)
+def test_equal_times_are_one_key(db, key, sql):
+    db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, room, at DATE)")
+    db.execute(f"CREATE UNIQUE INDEX i ON t {key}")
+    (read,) = db.execute("INSERT INTO t VALUES (1, 7, ?) RETURNING at", SHORT[:1]).fetchone()
+    for first, second in ((DAY, read), (read, DAY)):
+        db.execute("DELETE FROM t")
+        db.execute("INSERT INTO t VALUES (1, 7, ?), (2, 7, NULL)", [first])
+        with pytest.raises(quorate.IntegrityError):
+            db.execute(sql, [second])
+    # A program can still give a row the driver's form.
+    assert db.execute("UPDATE t SET at = ? WHERE id = 1 RETURNING +at", [DAY]).fetchall() == [(str(DAY),)]

@@ -22,6 +22,11 @@ pub(super) struct Lookup {
     pub(super) column: String,
     pub(super) is_uuid: bool,
     pub(super) role: Role,
+    /// The bit of the key of which the column is a part, or 0, and the condition of that key's index.
+    pub(super) key: i64,
+    pub(super) condition: Option<String>,
+    /// The name of the table in the assignments of an UPDATE.
+    pub(super) updated: Option<String>,
     /// Whether it may find the time in many rows that the statement does not mean. It then stops at the first, and only a form with a
     /// blank counts, since another one would change the order of all rows.
     pub(super) has_ties: bool,
@@ -43,6 +48,8 @@ pub(super) struct Narrowing {
     /// One value for all parameters of the lookup, or one for each.
     pub(super) values: Vec<usize>,
     pub(super) is_time: bool,
+    /// The column that has these values, if they only find the rows that have those of `column`.
+    pub(super) through: Option<String>,
 }
 
 impl Lookup {
@@ -135,16 +142,22 @@ impl Lookup {
         for (at, one) in (4..).zip(&self.narrowed_by) {
             let (c, v) = (column(&one.column), format!("quorate_given.column{at}"));
             let t = format!("replace({v},' ','T')");
-            condition += &match one.is_time {
+            condition += &match &one.through {
+                Some(by) => format!(
+                    " AND {c} IN (SELECT {} FROM {table} AS quorate_own WHERE {}={v})",
+                    quoted(&one.column),
+                    quoted(by)
+                ),
                 // The driver's form, and those in which Python writes a time back.
-                true => format!(
+                None if one.is_time => format!(
                     " AND {c} IN ({v},replace({v},'+00:00',''),replace({v},' 00:00:00+00:00',''),\
                      substr(replace({v},'+00:00','00000'),1,26),{t},replace({t},'+00:00',''),replace({t},'+00:00','Z'),\
                      substr(replace({t},'+00:00',substr('.000',1+(length({v})>25))),1,23)||'Z')"
                 ),
-                false => format!(" AND {c}={v}"),
+                None => format!(" AND {c}={v}"),
             };
         }
+        condition.extend(self.condition.iter().map(|own| format!(" AND ({own})")));
         // For an OR, SQLite would use only the first columns of an index.
         let (source, searches) = match self.scans {
             true => (
@@ -205,7 +218,7 @@ impl Lookup {
     }
 }
 
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 

@@ -42,6 +42,8 @@ struct Given<'a> {
     values: &'a [Value],
     literals: Arc<[Value]>,
     inserts: bool,
+    /// As [`Lookup::updated`].
+    updated: Option<String>,
 }
 
 impl DqliteSession {
@@ -54,10 +56,8 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<Vec<Lookup>> {
         let scanned = self.texts.get(sql);
-        let inserts = matches!(
-            self.texts.facts_of(sql).verb,
-            Keyword::Insert | Keyword::Replace
-        );
+        let verb = self.texts.facts_of(sql).verb;
+        let inserts = matches!(verb, Keyword::Insert | Keyword::Replace);
         let (mut all, mut found) = (meetings(scanned.flows(), values, inserts), Vec::new());
         if all.iter().all(|one| one.uuids.len() + one.times.len() == 0) {
             return Ok(found);
@@ -79,6 +79,9 @@ impl DqliteSession {
             values,
             literals: literals.into_iter().map(literal).collect(),
             inserts,
+            updated: (verb == Keyword::Update)
+                .then(|| sql::updated_table(sql))
+                .flatten(),
         };
         let general = sql::flows(&general, Dialect::Sqlite);
         for more in meetings(&general, &[], inserts) {
@@ -126,8 +129,26 @@ impl DqliteSession {
             let last = met.len() - 1;
             for (at, (name, columns)) in met.iter().enumerate() {
                 let known = self.tables.columns.get(name).map_or(&[][..], Vec::as_slice);
-                for (alone, narrowed) in lookups_in(name, known, columns, &given) {
-                    if at == last || !narrowed.is_uuid {
+                let finds_rows = |(one, _): &&Met<'_>| {
+                    !inserts && one.role == Role::Equal && one.bare.len() == 1
+                };
+                let finder = columns
+                    .iter()
+                    .filter(finds_rows)
+                    .min_by_key(|(_, its)| its.key != Key::Whole);
+                for (alone, mut narrowed) in lookups_in(name, known, columns, &given) {
+                    if at < last && narrowed.is_uuid {
+                        continue;
+                    }
+                    narrowed.condition = self.condition_of(&narrowed, call)?;
+                    let whole = finder.and_then(|(one, its)| {
+                        self.with_kept_columns(&narrowed, &its.name, *one.bare.first()?)
+                    });
+                    if let Some(whole) = whole
+                        && let Some(whole) = self.affordable(None, whole, &given, &names, call)?
+                    {
+                        found.push(whole);
+                    } else {
                         found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
                     }
                 }
@@ -247,6 +268,9 @@ fn lookups_in(
                 column: column.name.clone(),
                 is_uuid,
                 role: one.role,
+                key: 0,
+                condition: None,
+                updated: given.updated.clone(),
                 has_ties: !is_uuid && one.role == Role::Ordered,
                 parameters: parameters.clone(),
                 narrowed_by: Vec::new(),
@@ -274,9 +298,11 @@ fn lookups_in(
                     column: its.name.clone(),
                     values: other.bare.clone(),
                     is_time: other.bare.iter().all(is_time),
+                    through: None,
                 };
                 let width = all.iter().filter(|its| its.keys & key != 0).count();
                 Lookup {
+                    key,
                     has_ties: alone.has_ties || others.clone().count() + 1 < width,
                     is_narrowed_by_key: others.clone().any(|(_, its)| its.key == Key::Whole),
                     narrowed_by: others.map(narrowing).collect(),
@@ -311,11 +337,7 @@ fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<
                 && Time::of(&value).is_some_and(|time| !(sorts_odd && time.is_odd()));
             let is_adapted = step == 0 && path.row.is_none() && path.functions.is_empty();
             let (role, is_time) = match path.fate {
-                // An UPDATE with a computed time is how a program gives a row the driver's form.
-                Fate::Stored => (
-                    Role::Stored,
-                    Time::of(&value).is_some_and(|time| inserts || time.chosen.is_some()),
-                ),
+                Fate::Stored => (Role::Stored, Time::of(&value).is_some()),
                 Fate::Compared(Comparison::Equal) => (Role::Equal, is_compared),
                 Fate::Compared(Comparison::Sorted) => (Role::Ordered, is_compared),
                 Fate::Compared(_) => (Role::Ordered, is_compared && !is_adapted),

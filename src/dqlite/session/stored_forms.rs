@@ -12,13 +12,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::{Lookup, Role, has_forms};
+use crate::dqlite::session::form_lookup::{Lookup, Role, has_forms, quoted};
 use crate::dqlite::session::operands::as_other_side;
 use crate::dqlite::session::operands::edits::Edits;
 use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
+use crate::sql::{Keyword, Target, Wrapping};
 use crate::value::params::{ParamsRef, at};
 use crate::value::time::{from_unix, parse_timestamp};
 use crate::value::{Value, ValueRef};
@@ -173,6 +174,10 @@ impl DqliteSession {
     fn in_stored_forms(&self, one: &Unchecked<'_>, found: &Found<'_>) -> Result<Option<String>> {
         let scanned = self.texts.get(one.sql);
         let mut edits = Edits::new(one.sql, scanned.flows());
+        let updates = !matches!(
+            self.texts.facts_of(one.sql).verb,
+            Keyword::Insert | Keyword::Replace
+        );
         for (flow, (lookup, forms)) in found {
             let flow = &scanned.flows()[*flow];
             let (Some(time), Some(first)) = (one.time(flow.index), forms.first()) else {
@@ -183,6 +188,24 @@ impl DqliteSession {
             let misses_some = lookup.role == Role::Equal && forms.iter().any(|form| form != first);
             let text = match misses_some.then(|| as_other_side(&time, flow, &edits)) {
                 None if forms.contains(&sent) => continue,
+                None if updates && lookup.role == Role::Stored && time.chosen.is_none() => {
+                    // That is how a program gives the driver's form to a row which has the instant.
+                    let (Some(table), [(_, Target::Named(column))], true) = (
+                        &lookup.updated,
+                        &*flow.path.columns,
+                        flow.path.wrapping <= Wrapping::Parentheses,
+                    ) else {
+                        continue;
+                    };
+                    let (name, old) = (
+                        edits.name(flow),
+                        format!("{}.{}", quoted(table), quoted(column)),
+                    );
+                    format!(
+                        "CASE WHEN julianday({old})=julianday({name}) OR {old}=strftime('%s',{name})+0 THEN {name} ELSE {} END",
+                        as_form(first)
+                    )
+                }
                 None => as_form(first),
                 Some(Some(text)) => text,
                 // No release has refused these.

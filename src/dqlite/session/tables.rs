@@ -19,9 +19,10 @@ use crate::value::params::ParamsRef;
 use crate::value::row::Row;
 
 /// The name of each column, its type, the number of columns in the smallest unique key that has it, and [`Column::keys`].
-const TYPES: &str = "WITH parts AS (SELECT list.seq, part.name, (SELECT count(*) FROM pragma_index_info(list.name)) AS width \
+const TYPES: &str = "WITH parts AS (SELECT list.seq, part.name, \
+                     CASE WHEN NOT list.partial THEN (SELECT count(*) FROM pragma_index_info(list.name)) END AS width \
                      FROM pragma_index_list(?1) AS list, pragma_index_info(list.name) AS part \
-                     WHERE list.`unique` AND NOT list.partial) \
+                     WHERE list.`unique`) \
                      SELECT name, upper(type), (SELECT min(width) FROM parts WHERE parts.name = one.name), \
                      (SELECT ifnull(sum(DISTINCT 1 << seq), 0) FROM parts WHERE parts.name = one.name) \
                      FROM pragma_table_info(?1) AS one";
@@ -40,7 +41,7 @@ pub(super) struct Column {
     pub(super) name: String,
     pub(super) declared: String,
     pub(super) key: Key,
-    /// A bit for each unique key that has it, among the first 64 indexes of its table.
+    /// A bit for each unique key that has it, also a partial one, among the first 64 indexes of its table.
     pub(super) keys: i64,
 }
 

@@ -131,6 +131,14 @@ pub(crate) fn relations(sql: &str) -> Vec<(String, Option<String>)> {
         .collect()
 }
 
+/// Returns the name or the alias by which the assignments of an UPDATE refer to its table.
+pub(crate) fn updated_table(sql: &str) -> Option<String> {
+    let terms = terms_of(sql, Dialect::Sqlite);
+    let set = (1..terms.tokens.len()).find(|at| terms.is_word(*at, &["set"]))?;
+    let has_index = (0..set).any(|at| terms.is_word(at, &["indexed"]));
+    terms.name(set - 1).filter(|_| !has_index)
+}
+
 impl Terms<'_> {
     /// Returns the first token of the type in `?::type` or `CAST(? AS type)`.
     pub(super) fn cast_of(&self, at: usize) -> Option<usize> {
