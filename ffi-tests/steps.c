@@ -38,7 +38,11 @@ static void rows_in_memory(quorate_pool *pool, const quorate_connection *connect
     CHECK(!ended && current(rows) == 10);
     read_numbers(rows, 11, 12);
     OK(quorate_rows_read_ahead(rows, 1000, DEFAULT, &ended, &error));
-    read_numbers(rows, 13, 1000);
+    read_numbers(rows, 13, 900);
+    size_t ready = 0;
+    OK(quorate_rows_poll(rows, QUORATE_TIMEOUT_NONE, &ready, &error));
+    CHECK(ready > 0 && current(rows) == 900);
+    read_numbers(rows, 901, 1000);
     OK(quorate_rows_keep(rows, DEFAULT, &error));
     OK(quorate_connection_ping(connection, DEFAULT, &error));
     OK(quorate_rows_keep(rows, DEFAULT, &error));

@@ -3778,6 +3778,18 @@ quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
                                        struct quorate_error **out_error);
 
 /**
+ * Sets `out_ready` to the number of rows that can be read without waiting, or to `SIZE_MAX` if that holds for all. If there
+ * are none, first buffers up to 256 KiB of them, unless they belong to a batch or were set aside. Reaching the timeout is
+ * no error, and the query goes on.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_rows_poll(const struct quorate_rows *rows,
+                                 int64_t timeout_ms,
+                                 size_t *out_ready,
+                                 struct quorate_error **out_error);
+
+/**
  * Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
  * with it. The current row stays current.
  *

@@ -81,6 +81,23 @@ pub unsafe extern "C" fn quorate_rows_read_ahead(
     })
 }
 
+/// Sets `out_ready` to the number of rows that can be read without waiting, or to `SIZE_MAX` if that holds for all. If there
+/// are none, first buffers up to 256 KiB of them, unless they belong to a batch or were set aside. Reaching the timeout is
+/// no error, and the query goes on.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_poll(
+    rows: *const quorate_rows,
+    timeout_ms: i64,
+    out_ready: *mut usize,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_ready, "out_ready"), || {
+        let rows = borrow(rows, "rows")?;
+        rows.enter()?
+            .poll_rows(rows.columns(), bounds(timeout_ms, null())?.deadline)
+    })
+}
+
 /// Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
 /// with it. The current row stays current.
 ///

@@ -590,6 +590,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "the model has no deadlines of rows: steps.c",
     ),
     (
+        "quorate_rows_poll",
+        "the model has no rows in memory: steps.c",
+    ),
+    (
         "quorate_rows_keep",
         "the model has no rows in memory: steps.c",
     ),

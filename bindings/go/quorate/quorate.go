@@ -47,6 +47,12 @@ func (d Driver) Open(url string) (driver.Conn, error) {
 	}
 	// The pool closes after the connection is closed.
 	defer connector.Close()
+	pool, err := connector.open()
+	if err != nil {
+		return nil, err
+	}
+	// A wrapper calls this for each connection of its sql.DB.
+	pool.ShareLosses(url)
 	return connector.Connect(context.Background())
 }
 

@@ -2,13 +2,17 @@ package quorate_test
 
 import (
 	"bytes"
+	"context"
 	"database/sql"
+	"database/sql/driver"
 	"log"
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
+	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
 func TestTimedAScanTypeHoldsALateValue(t *testing.T) {
@@ -41,6 +45,51 @@ func TestTimedAScanTypeHoldsALateValue(t *testing.T) {
 		if n.Int64 != limit || isInteger != (limit < 1000) || isFloat != (limit < 100000) {
 			t.Errorf("%d of %d rows, as %T and %T", n.Int64, limit, odd, amount)
 		}
+	}
+}
+
+func TestColumnTypesDoNotWaitForASlowRow(t *testing.T) {
+	db, err := sql.Open("quorate", "dqlite://:memory:")
+	must(t, err)
+	defer db.Close()
+	_, err = db.Exec("CREATE TABLE t (n INTEGER); INSERT INTO t VALUES (7)")
+	must(t, err)
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	// It searches for ever behind its last row.
+	rows, err := db.QueryContext(ctx, "WITH RECURSIVE s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s) SELECT n FROM s CROSS JOIN t WHERE i < 9000")
+	must(t, err)
+	defer rows.Close()
+	_, err = rows.ColumnTypes()
+	must(t, err)
+	if !rows.Next() || ctx.Err() != nil {
+		t.Fatal(rows.Err(), ctx.Err())
+	}
+}
+
+// opening is a wrapper that knows only Driver.Open.
+type opening string
+
+type opened struct {
+	driver.Conn
+	driver.Validator
+}
+
+func (url opening) Driver() driver.Driver { return quorate.Driver{} }
+
+func (url opening) Connect(context.Context) (driver.Conn, error) {
+	conn, err := url.Driver().Open(string(url))
+	validator, _ := conn.(driver.Validator)
+	return opened{conn, validator}, err
+}
+
+func TestALostTransactionIsReportedAcrossConnectionsOfOpen(t *testing.T) {
+	db := sql.OpenDB(opening("dqlite://:memory:"))
+	defer db.Close()
+	_, err := db.Exec("BEGIN")
+	must(t, err)
+	if _, err = db.Exec("CREATE TABLE t (n)"); err == nil || !strings.Contains(err.Error(), "left a transaction open") {
+		t.Fatal(err)
 	}
 }
 

@@ -21,6 +21,8 @@ const SMALL_REST: usize = 1024 * 1024;
 const SMALL_REST_TIME: Duration = Duration::from_secs(1);
 /// How long a call that is cancelled waits for the server to park the rows, which may share its cancel handle.
 const PARKING_GRACE: Duration = Duration::from_millis(250);
+/// The bytes of rows that one poll receives.
+const POLLED: usize = 256 * 1024;
 /// The bounds of a call that has none of its own.
 const UNBOUNDED: Bounds<'_> = Bounds {
     deadline: None,
@@ -69,6 +71,33 @@ impl Inside<'_> {
 }
 
 impl State {
+    /// Returns how many rows can be read without a wait, after a wait for some that does them no harm.
+    pub(in crate::ffi) fn poll_rows(
+        &mut self,
+        columns: &Columns,
+        deadline: Option<Deadline>,
+    ) -> FfiResult<usize> {
+        if self.kept.is_finished()
+            && self.cursor.place != Place::End
+            && self.rest.is_none()
+            && self.batch.is_none()
+        {
+            self.kept.forget_if_read();
+            self.begin_keeping(columns)?;
+            let deadline = deadline.unwrap_or(self.connection()?.default_deadline());
+            // If the query's own bounds have ended the wait, the next read meets them again.
+            let stop = self.store_rows(POLLED, deadline, None)?;
+            if let Some(error) = stop.filter(|error| !error.ends_call()) {
+                return Err(error.into());
+            }
+        }
+        Ok(if self.has_received_all() {
+            usize::MAX
+        } else {
+            self.kept.unread()
+        })
+    }
+
     /// Receives the rows until they end or are parked. Returns the error that has kept the call from getting so far.
     fn free_connection(&mut self, bounds: &Bounds<'_>) -> FfiResult<Option<Error>> {
         let connection = self.connection()?;

@@ -147,6 +147,11 @@ impl KeptRows {
         self.is_current
     }
 
+    /// Returns the number of rows in memory that are left to read.
+    pub(super) fn unread(&self) -> usize {
+        self.starts.len() - self.next
+    }
+
     /// Reports whether no row is left to read again.
     pub(super) fn is_finished(&self) -> bool {
         self.next == self.starts.len() && self.overflow.is_none()

@@ -50,8 +50,16 @@ func (r *Rows) LookAhead(column int, fits func(*Cell) bool) (all, isWhole bool) 
 }
 
 func (r *Rows) receiveAhead() {
-	own, began := rowsAhead{r.place, r.count}, time.Now()
-	for values, bytes := 0, 0; !r.done && values < valuesAhead && bytes < bytesAhead && time.Since(began) < timeAhead; {
+	own, end := rowsAhead{r.place, r.count}, time.Now().Add(timeAhead)
+	// The program keeps most of the time that it has left.
+	if last, ok := r.bounds.ctx.Deadline(); ok && time.Until(last) < 4*timeAhead {
+		end = time.Now().Add(time.Until(last) / 4)
+	}
+	for values, bytes := 0, 0; !r.done && values < valuesAhead && bytes < bytesAhead; {
+		ready := r.poll(time.Until(end))
+		if ready == 0 {
+			break
+		}
 		place, err := takeMemory()
 		if err != nil {
 			break
@@ -62,11 +70,23 @@ func (r *Rows) receiveAhead() {
 			giveMemory(r.place)
 			break
 		}
-		r.receive()
+		r.receive(ready)
 		r.ahead = append(r.ahead, rowsAhead{place, r.count})
 		values, bytes = values+r.count*len(r.columns), bytes+int(r.memory.buffer.bytes_used)
 	}
 	r.use(own)
+}
+
+// poll returns how many rows receive can take without a wait. An error is left for the read that meets it again.
+func (r *Rows) poll(wait time.Duration) int {
+	var ready C.size_t
+	if wait < time.Millisecond || C.quorate_rows_poll(r.handle, C.int64_t(wait.Milliseconds()), &ready, nil) != C.QUORATE_STATUS_OK {
+		return 0
+	}
+	if ready > valuesAhead {
+		return valuesAhead
+	}
+	return int(ready)
 }
 
 func (r *Rows) use(part rowsAhead) {

@@ -38,7 +38,7 @@ type Pool struct {
 	isAsStored bool
 	isAs03     bool
 	// hasLostTransaction is set from LoseTransaction until TakeLostTransaction.
-	hasLostTransaction atomic.Bool
+	hasLostTransaction *atomic.Bool
 	// rowsInFlight is the size of a batch of many rows.
 	rowsInFlight int
 	// endLogins ends the contexts of the pool's BeforeConnect function.
@@ -68,6 +68,7 @@ func OpenPool(config *Config) (*Pool, error) {
 	if converts, _, err := config.Get("convert_types"); err == nil {
 		p.isAsStored = converts == "off"
 	}
+	p.hasLostTransaction = new(atomic.Bool)
 	// A library before 0.5.0 lacks this one.
 	if release, _, err := config.Get("compatibility"); err == nil {
 		p.isAs03 = release == "0.3"

@@ -5,6 +5,7 @@ import "C"
 
 import (
 	"bytes"
+	"math"
 	"runtime"
 	"sync"
 	"unsafe"
@@ -277,14 +278,14 @@ func (r *Rows) fetch() bool {
 			r.reached = true
 			return false
 		}
-		r.receive()
+		r.receive(math.MaxInt)
 	}
 	r.decoded = false
 	return true
 }
 
-// receive fills the memory, which has no rows, or ends the rows.
-func (r *Rows) receive() {
+// receive fills the memory, which has no rows, with at most so many, or ends the rows.
+func (r *Rows) receive(most int) {
 	// The library checks its bounds only when it has to wait, which may not happen if the rows arrive faster than
 	// they are read.
 	if err := r.bounds.ctx.Err(); err != nil && r.taken <= smallResult {
@@ -304,7 +305,10 @@ func (r *Rows) receive() {
 	if r.wanted < mostRows {
 		r.wanted *= growth
 	}
-	r.take(C.qg_fetch(r.handle, r.memory, C.size_t(r.wanted)))
+	if most > r.wanted {
+		most = r.wanted
+	}
+	r.take(C.qg_fetch(r.handle, r.memory, C.size_t(most)))
 }
 
 // resume receives more of rows that were set aside, if all others were read.

@@ -5,8 +5,11 @@ import "C"
 
 import (
 	"context"
+	"crypto/sha256"
 	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 )
 
 // MayBegin reports whether a text has one of the words that begin a transaction. It saves most statements a call of the
@@ -50,9 +53,18 @@ func (c *Conn) LoseTransaction() error {
 	return Errorf(KindMisuse, "%s", lostTransaction)
 }
 
+// sharedLosses has a flag for the hash of each name of ShareLosses.
+var sharedLosses sync.Map
+
+// ShareLosses makes a new pool count as one with all others of that name, for LoseTransaction.
+func (p *Pool) ShareLosses(name string) {
+	flag, _ := sharedLosses.LoadOrStore(sha256.Sum256([]byte(name)), p.hasLostTransaction)
+	p.hasLostTransaction = flag.(*atomic.Bool)
+}
+
 // TakeLostTransaction fails once after LoseTransaction of any connection of the pool, unless this one has a transaction of its own.
 func (c *Conn) TakeLostTransaction() error {
-	if lost := &c.pool.hasLostTransaction; lost.Load() && !c.InTransaction() && lost.Swap(false) {
+	if lost := c.pool.hasLostTransaction; lost.Load() && !c.InTransaction() && lost.Swap(false) {
 		return Errorf(KindMisuse, "%s", lostTransaction)
 	}
 	return nil

@@ -585,6 +585,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_rows_outcome": (c_int32, [c_void_p]),
     "quorate_connection_renew_timeout": (c_int32, [c_void_p, c_int64, POINTER(c_void_p)]),
     "quorate_rows_read_ahead": (c_int32, [c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_rows_poll": (c_int32, [c_void_p, c_int64, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_rows_keep": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_rows_set_aside": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_rows_needs_connection": (c_bool, [c_void_p]),
