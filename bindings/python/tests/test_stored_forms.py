@@ -159,6 +159,7 @@ COLUMNS = [
     "at > ?1 IS NULL",
     "(SELECT max(at >= ?1) FROM t)",
     "at < ?1 OR window",
+    "at < ?1 AND end NOT LIKE '2'",
 ]
 
 
@@ -169,7 +170,7 @@ COLUMNS = [
         "SELECT DISTINCT {0}, 1, {0}\nFROM t UNION SELECT 1, {0}, 3 FROM t",
         "SELECT * FROM (SELECT {0} FROM t)",
         "WITH w AS (SELECT ALL {0} FROM t) SELECT * FROM w",
-        "UPDATE t SET window = 1 RETURNING {0}, at;",
+        "UPDATE t SET window = 1 RETURNING at, {0};",
     ],
 )
 def test_a_result_column_has_the_name_that_it_has_with_a_string(db, frame):
@@ -183,7 +184,7 @@ def test_a_result_column_has_the_name_that_it_has_with_a_string(db, frame):
 
 @pytest.mark.parametrize("key", ["", "UNIQUE"])
 @pytest.mark.parametrize("odd", ["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.00", "2024-03-01T00:00Z", "2024-03-01 00:00:00Z"])
-def test_a_time_that_was_read_in_an_odd_form_equals_each_form(db, odd, key):
+def test_a_time_that_was_read_in_an_odd_form_finds_that_or_else_another(db, odd, key):
     db.execute(f"CREATE TABLE t (at DATETIME {key})")
     (read,) = db.execute("INSERT INTO t VALUES (?) RETURNING at", [odd]).fetchone()
     tests = ["at = ?1", "NOT at <> ?1", "at IS ?1", "at IN (?1, 0)", f"at IN (?1{', ?1' * 9})", "(at, 1) = (?1, 1)"]
@@ -191,7 +192,7 @@ def test_a_time_that_was_read_in_an_odd_form_equals_each_form(db, odd, key):
         db.execute("DELETE FROM t")
         db.executemany("INSERT INTO t VALUES (?)", zip([*forms, LATER[0]]))
         for test in tests:
-            assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [read]).fetchone() == (len(forms),), (forms, test)
+            assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [read]).fetchone() == (1,), (forms, test)
 
 
 def test_pages_by_times_in_odd_forms_have_each_row_once(db):
@@ -224,3 +225,25 @@ def test_equal_times_are_one_key(db, key, sql):
             db.execute(sql, [second])
     # A program can still give a row the driver's form.
     assert db.execute("UPDATE t SET at = ? WHERE id = 1 RETURNING +at", [DAY]).fetchall() == [(str(DAY),)]
+
+
+@pytest.mark.parametrize("other", [SHORT[0], "2024-03-01T00:00:00Z", 1709251200])
+@pytest.mark.parametrize(("key", "k"), [("at, k", "lower('B')"), ("at, lower(k)", "'b'")])
+def test_a_row_with_another_key_does_not_choose_the_form(db, other, key, k):
+    db.executescript(f"CREATE TABLE t (id INTEGER PRIMARY KEY, at DATE, k); CREATE UNIQUE INDEX i ON t ({key})")
+    (read,) = db.execute("INSERT INTO t VALUES (1, ?, 'a') RETURNING at", [other]).fetchone()
+    db.execute(f"INSERT INTO t VALUES (2, ?, {k})", [DAY])
+    db.execute("INSERT OR IGNORE INTO t VALUES (3, ?, lower('A'))", [read])
+    db.execute("UPDATE t SET at = ? WHERE id = 1", [read])
+    assert db.execute("SELECT +at FROM t ORDER BY id").fetchall() == [(other,), (str(DAY),)]
+
+
+def test_the_form_of_a_row_counts_before_that_of_its_parent(db):
+    db.execute("PRAGMA foreign_keys = 0")
+    db.execute("CREATE TABLE parent (at DATE PRIMARY KEY)")
+    db.execute("CREATE TABLE t (at DATE PRIMARY KEY REFERENCES parent, until DATE, CHECK (until >= at))")
+    db.execute("INSERT INTO t VALUES (?1, ?1)", [DAY])
+    (read,) = db.execute("INSERT INTO parent VALUES (?) RETURNING at", SHORT[:1]).fetchone()
+    for time in (DAY, read):
+        db.execute("REPLACE INTO t VALUES (?1, ?1)", [time])
+        assert db.execute("SELECT +at, +until FROM t").fetchall() == [(str(DAY), str(DAY))]

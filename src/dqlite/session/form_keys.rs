@@ -9,30 +9,31 @@ use crate::net::call::Call;
 use crate::sql;
 use crate::value::ValueRef;
 
-/// The definition of a key, if that is a partial index.
-const PARTIAL: &str = "SELECT sql FROM pragma_index_list(?1) JOIN sqlite_master USING (name) WHERE partial AND 1 << seq = ?2";
+/// The definition of a key if that is a partial index, and the number of expressions in it.
+const KEY: &str = "SELECT (SELECT sql FROM sqlite_master WHERE list.partial AND type = 'index' AND name = list.name), \
+                   (SELECT count(*) - count(name) FROM pragma_index_info(list.name)) \
+                   FROM pragma_index_list(?1) AS list WHERE 1 << seq = ?2";
 
 impl DqliteSession {
-    /// Returns the condition without which the index of a lookup's key does not serve it.
-    pub(super) fn condition_of(
-        &mut self,
-        lookup: &Lookup,
-        call: &Call<'_>,
-    ) -> Result<Option<String>> {
+    /// Gives a lookup the condition of its key's index. Reports whether that key has an expression, which no lookup matches.
+    pub(super) fn describe_key(&mut self, lookup: &mut Lookup, call: &Call<'_>) -> Result<bool> {
         if lookup.key == 0 {
-            return Ok(None);
+            return Ok(false);
         }
         let values = [ValueRef::Text(&lookup.table), ValueRef::Int(lookup.key)];
-        let rows: Vec<(String,)> = self.ask_about(
+        let mut rows: Vec<(Option<String>, i64)> = self.ask_about(
             &lookup.table,
-            Statement::plain(PARTIAL, Kind::QUERY),
+            Statement::plain(KEY, Kind::QUERY),
             &values,
             call,
         )?;
-        Ok(rows
-            .first()
-            .and_then(|(sql,)| sql::index_condition(sql))
-            .map(str::to_owned))
+        let (definition, expressions) = rows.pop().unwrap_or_default();
+        lookup.condition = definition
+            .as_deref()
+            .and_then(sql::index_condition)
+            .map(str::to_owned);
+        lookup.has_ties |= expressions > 0;
+        Ok(expressions > 0)
     }
 
     /// Returns the lookup of an UPDATE that takes the rest of its key from the rows in which `column` has this `value`.
@@ -47,7 +48,10 @@ impl DqliteSession {
         };
         let all = self.tables.columns.get(&lookup.table)?.iter();
         let kept = all.filter(|one| one.keys & lookup.key != 0 && !is_given(&one.name));
-        let mut found = lookup.clone();
+        let mut found = Lookup {
+            has_ties: false,
+            ..lookup.clone()
+        };
         found.narrowed_by.extend(kept.map(|one| Narrowing {
             column: one.name.clone(),
             values: vec![value],

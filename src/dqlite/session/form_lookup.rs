@@ -30,6 +30,8 @@ pub(super) struct Lookup {
     /// Whether it may find the time in many rows that the statement does not mean. It then stops at the first, and only a form with a
     /// blank counts, since another one would change the order of all rows.
     pub(super) has_ties: bool,
+    /// Whether other forms count only if the column lacks the one that is sent.
+    pub(super) prefers_sent: bool,
     /// The index of each parameter, and that of its flow.
     pub(super) parameters: Vec<(usize, usize)>,
     pub(super) narrowed_by: Vec<Narrowing>,
@@ -53,24 +55,31 @@ pub(super) struct Narrowing {
 }
 
 impl Lookup {
-    /// Returns the number of parameters that the query has for each value.
-    pub(super) fn width(&self) -> usize {
-        2 + self.narrowed_by.len()
+    /// Reports whether its rows may choose the form of a value. A row with another key does so only for a time without an offset, which
+    /// 0.3 has stored in the driver's form.
+    pub(super) fn decides(&self, value: &Value) -> bool {
+        !(self.has_ties && self.role == Role::Stored)
+            || Time::of(&value.as_ref()).is_some_and(|time| time.chosen.is_some())
     }
 
-    /// Returns those parameters, for the one at a position in `parameters`.
+    /// Returns the number of parameters that the query has for each value.
+    pub(super) fn width(&self) -> usize {
+        3 + self.narrowed_by.len()
+    }
+
+    /// Returns those parameters for the one at a position in `parameters`, except the last, which is the value as it is sent.
     pub(super) fn row(&self, position: usize, values: &[Value]) -> Vec<Value> {
         let of = |index: Option<&usize>| {
             let literal = |index: usize| self.literals.get(index - values.len());
             let found = index.and_then(|index| values.get(*index).or_else(|| literal(*index)));
             let found = found.cloned().unwrap_or_default();
-            let time = Time::of(&found.as_ref()).map(|time| time.time);
+            let time = Time::of_any(&found.as_ref()).map(|time| time.time);
             time.map_or(found, Value::Timestamp)
         };
         let value = of(self.parameters.get(position).map(|(index, _)| index));
         let other = match &value {
             Value::Uuid(uuid) => uuid.as_bytes().to_vec().into(),
-            time => Time::of(&time.as_ref()).map(|time| time.local()).into(),
+            time => Time::of_any(&time.as_ref()).map(|time| time.local()).into(),
         };
         let narrowing = self.narrowed_by.iter();
         let narrowing = narrowing.map(|one| of(one.values.get(position).or(one.values.first())));
@@ -86,6 +95,7 @@ impl Lookup {
         let rows = (0..count).map(|at| format!("({at}{})", ",?".repeat(self.width())));
         let rows = rows.collect::<Vec<_>>().join(",");
         let (sent, other) = ("quorate_given.column2", "quorate_given.column3");
+        let exact = format!("quorate_given.column{}", self.width() + 1);
         let with_t = format!("replace({other},' ','T')");
         let padded = |text: &str, len| {
             format!("substr({text}||substr('.000000',1+(length({other})>19)),1,{len})")
@@ -123,13 +133,13 @@ impl Lookup {
                 format!("{c} BETWEEN {other} AND {other}||'Z'"),
                 format!("{c} BETWEEN {with_t} AND {with_t}||'Z'"),
                 format!(
-                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds})"
+                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds},{exact})"
                 ),
             ];
             if self.role == Role::Stored && !self.narrowed_by.is_empty() {
                 // A range would read every row with this time, whatever the rest of its key.
                 searches = vec![format!(
-                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds})",
+                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds},{exact})",
                     usual.join(","),
                     padded(&with_t, 23),
                 )];
@@ -158,6 +168,11 @@ impl Lookup {
             };
         }
         condition.extend(self.condition.iter().map(|own| format!(" AND ({own})")));
+        if self.prefers_sent && !self.scans {
+            condition += &format!(
+                " AND NOT EXISTS (SELECT 1 FROM {table} WHERE {c}={exact} AND {condition})"
+            );
+        }
         // For an OR, SQLite would use only the first columns of an index.
         let (source, searches) = match self.scans {
             true => (
@@ -224,7 +239,7 @@ pub(super) fn quoted(name: &str) -> String {
 
 /// Reports whether a value has forms.
 pub(super) fn has_forms(value: &ValueRef<'_>) -> bool {
-    matches!(value, ValueRef::Uuid(_)) || Time::of(value).is_some()
+    matches!(value, ValueRef::Uuid(_)) || Time::of_any(value).is_some()
 }
 
 /// Returns the table that a step of a plan reads whole, in lower case.

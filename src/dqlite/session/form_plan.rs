@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::form_lookup::{Lookup, Narrowing, Role, scanned_table};
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::operands::sorts_odd_time;
 use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::tables::{Column, Key};
@@ -140,15 +139,19 @@ impl DqliteSession {
                     if at < last && narrowed.is_uuid {
                         continue;
                     }
-                    narrowed.condition = self.condition_of(&narrowed, call)?;
-                    let whole = finder.and_then(|(one, its)| {
+                    let has_expression = self.describe_key(&mut narrowed, call)?;
+                    let whole = finder.filter(|_| !has_expression).and_then(|(one, its)| {
                         self.with_kept_columns(&narrowed, &its.name, *one.bare.first()?)
                     });
                     if let Some(whole) = whole
                         && let Some(whole) = self.affordable(None, whole, &given, &names, call)?
                     {
                         found.push(whole);
-                    } else {
+                    } else if narrowed
+                        .parameters
+                        .iter()
+                        .any(|(index, _)| narrowed.decides(&values[*index]))
+                    {
                         found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
                     }
                 }
@@ -248,7 +251,7 @@ fn lookups_in(
     given: &Given<'_>,
 ) -> Vec<(Option<Lookup>, Lookup)> {
     let is_time = |index: &usize| {
-        (given.values.get(*index)).is_some_and(|value| Time::of(&value.as_ref()).is_some())
+        (given.values.get(*index)).is_some_and(|value| Time::of_any(&value.as_ref()).is_some())
     };
     let is_stored = |name: &str| {
         columns
@@ -268,6 +271,10 @@ fn lookups_in(
                 column: column.name.clone(),
                 is_uuid,
                 role: one.role,
+                prefers_sent: one.role == Role::Equal
+                    && parameters
+                        .iter()
+                        .all(|(index, _)| is_odd(&given.values[*index])),
                 key: 0,
                 condition: None,
                 updated: given.updated.clone(),
@@ -323,22 +330,34 @@ fn lookups_in(
     found
 }
 
+fn is_odd(value: &Value) -> bool {
+    Time::of_any(&value.as_ref()).is_some_and(|time| time.is_odd())
+}
+
 /// Returns the columns that parameters are compared with or written to, in a statement that `inserts` or not.
 fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<Meeting<'a>> {
     // The statement may derive the stored form from these.
     let converted = flows.iter().filter(|flow| flow.path.fate == Fate::Other);
     let converted: HashSet<_> = converted.map(|flow| flow.index).collect();
-    let sorts_odd = sorts_odd_time(flows, |index| Time::of(&values.get(index)?.as_ref()));
+    // An odd time stays as it is beside `<` and `>`. Then it must for `=` too, or `at > ?1 OR at = ?1 AND id > ?2` returns to earlier rows.
+    let sorts_odd = flows.iter().any(|flow| {
+        (flow.paths())
+            .any(|path| matches!(path.fate, Fate::Compared(how) if how != Comparison::Equal))
+            && values.get(flow.index).is_some_and(is_odd)
+    });
     let mut all = HashMap::new();
     for (place, flow) in flows.iter().enumerate() {
         let value = values.get(flow.index).map_or(ValueRef::Null, Value::as_ref);
         for (step, path) in flow.paths().enumerate() {
             let is_compared = path.arithmetic.is_empty()
-                && Time::of(&value).is_some_and(|time| !(sorts_odd && time.is_odd()));
+                && Time::of_any(&value).is_some_and(|time| !(sorts_odd && time.is_odd()));
             let is_adapted = step == 0 && path.row.is_none() && path.functions.is_empty();
             let (role, is_time) = match path.fate {
-                Fate::Stored => (Role::Stored, Time::of(&value).is_some()),
+                Fate::Stored => (Role::Stored, Time::of_any(&value).is_some()),
                 Fate::Compared(Comparison::Equal) => (Role::Equal, is_compared),
+                Fate::Listed if values.get(flow.index).is_some_and(is_odd) => {
+                    (Role::Equal, is_compared)
+                }
                 Fate::Compared(Comparison::Sorted) => (Role::Ordered, is_compared),
                 Fate::Compared(_) => (Role::Ordered, is_compared && !is_adapted),
                 _ => (Role::Ordered, false),

@@ -19,7 +19,7 @@ use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
-use crate::sql::{Keyword, Target, Wrapping};
+use crate::sql::{Fate, Keyword, Target, Wrapping};
 use crate::value::params::{ParamsRef, at};
 use crate::value::time::{from_unix, parse_timestamp};
 use crate::value::{Value, ValueRef};
@@ -44,7 +44,7 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
     let mut hasher = DefaultHasher::new();
     sql.hash(&mut hasher);
     for (index, value) in values.iter().enumerate().filter(|(_, one)| has_forms(one)) {
-        let is_compared_as_text = Time::of(value).is_some_and(|time| time.is_odd());
+        let is_compared_as_text = Time::of_any(value).is_some_and(|time| time.is_odd());
         (index, std::mem::discriminant(value), is_compared_as_text).hash(&mut hasher);
     }
     hasher.finish()
@@ -52,7 +52,7 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
 
 impl Unchecked<'_> {
     fn time(&self, index: usize) -> Option<Time<'_>> {
-        Time::of(&self.values.get(index)?.as_ref())
+        Time::of_any(&self.values.get(index)?.as_ref())
     }
 
     fn refusal(&self, index: usize, lookup: &Lookup) -> Error {
@@ -142,6 +142,10 @@ impl DqliteSession {
                         self.tables.clear();
                         return Err(one.refusal(index, lookup));
                     };
+                    if !lookup.decides(&one.values[index]) {
+                        continue;
+                    }
+                    let is_stored = !forms.is_empty() && !lookup.has_ties;
                     if has_chosen && forms.is_empty() && lookup.role == Role::Stored {
                         // Equal keys of one call get the form of the first.
                         let row = format!("{:?}", lookup.row(position, &one.values));
@@ -152,6 +156,11 @@ impl DqliteSession {
                     if !forms.is_empty() {
                         let (_, flows) = found.entry(one.item).or_insert((one, Found::new()));
                         let (highest, all) = flows.entry(flow).or_insert((lookup, Vec::new()));
+                        // Without enforced foreign keys, a row may have another form than its parent.
+                        if is_stored && lookup.role == Role::Stored && lookup.table != highest.table
+                        {
+                            all.clear();
+                        }
                         *highest = std::cmp::max_by_key(*highest, lookup, |one| one.role);
                         if all.is_empty() || lookup.role != Role::Stored {
                             all.append(&mut forms);
@@ -178,6 +187,7 @@ impl DqliteSession {
             self.texts.facts_of(one.sql).verb,
             Keyword::Insert | Keyword::Replace
         );
+        let mut lengthened = HashMap::new();
         for (flow, (lookup, forms)) in found {
             let flow = &scanned.flows()[*flow];
             let (Some(time), Some(first)) = (one.time(flow.index), forms.first()) else {
@@ -185,7 +195,10 @@ impl DqliteSession {
             };
             let (sent, own) = (Value::Text(time.sent()), Value::Text(time.own()));
             let as_form = |form| time.as_form(form, &edits.name(flow));
-            let misses_some = lookup.role == Role::Equal && forms.iter().any(|form| form != first);
+            // An odd time means the rows that it was read from, if the column has them.
+            let misses_some = lookup.role == Role::Equal
+                && !time.is_odd()
+                && forms.iter().any(|form| form != first);
             let text = match misses_some.then(|| as_other_side(&time, flow, &edits)) {
                 None if forms.contains(&sent) => continue,
                 None if updates && lookup.role == Role::Stored && time.chosen.is_none() => {
@@ -209,7 +222,6 @@ impl DqliteSession {
                 None => as_form(first),
                 Some(Some(text)) => text,
                 // No release has refused these.
-                Some(None) if time.is_odd() => continue,
                 Some(None)
                     if self.is_as_0_3 || forms.iter().all(|form| [&sent, &own].contains(&form)) =>
                 {
@@ -217,7 +229,19 @@ impl DqliteSession {
                 }
                 Some(None) => return Err(one.refusal(flow.index, lookup)),
             };
+            if lookup.role == Role::Stored && *first == own {
+                lengthened.insert(flow.index, text.clone());
+            }
             edits.replace(flow, text);
+        }
+        // A CHECK may compare two columns that get the same parameter.
+        for (at, flow) in scanned.flows().iter().enumerate() {
+            if let Some(text) = lengthened
+                .get(&flow.index)
+                .filter(|_| flow.path.fate == Fate::Stored && !found.contains_key(&at))
+            {
+                edits.replace(flow, text.clone());
+            }
         }
         Ok(edits.apply())
     }
@@ -244,13 +268,22 @@ impl DqliteSession {
             Some(true) => MANY,
             _ => FEW,
         };
+        // The new row may lie outside of a partial index, so its form has to sort with the driver's.
+        let is_guess = lookup.has_ties || lookup.condition.is_some();
         for part in sought.chunks_mut(most) {
             let count = [1, FEW, MANY]
                 .into_iter()
                 .find(|count| *count >= part.len())
                 .unwrap_or(part.len());
-            let rows =
-                (part.iter()).flat_map(|(one, position, _)| lookup.row(*position, &one.values));
+            let rows = (part.iter()).flat_map(|(one, position, _)| {
+                let exact = one
+                    .time(lookup.parameters[*position].0)
+                    .map(|time| time.sent());
+                lookup
+                    .row(*position, &one.values)
+                    .into_iter()
+                    .chain([exact.into()])
+            });
             let owned: Vec<_> = rows.collect();
             let mut values: Vec<_> = owned.iter().map(Value::as_ref).collect();
             values.resize(count * lookup.width(), ValueRef::Null);
@@ -261,11 +294,10 @@ impl DqliteSession {
                     continue;
                 };
                 let is_same = |given: Time<'_>| match &stored {
-                    Value::Text(text) if lookup.has_ties && text.contains('T') => false,
+                    Value::Text(text) if given.chosen == Some(text) => true,
+                    Value::Text(text) if is_guess && text.contains('T') => false,
                     Value::Text(text) => parse_timestamp(text) == Some(given.time),
-                    Value::Int(seconds) if !lookup.has_ties => {
-                        from_unix(*seconds) == Some(given.time)
-                    }
+                    Value::Int(seconds) if !is_guess => from_unix(*seconds) == Some(given.time),
                     _ => false,
                 };
                 if one.time(lookup.parameters[*position].0).is_none_or(is_same) {

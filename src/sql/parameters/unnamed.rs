@@ -2,14 +2,19 @@
 
 use std::ops::Range;
 
+use crate::sql::dialect::Dialect;
 use crate::sql::parameters::terms::Terms;
-use crate::sql::token::TokenKind;
+use crate::sql::token::{TokenKind, Tokens};
 
 /// The words after a list of result columns. SQLite takes none of them for a name.
 #[rustfmt::skip]
 const ENDS: &[&str] = &["except", "from", "group", "having", "intersect", "limit", "on", "order", "returning", "union", "where"];
 /// Reserved words after which an expression goes on.
-const BEFORE_OPERAND: &[&str] = &["and", "collate", "escape", "from", "in", "is", "not", "or"];
+const BEFORE_OPERAND: &[&str] = &[
+    "and", "between", "collate", "escape", "from", "in", "is", "not", "or",
+];
+/// These are operators after an operand, and otherwise names.
+const MATCHES: &[&str] = &["glob", "like", "match", "regexp"];
 
 /// A result column without an alias.
 #[derive(Debug, Clone)]
@@ -17,6 +22,12 @@ pub(crate) struct Unnamed {
     pub(crate) bytes: Range<usize>,
     /// Where the next token begins. The name includes the comments before that.
     pub(crate) next: usize,
+}
+
+fn next_token(sql: &str, from: usize) -> usize {
+    let mut tokens = Tokens::new(sql, Dialect::Sqlite);
+    tokens.skip_to(from);
+    tokens.next().map_or(sql.len(), |token| token.start)
 }
 
 impl Terms<'_> {
@@ -34,7 +45,7 @@ impl Terms<'_> {
                 let (end, has_as) = self.end_of_column(at);
                 if !has_as && end > at + 1 && self.ends_expression(end - 1) {
                     found.extend(self.bytes(at, end - 1).map(|bytes| Unnamed {
-                        next: self.tokens.get(end).map_or(bytes.end, |next| next.start),
+                        next: next_token(self.sql, bytes.end),
                         bytes,
                     }));
                 }
@@ -68,9 +79,14 @@ impl Terms<'_> {
     /// Reports whether the last token of a result column is proved to be no alias.
     fn ends_expression(&self, last: usize) -> bool {
         use TokenKind::{Close, Dot, Number, Operator, Parameter};
+        let needs_operand =
+            |at| matches!(self.kind(at), Some(Dot | Operator)) || self.is_word(at, BEFORE_OPERAND);
+        let subject = last.wrapping_sub(2 + usize::from(self.is_word(last - 2, &["not"])));
         matches!(self.kind(last), Some(Close | Number | Parameter))
-            || matches!(self.kind(last - 1), Some(Dot | Operator))
             || self.is_word(last, &["isnull", "notnull", "null"])
-            || self.is_word(last - 1, BEFORE_OPERAND)
+            || needs_operand(last - 1)
+            || self.is_word(last - 1, MATCHES)
+                && !needs_operand(subject)
+                && !self.is_word(subject, MATCHES)
     }
 }

@@ -91,7 +91,6 @@ fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<St
         return Err(list_as_member(flow.index, cure));
     }
     let (mut edits, mut ties) = (Edits::new(sql, flows), Ties::default());
-    let is_sorted = sorts_odd_time(flows, |index| Time::of(values.get(index)?));
     for members in flows.chunk_by(|one, next| one.path.list == next.path.list) {
         if let Some(list) = long_list(members) {
             adapt_list(list, members, values, &mut edits);
@@ -104,7 +103,6 @@ fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<St
                         .map_err(|error| at(flow.index, error))?;
                     keep_exact_quotient(flow, values, &mut edits);
                 }
-                Some(value) if is_sorted && Time::of(value).is_some_and(|time| time.is_odd()) => {}
                 Some(value) => adapt_time(value, flow, &mut edits),
                 None => {}
             }
@@ -112,16 +110,6 @@ fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<St
     }
     ties.write(&mut edits);
     Ok(edits.apply())
-}
-
-/// Reports whether a statement has an [odd](Time::is_odd) time beside `<` or `>`. Such times are then compared as they are, which suits the
-/// column that they were read from. That holds for `=` too, or `at > ?1 OR at = ?1 AND id > ?2` would return to earlier rows.
-pub(super) fn sorts_odd_time<'a>(flows: &[Flow], time: impl Fn(usize) -> Option<Time<'a>>) -> bool {
-    flows.iter().any(|flow| {
-        (flow.paths())
-            .any(|path| matches!(path.fate, Fate::Compared(how) if how != Comparison::Equal))
-            && time(flow.index).is_some_and(|time| time.is_odd())
-    })
 }
 
 fn adapt_time(value: &ValueRef<'_>, flow: &Flow, edits: &mut Edits<'_>) {
@@ -208,13 +196,11 @@ fn adapt_list(
             Some(time) => ("t", time.to_own_form()),
             None => (if is_decimal(value) { "n" } else { "" }, Default::default()),
         };
-        let odd = Time::of(value).filter(Time::is_odd);
-        let itself = odd.map_or_else(String::new, |_| format!(",({},'')", edits.name(flow)));
         edits.wrap(
             &flow.place,
             Layer::Value,
             format!("({open}"),
-            format!("{close},'{kind}'){itself}"),
+            format!("{close},'{kind}')"),
         );
     }
     let numbers = " UNION ALL SELECT +CAST(v AS NUMERIC) FROM given WHERE kind='n'";

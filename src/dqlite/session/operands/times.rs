@@ -61,27 +61,39 @@ impl<'a> Time<'a> {
     pub(crate) fn of(value: &ValueRef<'a>) -> Option<Self> {
         match *value {
             ValueRef::Timestamp(time) => Some(Time { time, chosen: None }),
-            ValueRef::Typed(TIMESTAMPTZ, text) => Some(Time {
-                time: parse_timestamp(text)?,
-                chosen: Some(text),
-            }),
+            ValueRef::Typed(TIMESTAMPTZ, text) => {
+                let found = Time {
+                    time: parse_timestamp(text)?,
+                    chosen: Some(text),
+                };
+                let mut padded = found.local();
+                padded += if padded.len() == SECOND {
+                    ".000000"
+                } else {
+                    "00000"
+                };
+                let is_derived = text.len() == found.local().len()
+                    || [DAY, MINUTE, SECOND + 4, SECOND + 7].contains(&text.len());
+                (is_derived && padded.starts_with(text)).then_some(found)
+            }
             _ => None,
         }
     }
 
-    /// Reports whether it is sent in a form that does not sort with the driver's, such as one with a T.
+    /// Like [`of`](Self::of), and also for a text that is compared as it is, such as one with a T.
+    pub(crate) fn of_any(value: &ValueRef<'a>) -> Option<Self> {
+        match *value {
+            ValueRef::Typed(TIMESTAMPTZ, text) => Some(Time {
+                time: parse_timestamp(text)?,
+                chosen: Some(text),
+            }),
+            _ => Time::of(value),
+        }
+    }
+
+    /// Reports whether it is such a text.
     pub(crate) fn is_odd(&self) -> bool {
-        let Some(text) = self.chosen else {
-            return false;
-        };
-        let local = self.local();
-        let is_derived = [local.len(), DAY, MINUTE, SECOND + 4, SECOND + 7].contains(&text.len());
-        let zeros = if local.len() == SECOND {
-            ".000000"
-        } else {
-            "00000"
-        };
-        !(is_derived && (local + zeros).starts_with(text))
+        (self.chosen).is_some_and(|text| Time::of(&ValueRef::Typed(TIMESTAMPTZ, text)).is_none())
     }
 
     /// Returns the text that is sent.
@@ -94,12 +106,6 @@ impl<'a> Time<'a> {
         let Value::Text(form) = form else {
             return format!("(strftime('%s',{placeholder})+0)");
         };
-        let (open, close) = self.to_form(form);
-        [open, placeholder, &close].concat()
-    }
-
-    /// Returns what has to stand before and after the placeholder for it to be this text.
-    fn to_form(&self, form: &str) -> (&'static str, String) {
         let (from, to) = match form.contains('T') {
             true => (" ", "T"),
             false => ("T", " "),
@@ -108,10 +114,7 @@ impl<'a> Time<'a> {
         let same = sent.chars().zip(form.chars()).take_while(|(a, b)| a == b);
         let len = same.count();
         let rest = String::from_iter(form.chars().skip(len)).replace('\'', "''");
-        (
-            "(replace(substr(",
-            format!(",1,{len}),'{from}','{to}')||'{rest}')"),
-        )
+        format!("(replace(substr({placeholder},1,{len}),'{from}','{to}')||'{rest}')")
     }
 
     /// Returns the driver's own text. It is empty for a year that cannot be sent.
@@ -126,11 +129,16 @@ impl<'a> Time<'a> {
         own
     }
 
-    /// Like [`to_form`](Self::to_form), for the driver's own text.
+    /// Returns what has to stand before and after the placeholder for it to be the driver's own text.
     pub(crate) fn to_own_form(&self) -> (&'static str, String) {
-        self.chosen
-            .map(|_| self.to_form(&self.own()))
-            .unwrap_or_default()
+        let Some(chosen) = self.chosen else {
+            return Default::default();
+        };
+        let (own, len) = (self.own(), chosen.len().min(self.local().len()));
+        (
+            "(substr(",
+            format!(",1,{len})||'{}')", own.get(len..).unwrap_or_default()),
+        )
     }
 }
 
@@ -148,8 +156,6 @@ const PADDED: [usize; 4] = [1, 3, 6, NANOS];
 pub(super) struct Spellings {
     /// The placeholder, whose value is `2024-03-01 10:00:00.5+00:00`, with no zero at the end of the fraction.
     parameter: String,
-    /// The placeholder as it is, if its form may be none of the usual ones.
-    odd: Option<String>,
     /// The number of digits in that fraction.
     digits: usize,
     /// The length of the shortest text of the local time.
@@ -162,7 +168,6 @@ impl Spellings {
     pub(super) fn of(time: &Time<'_>, placeholder: &str) -> Spellings {
         let (open, close) = time.to_own_form();
         let parameter = [open, placeholder, &close].concat();
-        let odd = time.is_odd().then(|| placeholder.to_owned());
         let time = crate::value::time::with_whole_minutes(time.time);
         // chrono counts a leap second in the nanoseconds.
         let fraction = time.nanosecond() % 1_000_000_000;
@@ -171,7 +176,6 @@ impl Spellings {
         let digits = NANOS - zeros.count();
         Spellings {
             parameter,
-            odd,
             digits,
             shortest: match digits {
                 0 if time.time() == NaiveTime::MIN => DAY,
@@ -229,9 +233,6 @@ impl Spellings {
         let mut all = self.parameter.clone();
         // Writing to a string never fails.
         let mut push = |text: &str, end: &str| _ = write!(all, ",{text}{end}");
-        if let Some(odd) = &self.odd {
-            push(odd, "");
-        }
         let offset = format!("||{}", self.offset());
         let padded = PADDED.into_iter().filter(|digits| *digits > self.digits);
         for separator in [' ', 'T'] {
