@@ -22,9 +22,16 @@ pub(super) struct Lookup {
     pub(super) column: String,
     pub(super) is_uuid: bool,
     pub(super) role: Role,
+    /// The bit of the key of which the column is a part, or 0, and the condition of that key's index.
+    pub(super) key: i64,
+    pub(super) condition: Option<String>,
+    /// The name of the table in the assignments of an UPDATE.
+    pub(super) updated: Option<String>,
     /// Whether it may find the time in many rows that the statement does not mean. It then stops at the first, and only a form with a
     /// blank counts, since another one would change the order of all rows.
     pub(super) has_ties: bool,
+    /// Whether other forms count only if the column lacks the one that is sent.
+    pub(super) prefers_sent: bool,
     /// The index of each parameter, and that of its flow.
     pub(super) parameters: Vec<(usize, usize)>,
     pub(super) narrowed_by: Vec<Narrowing>,
@@ -43,15 +50,24 @@ pub(super) struct Narrowing {
     /// One value for all parameters of the lookup, or one for each.
     pub(super) values: Vec<usize>,
     pub(super) is_time: bool,
+    /// The column that has these values, if they only find the rows that have those of `column`.
+    pub(super) through: Option<String>,
 }
 
 impl Lookup {
-    /// Returns the number of parameters that the query has for each value.
-    pub(super) fn width(&self) -> usize {
-        2 + self.narrowed_by.len()
+    /// Reports whether its rows may choose the form of a value. A row with another key does so only for a time without an offset, which
+    /// 0.3 has stored in the driver's form.
+    pub(super) fn decides(&self, value: &Value) -> bool {
+        !(self.has_ties && self.role == Role::Stored)
+            || Time::of(&value.as_ref()).is_some_and(|time| time.chosen.is_some())
     }
 
-    /// Returns those parameters, for the one at a position in `parameters`.
+    /// Returns the number of parameters that the query has for each value.
+    pub(super) fn width(&self) -> usize {
+        3 + self.narrowed_by.len()
+    }
+
+    /// Returns those parameters for the one at a position in `parameters`, except the last, which is the value as it is sent.
     pub(super) fn row(&self, position: usize, values: &[Value]) -> Vec<Value> {
         let of = |index: Option<&usize>| {
             let literal = |index: usize| self.literals.get(index - values.len());
@@ -63,7 +79,7 @@ impl Lookup {
         let value = of(self.parameters.get(position).map(|(index, _)| index));
         let other = match &value {
             Value::Uuid(uuid) => uuid.as_bytes().to_vec().into(),
-            time => Time::of(&time.as_ref()).map(|time| time.local()).into(),
+            time => Time::of_any(&time.as_ref()).map(|time| time.local()).into(),
         };
         let narrowing = self.narrowed_by.iter();
         let narrowing = narrowing.map(|one| of(one.values.get(position).or(one.values.first())));
@@ -79,6 +95,7 @@ impl Lookup {
         let rows = (0..count).map(|at| format!("({at}{})", ",?".repeat(self.width())));
         let rows = rows.collect::<Vec<_>>().join(",");
         let (sent, other) = ("quorate_given.column2", "quorate_given.column3");
+        let exact = format!("quorate_given.column{}", self.width() + 1);
         let with_t = format!("replace({other},' ','T')");
         let padded = |text: &str, len| {
             format!("substr({text}||substr('.000000',1+(length({other})>19)),1,{len})")
@@ -116,13 +133,13 @@ impl Lookup {
                 format!("{c} BETWEEN {other} AND {other}||'Z'"),
                 format!("{c} BETWEEN {with_t} AND {with_t}||'Z'"),
                 format!(
-                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds})"
+                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds},{exact})"
                 ),
             ];
             if self.role == Role::Stored && !self.narrowed_by.is_empty() {
                 // A range would read every row with this time, whatever the rest of its key.
                 searches = vec![format!(
-                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds})",
+                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds},{exact})",
                     usual.join(","),
                     padded(&with_t, 23),
                 )];
@@ -134,14 +151,27 @@ impl Lookup {
         };
         for (at, one) in (4..).zip(&self.narrowed_by) {
             let (c, v) = (column(&one.column), format!("quorate_given.column{at}"));
-            condition += &match one.is_time {
-                // The driver's form, and those in which Python writes a time back.
-                true => format!(
-                    " AND {c} IN ({v},replace({v},'+00:00',''),replace({v},' 00:00:00+00:00',''),\
-                     substr(replace({v},'+00:00','00000'),1,26))"
+            let t = format!("replace({v},' ','T')");
+            condition += &match &one.through {
+                Some(by) => format!(
+                    " AND {c} IN (SELECT {} FROM {table} AS quorate_own WHERE {}={v})",
+                    quoted(&one.column),
+                    quoted(by)
                 ),
-                false => format!(" AND {c}={v}"),
+                // The driver's form, and those in which Python writes a time back.
+                None if one.is_time => format!(
+                    " AND {c} IN ({v},replace({v},'+00:00',''),replace({v},' 00:00:00+00:00',''),\
+                     substr(replace({v},'+00:00','00000'),1,26),{t},replace({t},'+00:00',''),replace({t},'+00:00','Z'),\
+                     substr(replace({t},'+00:00',substr('.000',1+(length({v})>25))),1,23)||'Z')"
+                ),
+                None => format!(" AND {c}={v}"),
             };
+        }
+        condition.extend(self.condition.iter().map(|own| format!(" AND ({own})")));
+        if self.prefers_sent && !self.scans {
+            condition += &format!(
+                " AND NOT EXISTS (SELECT 1 FROM {table} WHERE {c}={exact} AND {condition})"
+            );
         }
         // For an OR, SQLite would use only the first columns of an index.
         let (source, searches) = match self.scans {
@@ -203,7 +233,7 @@ impl Lookup {
     }
 }
 
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 

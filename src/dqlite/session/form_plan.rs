@@ -41,6 +41,8 @@ struct Given<'a> {
     values: &'a [Value],
     literals: Arc<[Value]>,
     inserts: bool,
+    /// As [`Lookup::updated`].
+    updated: Option<String>,
 }
 
 impl DqliteSession {
@@ -53,10 +55,8 @@ impl DqliteSession {
         call: &Call<'_>,
     ) -> Result<Vec<Lookup>> {
         let scanned = self.texts.get(sql);
-        let inserts = matches!(
-            self.texts.facts_of(sql).verb,
-            Keyword::Insert | Keyword::Replace
-        );
+        let verb = self.texts.facts_of(sql).verb;
+        let inserts = matches!(verb, Keyword::Insert | Keyword::Replace);
         let (mut all, mut found) = (meetings(scanned.flows(), values, inserts), Vec::new());
         if all.iter().all(|one| one.uuids.len() + one.times.len() == 0) {
             return Ok(found);
@@ -78,6 +78,9 @@ impl DqliteSession {
             values,
             literals: literals.into_iter().map(literal).collect(),
             inserts,
+            updated: (verb == Keyword::Update)
+                .then(|| sql::updated_table(sql))
+                .flatten(),
         };
         let general = sql::flows(&general, Dialect::Sqlite);
         for more in meetings(&general, &[], inserts) {
@@ -125,8 +128,30 @@ impl DqliteSession {
             let last = met.len() - 1;
             for (at, (name, columns)) in met.iter().enumerate() {
                 let known = self.tables.columns.get(name).map_or(&[][..], Vec::as_slice);
-                for (alone, narrowed) in lookups_in(name, known, columns, &given) {
-                    if at == last || !narrowed.is_uuid {
+                let finds_rows = |(one, _): &&Met<'_>| {
+                    !inserts && one.role == Role::Equal && one.bare.len() == 1
+                };
+                let finder = columns
+                    .iter()
+                    .filter(finds_rows)
+                    .min_by_key(|(_, its)| its.key != Key::Whole);
+                for (alone, mut narrowed) in lookups_in(name, known, columns, &given) {
+                    if at < last && narrowed.is_uuid {
+                        continue;
+                    }
+                    let has_expression = self.describe_key(&mut narrowed, call)?;
+                    let whole = finder.filter(|_| !has_expression).and_then(|(one, its)| {
+                        self.with_kept_columns(&narrowed, &its.name, *one.bare.first()?)
+                    });
+                    if let Some(whole) = whole
+                        && let Some(whole) = self.affordable(None, whole, &given, &names, call)?
+                    {
+                        found.push(whole);
+                    } else if narrowed
+                        .parameters
+                        .iter()
+                        .any(|(index, _)| narrowed.decides(&values[*index]))
+                    {
                         found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
                     }
                 }
@@ -246,6 +271,13 @@ fn lookups_in(
                 column: column.name.clone(),
                 is_uuid,
                 role: one.role,
+                prefers_sent: one.role == Role::Equal
+                    && parameters
+                        .iter()
+                        .all(|(index, _)| is_odd(&given.values[*index])),
+                key: 0,
+                condition: None,
+                updated: given.updated.clone(),
                 has_ties: !is_uuid && one.role == Role::Ordered,
                 parameters: parameters.clone(),
                 narrowed_by: Vec::new(),
@@ -273,9 +305,11 @@ fn lookups_in(
                     column: its.name.clone(),
                     values: other.bare.clone(),
                     is_time: other.bare.iter().all(is_time),
+                    through: None,
                 };
                 let width = all.iter().filter(|its| its.keys & key != 0).count();
                 Lookup {
+                    key,
                     has_ties: alone.has_ties || others.clone().count() + 1 < width,
                     is_narrowed_by_key: others.clone().any(|(_, its)| its.key == Key::Whole),
                     narrowed_by: others.map(narrowing).collect(),
@@ -296,24 +330,34 @@ fn lookups_in(
     found
 }
 
+fn is_odd(value: &Value) -> bool {
+    Time::of_any(&value.as_ref()).is_some_and(|time| time.is_odd())
+}
+
 /// Returns the columns that parameters are compared with or written to, in a statement that `inserts` or not.
 fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<Meeting<'a>> {
     // The statement may derive the stored form from these.
     let converted = flows.iter().filter(|flow| flow.path.fate == Fate::Other);
     let converted: HashSet<_> = converted.map(|flow| flow.index).collect();
+    // An odd time stays as it is beside `<` and `>`. Then it must for `=` too, or `at > ?1 OR at = ?1 AND id > ?2` returns to earlier rows.
+    let sorts_odd = flows.iter().any(|flow| {
+        (flow.paths())
+            .any(|path| matches!(path.fate, Fate::Compared(how) if how != Comparison::Equal))
+            && values.get(flow.index).is_some_and(is_odd)
+    });
     let mut all = HashMap::new();
     for (place, flow) in flows.iter().enumerate() {
         let value = values.get(flow.index).map_or(ValueRef::Null, Value::as_ref);
         for (step, path) in flow.paths().enumerate() {
-            let is_compared = Time::of(&value).is_some() && path.arithmetic.is_empty();
+            let is_compared = path.arithmetic.is_empty()
+                && Time::of_any(&value).is_some_and(|time| !(sorts_odd && time.is_odd()));
             let is_adapted = step == 0 && path.row.is_none() && path.functions.is_empty();
             let (role, is_time) = match path.fate {
-                // An UPDATE with a computed time is how a program gives a row the driver's form.
-                Fate::Stored => (
-                    Role::Stored,
-                    Time::of_any(&value).is_some_and(|time| inserts || time.chosen.is_some()),
-                ),
+                Fate::Stored => (Role::Stored, Time::of_any(&value).is_some()),
                 Fate::Compared(Comparison::Equal) => (Role::Equal, is_compared),
+                Fate::Listed if values.get(flow.index).is_some_and(is_odd) => {
+                    (Role::Equal, is_compared)
+                }
                 Fate::Compared(Comparison::Sorted) => (Role::Ordered, is_compared),
                 Fate::Compared(_) => (Role::Ordered, is_compared && !is_adapted),
                 _ => (Role::Ordered, false),
