@@ -98,7 +98,9 @@ class Real(RealPicodata):
         for index in range(COUNT):
             data = self.directory / str(index)
             (backup,) = (data / "backup").iterdir()
-            subprocess.run([program(), "restore", "--path", backup, "--config", "picodata.yaml"], cwd=data, check=True, capture_output=True)
+            subprocess.run(
+                [program(), "restore", "--path", backup, "--config", "picodata.yaml"], cwd=data, check=True, capture_output=True
+            )
         for index in range(COUNT):
             self.restart(index)
         self.wait_until_balanced()

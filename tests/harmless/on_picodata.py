@@ -28,7 +28,11 @@ class Picodata(Scene):
         self.first = cluster.addresses()[0]
         self.sql("CREATE TABLE item (id INT PRIMARY KEY, n INT)")
         self.sql("CREATE TABLE setting (id INT PRIMARY KEY) DISTRIBUTED GLOBALLY")
-        self.work = ["INSERT INTO item (id, n) VALUES ($1, 0)", "SELECT n FROM item WHERE id = $1", "SELECT id FROM setting WHERE id = $1"]
+        self.work = [
+            "INSERT INTO item (id, n) VALUES ($1, 0)",
+            "SELECT n FROM item WHERE id = $1",
+            "SELECT id FROM setting WHERE id = $1",
+        ]
         return cluster
 
     def sql(self, statement: str) -> None:

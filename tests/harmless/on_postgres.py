@@ -122,7 +122,12 @@ def name_follows_failover(scene: Postgres) -> None:
     """The packets for the primary are dropped. The first call after that has to fail, but long before its deadline."""
     scene.open("primary", hosts="db1")
     scene.begin_slow(PRIMARY)
-    for rule in ("add pref 20 lookup local", f"add pref 10 to {PRIMARY} blackhole", f"add pref 11 from {PRIMARY} blackhole", "del pref 0"):
+    for rule in (
+        "add pref 20 lookup local",
+        f"add pref 10 to {PRIMARY} blackhole",
+        f"add pref 11 from {PRIMARY} blackhole",
+        "del pref 0",
+    ):
         subprocess.run(["ip", "rule", *rule.split()], check=True)
     scene.tool("pg_ctl", "-D", STANDBY, "promote")
     scene.name(db1=STANDBY)
@@ -137,7 +142,7 @@ def connection_limit(scene: Postgres) -> None:
     for _ in range(4):
         scene.call(SLOW)
         time.sleep(1.5)
-    if "too many connections for role \"ours\"" in (scene.directory / f"{PRIMARY}.log").read_text():
+    if 'too many connections for role "ours"' in (scene.directory / f"{PRIMARY}.log").read_text():
         raise RuntimeError("the pool has tried to open more connections than its program")
 
 
@@ -152,7 +157,9 @@ def haproxy_reloads(scene: Postgres) -> None:
 def pgbouncer_is_full(scene: Postgres) -> None:
     users = scene.write("users", "".join(f'"{user}" "first"\n' for user in USERS))
     settings = f"listen_addr=127.0.0.4,127.0.0.5 unix_socket_dir= auth_file={users} pool_mode=transaction default_pool_size=1"
-    file = scene.write("pgbouncer.ini", "\n".join(["[databases]", f"postgres = host={PRIMARY}", "[pgbouncer]", *settings.split(), ""]))
+    file = scene.write(
+        "pgbouncer.ini", "\n".join(["[databases]", f"postgres = host={PRIMARY}", "[pgbouncer]", *settings.split(), ""])
+    )
     scene.launch("--reuid=postgres", "pgbouncer", file)
     wait_for("PgBouncer", lambda: accepts("127.0.0.5:6432"))
     scene.open("primary", "1s", "127.0.0.4:6432,127.0.0.5:6432", ("&statement_cache=0", "&default_query_exec_mode=exec"))
@@ -186,7 +193,9 @@ def migrations(scene: Postgres) -> None:
 
 def tenants(scene: Postgres) -> None:
     for tenant in "ab":
-        scene.sql(f"CREATE SCHEMA {tenant}; SET SCHEMA '{tenant}'; CREATE TYPE e AS ENUM (); CREATE TABLE item (id bigint, n e)")
+        scene.sql(
+            f"CREATE SCHEMA {tenant}; SET SCHEMA '{tenant}'; CREATE TYPE e AS ENUM (); CREATE TABLE item (id bigint, n e)"
+        )
     scene.open("primary")
     scene.work = [f"SET LOCAL search_path = {tenant}\t{READ}" for tenant in "ab"]
 

@@ -1,4 +1,4 @@
-"""Runs harmless events under the calls of quorate and of a plain driver, and fails if only quorate fails a call. See README.md."""
+"""Runs harmless events under the calls of quorate and of a plain driver, and fails if only quorate fails a call."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[2] / folder) for folder in ("bindings/testing", "tests/faults")]
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "bindings/testing"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "faults"))
 
 import on_picodata
 import on_postgres
