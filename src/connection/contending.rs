@@ -9,7 +9,7 @@ use crate::connection::recovery::RecoveringSession;
 use crate::connection::transaction_state::Begun;
 use crate::error::Result;
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
+use crate::net::deadline::{Deadline, Moment};
 use crate::pool::contenders::{Contender, GLANCE, Place};
 use crate::pool::driver::Session;
 use crate::pool::node_pool::Lease;
@@ -77,6 +77,7 @@ impl RecoveringSession {
         });
         // The last attempt is the node's to refuse, so that the error is the same wherever the statement has waited.
         let may_leave = own.may_leave && own.end.min(call.deadline).leaves(3 * GLANCE);
+        let may_be_surplus = own.contender.is_new() && !self.is_kept;
         let place = own.contender.choose(may_leave, lease.is_last());
         if place != Place::Aside {
             if place == Place::Glance || own.end != Deadline::NONE {
@@ -91,14 +92,25 @@ impl RecoveringSession {
                 .exec(&Text::rollback(), ParamsRef::Positional(&[]), call);
             self.begun = Begun::Next;
         }
+        if self.is_kept {
+            own.contender.lend();
+        }
+        let surplus = lease.surplus().filter(|_| may_be_surplus);
         self.lease = None;
-        // One that has not been to the node yet would have waited for a connection.
-        let acquiring = self.pool.config.pool.acquire_timeout;
-        let whole = timeout.saturating_add(acquiring.unwrap_or(Duration::MAX));
-        own.end = own.end.min(Deadline::after(whole));
+        if let Some(none_free) = surplus {
+            // It waits for a connection, not yet for the lock.
+            let call = self.pool.for_checkout(call, Moment::recent());
+            return own
+                .contender
+                .wait(Deadline::NONE, &call)?
+                .then_some(())
+                .ok_or(none_free);
+        }
+        own.end = own.end.min(Deadline::after(timeout));
         let left = time_to_wait(Duration::MAX, call.deadline).saturating_sub(GLANCE);
         let (closing, latest) = (Some(&self.pool.closing), Deadline::after(left));
-        if (own.contender).wait(own.end.min(latest), &Call { closing, ..*call })? {
+        (own.contender).wait(own.end.min(latest), &Call { closing, ..*call })?;
+        if own.contender.has_lock_moved() {
             // It has given up its place in a queue that moves.
             own.end = Deadline::NONE;
         }

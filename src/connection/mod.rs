@@ -126,7 +126,10 @@ impl Connection {
         deadline: Option<Deadline>,
         cancel: Option<&CancelHandle>,
     ) -> Result<Connection> {
-        let lease = |call: &Call<'_>, now| pool.lease(hint, call, now).map(Found::Lease);
+        let lease = |call: &Call<'_>, now| match hint.is_kept() {
+            true => pool.lease_to_keep(hint, call, now).map(Found::Lease),
+            false => pool.lease(hint, call, now).map(Found::Lease),
+        };
         Connection::check_out_by(
             pool,
             hint,
@@ -190,7 +193,8 @@ impl Connection {
         {
             pool.begin_trial(hint, lease);
         }
-        let session = RecoveringSession::new(pool, found, reporter);
+        let mut session = RecoveringSession::new(pool, found, reporter);
+        session.is_kept = hint.is_kept();
         Ok(Connection::new(session, cancel, deadline, begun))
     }
 

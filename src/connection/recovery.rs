@@ -75,6 +75,8 @@ pub(super) struct RecoveringSession {
     pub(super) is_submitted: bool,
     /// Whether no call was made since the checkout, but for one that has begun a transaction.
     pub(super) is_unused: bool,
+    /// Whether it was checked out for more than one call.
+    pub(super) is_kept: bool,
     /// When the last attempt was sent.
     pub(super) sent: Moment,
     /// The result of a statement that a group or a round has run. There is no session then, and it lasts until there is one.
@@ -114,6 +116,7 @@ impl RecoveringSession {
             inbox: None,
             is_submitted: false,
             is_unused: true,
+            is_kept: false,
             sent: Moment::LONG_AGO,
             lease,
             transaction: TransactionState::Sound,

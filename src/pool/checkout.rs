@@ -105,6 +105,28 @@ impl PoolInner {
         self.lease_after_search(hint, &call, now, route)
     }
 
+    /// Like [`lease`](PoolInner::lease), for a program that keeps the connection. It gets none that is only lent (`contenders`).
+    pub(crate) fn lease_to_keep(
+        self: &Arc<Self>,
+        hint: RoutingHint<'_>,
+        call: &Call<'_>,
+        now: Moment,
+    ) -> Result<Lease> {
+        let (call, mut backoff) = (self.for_checkout(call, now), None);
+        loop {
+            let lease = self.lease(hint, &call, now)?;
+            let Some(none_free) = lease.owed() else {
+                return Ok(lease);
+            };
+            drop(lease);
+            let paused = backoff.get_or_insert_with(retry_backoff).pause(&call);
+            paused.map_err(|end| match end.kind() {
+                ErrorKind::Timeout => none_free,
+                _ => end,
+            })?;
+        }
+    }
+
     /// Returns the limits of the part of a call that waits for a connection.
     #[inline]
     pub(crate) fn for_checkout<'c>(&'c self, whole: &Call<'c>, now: Moment) -> Call<'c> {

@@ -1,8 +1,10 @@
 //! Keeps the writers that wait in the queue of a dqlite node from taking all connections of their pool.
 //!
 //! A writer that has the pool's last connection, while another one waits at the node, waits there only for a [`GLANCE`]. If it has not
-//! got the lock by then, it *steps aside*: it returns its connection, and waits here. Later writers wait behind it. Each writer that
-//! leaves the node's queue calls two back, so this queue empties once the lock moves again, and they share commits as before.
+//! got the lock by then, it *steps aside*: it returns its connection, and waits here. Later writers wait behind it. A writer that
+//! gives up calls one back, and one that gets the lock two. So this queue empties once the lock moves again, and they share commits.
+//!
+//! A connection that a program has checked out is only lent: no other checkout gets it, since that may last for ever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +29,8 @@ struct State {
     staying: usize,
     /// The threads that have stepped aside, by the number of their arrival.
     aside: BTreeMap<u64, Arc<Waker>>,
+    /// The number of checked-out connections whose writers wait without them.
+    lent: u32,
     arrivals: u64,
     /// How often one has got the lock.
     wins: u64,
@@ -48,10 +52,15 @@ pub(crate) struct Contender {
     place: Option<Place>,
     /// The count of `wins` when it last stepped aside.
     wins: u64,
+    has_lent: bool,
     pub(crate) has_won: bool,
 }
 
 impl Contenders {
+    pub(super) fn lent(&self) -> u32 {
+        self.0.lock().lent
+    }
+
     /// Returns the number of those that have stepped aside.
     pub(super) fn waiting(&self) -> u32 {
         u32::try_from(self.0.lock().aside.len()).unwrap_or(u32::MAX)
@@ -65,6 +74,7 @@ impl Contenders {
             number: state.arrivals,
             place: None,
             wins: 0,
+            has_lent: false,
             has_won: false,
         }
     }
@@ -79,6 +89,7 @@ impl Contender {
     /// pool has no other one left.
     pub(crate) fn choose(&mut self, may_leave: bool, is_last: bool) -> Place {
         let mut state = self.all.0.lock();
+        state.lent -= u32::from(std::mem::take(&mut self.has_lent));
         // Whoever steps aside has one before it that will call it back.
         let place = match self.place {
             Some(Place::Node) => return Place::Node,
@@ -98,7 +109,22 @@ impl Contender {
         *self.place.insert(place)
     }
 
-    /// Waits aside until it is called back, or until `end`. Returns true if another writer has got the lock meanwhile.
+    /// Keeps a claim to its connection until it has one again.
+    pub(crate) fn lend(&mut self) {
+        self.all.0.lock().lent += 1;
+        self.has_lent = true;
+    }
+
+    pub(crate) fn is_new(&self) -> bool {
+        self.place.is_none()
+    }
+
+    /// Reports whether another writer has got the lock since this one has stepped aside.
+    pub(crate) fn has_lock_moved(&self) -> bool {
+        self.all.0.lock().wins != self.wins
+    }
+
+    /// Waits aside until `end`, or returns true once it is called back.
     ///
     /// # Errors
     ///
@@ -111,9 +137,7 @@ impl Contender {
                 woken => woken?,
             }
         }
-        let mut state = self.all.0.lock();
-        state.aside.remove(&self.number);
-        Ok(state.wins != self.wins)
+        Ok(self.all.0.lock().aside.remove(&self.number).is_none())
     }
 }
 
@@ -121,9 +145,12 @@ impl Drop for Contender {
     fn drop(&mut self) {
         let mut state = self.all.0.lock();
         state.staying -= usize::from(self.place == Some(Place::Node));
+        state.lent -= u32::from(self.has_lent);
         state.wins += u64::from(self.has_won);
         state.aside.remove(&self.number);
-        for (_, waker) in std::iter::from_fn(|| state.aside.pop_first()).take(2) {
+        for (_, waker) in
+            std::iter::from_fn(|| state.aside.pop_first()).take(1 + usize::from(self.has_won))
+        {
             waker.wake();
         }
     }

@@ -144,6 +144,11 @@ impl<'a> RoutingHint<'a> {
     /// The statement that a transaction begins with.
     pub(crate) const BEGIN: RoutingHint<'static> = RoutingHint::text("BEGIN");
 
+    /// Reports whether the program keeps the connection after the call.
+    pub(crate) fn is_kept(self) -> bool {
+        matches!(self, RoutingHint::Any | RoutingHint::Statement("BEGIN", _))
+    }
+
     /// Returns the hint for a statement without parameters.
     pub(crate) const fn text(sql: &'a str) -> Self {
         RoutingHint::Statement(sql, ParamsRef::Positional(&[]))

@@ -161,6 +161,22 @@ impl Lease {
         &self.endpoint.contenders
     }
 
+    /// Returns the error of a call that gets no connection, if this one is free only because other writers have stepped aside too.
+    pub(crate) fn surplus(&self) -> Option<Error> {
+        self.beyond(self.contenders().waiting().saturating_sub(1))
+    }
+
+    /// The same if it is only lent by the one who has checked it out.
+    pub(super) fn owed(&self) -> Option<Error> {
+        self.beyond(self.contenders().lent())
+    }
+
+    fn beyond(&self, absent: u32) -> Option<Error> {
+        let NodePool { queue, config, .. } = &*self.endpoint;
+        let is_beyond = absent > 0 && queue.in_use().saturating_add(absent) > config.max_conns;
+        is_beyond.then(|| queue.none_free(Error::new(ErrorKind::Timeout, "no connection is free")))
+    }
+
     /// Reports whether the next caller would have to wait for a connection.
     pub(crate) fn is_last(&self) -> bool {
         self.endpoint.queue.is_full()

@@ -285,6 +285,11 @@ impl<T> Queue<T> {
         (state.count(), count(state.spare()))
     }
 
+    /// Returns the error of a call that has ended with `error` while it waited for a connection elsewhere.
+    pub(super) fn none_free(&self, error: Error) -> Error {
+        self.ended(&self.state.lock(), error)
+    }
+
     fn ended(&self, state: &State<T>, error: Error) -> Error {
         if error.kind() != ErrorKind::Timeout {
             return error;

@@ -112,3 +112,27 @@ fn a_later_statement_of_a_script_has_its_whole_wait() {
         owner.commit().unwrap();
     });
 }
+
+#[test]
+fn only_reads_get_the_connection_that_a_writer_has_checked_out() {
+    let db = TestDatabase::new("busy_timeout=25s&pool_max_conns=3");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    let pool: &Pool = &db;
+    pool.exec("CREATE TABLE t (n)", ()).unwrap();
+    let owner = pool.begin(TransactionMode::Immediate).unwrap();
+    thread::scope(|scope| {
+        for mut held in [(); 2].map(|()| pool.acquire().unwrap()) {
+            scope.spawn(move || held.exec(INSERT, ()).unwrap());
+        }
+        pool.exec("SELECT n FROM t", ()).unwrap();
+        let soon = || pool.within(Duration::from_secs(2));
+        let errors = [soon().acquire().err(), soon().exec(INSERT, ()).err()];
+        owner.commit().unwrap();
+        assert_eq!(
+            errors.map(|one| one.unwrap().kind()),
+            [ErrorKind::PoolTimeout; 2]
+        );
+    });
+}
