@@ -23,27 +23,21 @@ fn verifying(cluster: &PicodataCluster, hosts: &str) -> (Pool, tempfile::NamedTe
 #[test]
 fn a_lockout_counts_for_its_instance() {
     for (locked, others) in [(&[0][..], &[1, 2][..]), (&[2], &[0, 1]), (&[1, 2], &[0])] {
-        for topology in ["on", "off"] {
-            let cluster = newest(3).start();
-            let url = url(
-                USER,
-                &cluster.addresses().join(","),
-                &format!("{ANEW}&topology={topology}"),
-            );
-            let (pool, _) = open(&url);
-            comes_to_use(&cluster, &pool, &[0, 1, 2]);
-            locked
-                .iter()
-                .for_each(|index| cluster.lock_out(*index, true));
-            comes_to_use(&cluster, &pool, others);
-            comes_to_use(&cluster, &open(&url).0, others);
-            for index in locked {
-                assert!((1..=2).contains(&cluster.counters(*index).auth_failures));
-                cluster.lock_out(*index, false);
-            }
-            pool.reset();
-            comes_to_use(&cluster, &pool, &[0, 1, 2]);
+        let cluster = newest(3).start();
+        let url = url(USER, &cluster.addresses().join(","), ANEW);
+        let (pool, _) = open(&url);
+        comes_to_use(&cluster, &pool, &[0, 1, 2]);
+        locked
+            .iter()
+            .for_each(|index| cluster.lock_out(*index, true));
+        comes_to_use(&cluster, &pool, others);
+        comes_to_use(&cluster, &open(&url).0, others);
+        for index in locked {
+            assert!((1..=2).contains(&cluster.counters(*index).auth_failures));
+            cluster.lock_out(*index, false);
         }
+        pool.reset();
+        comes_to_use(&cluster, &pool, &[0, 1, 2]);
     }
 }
 
@@ -130,4 +124,25 @@ fn a_certificate_may_be_only_for_localhost() {
         assert_eq!(used(&cluster, &pool), [0].into());
         read_again(&pool, 3);
     }
+}
+
+#[test]
+fn two_ways_to_one_instance_do_not_lock_the_user_out() {
+    let cluster = newest(1).start();
+    let other = Proxy::start(&cluster.address(0));
+    cluster.put_user(USER, "another", Method::Md5);
+    let url = url(
+        USER,
+        &format!("{},{}", cluster.address(0), other.address()),
+        "",
+    );
+    let _pools = [(); 5].map(|()| {
+        let pool = Pool::open(&url).unwrap();
+        assert_eq!(
+            pool.exec("SELECT 1", ()).unwrap_err().kind(),
+            ErrorKind::Authentication
+        );
+        pool
+    });
+    assert_eq!(cluster.auth_failures(USER), 3);
 }

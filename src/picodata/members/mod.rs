@@ -267,10 +267,17 @@ impl Members {
         {
             return Err(refusal.copy());
         }
+        // Any other address may lead to an instance that has counted a refusal already.
+        let is_there = |one: &&Instance| one.address == *address && one.is_online();
+        let is_of_one = state.listed.values().filter(is_there).count() == 1;
         drop(state);
         let place = Destination {
             is_unasked: attempt.is_none(),
-            own_refusals: if has_others { OWN_REFUSALS } else { 0 },
+            own_refusals: if has_others && is_of_one {
+                OWN_REFUSALS
+            } else {
+                0
+            },
             ..(&**address).into()
         };
         let visit = self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
@@ -283,7 +290,7 @@ impl Members {
                     .lock()
                     .refusing
                     .insert(Arc::clone(address), refusal);
-                if before.is_none() && has_others {
+                if before.is_none() && has_others && self.login.check_ever_refused().is_ok() {
                     self.logger.warn(format_args!(
                         "{address}: {error}; new connections go to other instances"
                     ));

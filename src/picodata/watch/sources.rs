@@ -17,7 +17,6 @@ use crate::picodata::refusals::{is_final, is_permanent_refusal};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Found, Memory, Reading, Watch};
 use crate::pool::driver::Attempt;
-use crate::postgres::login::Destination;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
@@ -35,8 +34,7 @@ impl Watch {
     pub(in crate::picodata) fn connect_to_any(&self, call: &Call<'_>) -> Result<PostgresSession> {
         let hosts = self.members.seeds.clone();
         self.try_each(hosts, Vec::new(), NO_HOST, call, |host, call| {
-            self.login
-                .connect(given_host(host, &self.members.seeds), Attempt::ALONE, call)
+            self.login.connect((&**host).into(), Attempt::ALONE, call)
         })
     }
 
@@ -140,8 +138,7 @@ impl Watch {
     /// Reads the topology of whichever cluster a given host leads to.
     fn meet(&self, host: &Arc<str>, call: &Call<'_>) -> Result<Answer> {
         let began = system::now();
-        let mut session =
-            (self.login()).connect(given_host(host, self.given()), Attempt::ALONE, call)?;
+        let mut session = (self.login()).connect((&**host).into(), Attempt::ALONE, call)?;
         if session.options.server == Server::Postgres && !has_topology(&mut session, call)? {
             return Ok(Err(self.plain(session)));
         }
@@ -245,14 +242,6 @@ impl Watch {
             return Err(first.error.with_node(first.node));
         }
         Err(Error::unreachable(fault, causes))
-    }
-}
-
-/// Returns the place of a first login. Nothing speaks for the password yet, so it gets only one more chance at another host.
-fn given_host<'a>(host: &'a Arc<str>, all: &[Arc<str>]) -> Destination<'a> {
-    Destination {
-        own_refusals: u32::from(all.last() != Some(host)),
-        ..(&**host).into()
     }
 }
 

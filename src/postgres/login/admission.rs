@@ -374,7 +374,8 @@ impl<'a> PasswordTurn<'a> {
         state.places.insert(address.into(), refusal);
         state.admitted = None;
         state.in_a_row += u32::from(before.is_none());
-        state.refused.is_none() && state.in_a_row.max(1) <= own_refusals
+        let is_proven = before.is_some_and(|one| one.proven == Some(self.credentials));
+        state.refused.is_none() && (is_proven || state.in_a_row.max(1) <= own_refusals)
     }
 
     /// Records the result of the login before the next thread may try.
