@@ -53,6 +53,7 @@ pub(crate) struct Prepared {
     pub(crate) is_quick: AtomicBool,
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
+    pub(crate) naming: u64,
     /// The settings with which the server has read the times among its literals, if it may have any.
     pub(crate) time_style: Option<u64>,
     /// The start of its text, if it is a query that need not run for rows which are not read.
@@ -231,6 +232,7 @@ impl Prepared {
             names: asked.names,
             is_quick: AtomicBool::new(false),
             trust: AtomicU64::new(0),
+            naming: 0,
             time_style: None,
         })
     }
@@ -306,6 +308,15 @@ impl Prepared {
         !self.narrow.is_empty()
             && in_order(params, self.names.as_ref())
                 .is_ok_and(|values| self.narrow.narrows(&values, is_utc))
+    }
+
+    /// Reports whether one of these values is a string that is read as another type. A column of text would get `007` as `7`.
+    pub(crate) fn parses(&self, params: ParamsRef<'_>) -> bool {
+        let values = in_order(params, self.names.as_ref()).unwrap_or_default();
+        values.iter().zip(&self.params).any(|(value, kind)| {
+            matches!(value.untyped(), ValueRef::Text(_))
+                && !matches!(*kind, Type::TEXT | Type::VARCHAR)
+        })
     }
 
     /// Reports whether it has the types that these values need. Sending them reports what else is wrong.

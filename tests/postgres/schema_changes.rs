@@ -295,3 +295,51 @@ fn a_literal_time_follows_the_time_zone() {
         assert_eq!(seconds.unwrap(), -3600 * hours);
     }
 }
+
+#[test]
+fn a_string_is_not_read_as_the_type_of_another_tenant() {
+    let (_cluster, pool) = start();
+    pool.exec("CREATE SCHEMA other; CREATE TABLE other.note (n text)", ())
+        .unwrap();
+    let mut connection = pool.acquire().unwrap();
+    for tenant in ["public", "other"] {
+        connection
+            .exec(format!("SET search_path = {tenant}"), ())
+            .unwrap();
+        connection
+            .exec("INSERT INTO note VALUES ($1)", ["007"])
+            .unwrap();
+    }
+    assert_eq!(
+        pool.query_row::<String>("SELECT n FROM other.note", ())
+            .unwrap(),
+        "007"
+    );
+}
+
+#[test]
+fn an_error_in_the_check_frees_the_locks_of_its_transaction() {
+    let (_cluster, pool) = start();
+    let (mut connection, mut other) = (pool.acquire().unwrap(), pool.acquire().unwrap());
+    connection.exec("SELECT n FROM note", ()).unwrap();
+    other.exec("BEGIN; LOCK note", ()).unwrap();
+    connection
+        .exec(
+            "BEGIN; SET LOCAL lock_timeout = 1; SELECT pg_advisory_xact_lock(1)",
+            (),
+        )
+        .unwrap();
+    assert_eq!(
+        connection
+            .exec("SELECT n FROM note", ())
+            .unwrap_err()
+            .sqlstate(),
+        Some("55P03")
+    );
+    assert!(
+        other
+            .query_row::<bool>("SELECT pg_try_advisory_xact_lock(1)", ())
+            .unwrap()
+    );
+    connection.exec("COMMIT", ()).unwrap_err();
+}

@@ -230,6 +230,7 @@ impl PostgresSession {
         });
         let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
+        prepared.naming = self.naming();
         prepared.trust = self.level().into();
         prepared.time_style = sql
             .contains('\'')
@@ -334,6 +335,9 @@ impl PostgresSession {
             .time_style
             .is_some_and(|style| style != self.channel.settings.time_style)
         {
+            return true;
+        }
+        if known.naming != self.naming() && known.parses(params) {
             return true;
         }
         if known.narrow.is_empty() {

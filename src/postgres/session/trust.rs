@@ -15,7 +15,7 @@ use crate::postgres::error::{Cause, Failure};
 use crate::postgres::kind::Kind;
 use crate::postgres::response::Response;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::session::prepare::UNDO;
+use crate::postgres::session::prepare::{RELEASE, UNDO};
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::Prepared;
 
@@ -27,6 +27,8 @@ const LEVEL: u64 = RUNS + 1;
 #[derive(Default)]
 pub(super) struct Doubts {
     count: u64,
+    /// The part of `count` for changes of how names are found.
+    renames: u64,
     /// The transaction that has last changed how names are found. Its end may change that back.
     renamed_in: Option<u64>,
     /// Whether the transaction that is due runs again by itself if its first statement is outdated.
@@ -43,6 +45,7 @@ impl Doubts {
     pub(super) fn note_sent(&mut self, kind: &Kind, transaction: u64) {
         if kind.facts.renames {
             self.renamed_in = Some(transaction);
+            self.renames += 2;
         }
         if kind.facts.renames || kind.rolls_back() {
             self.add();
@@ -54,8 +57,14 @@ impl PostgresSession {
     /// Returns the trust of a statement that is prepared now.
     #[inline]
     pub(super) fn level(&self) -> u64 {
+        LEVEL * (self.doubts.count - self.doubts.renames + self.naming())
+    }
+
+    /// Returns a number that stays the same for as long as names are found in the same schemas.
+    #[inline]
+    pub(super) fn naming(&self) -> u64 {
         let has_ended = |transaction| transaction != self.channel.transactions_ended;
-        LEVEL * (self.doubts.count + u64::from(self.doubts.renamed_in.is_some_and(has_ended)))
+        self.doubts.renames + u64::from(self.doubts.renamed_in.is_some_and(has_ended))
     }
 
     #[inline]
@@ -113,6 +122,10 @@ impl PostgresSession {
             true => is_about_type || failure.cause == Cause::Stale,
             false => is_about_type && response.is_unbound() && !self.in_transaction(),
         };
+        if is_checked && !may_help && failure.is_answer() && self.channel.is_drained() {
+            // The error has to abort more than the savepoint, and so free the locks. The second RELEASE does that by failing.
+            let _ = self.run_internal(&format!("{UNDO}; {RELEASE}"), call);
+        }
         if !may_help || !failure.is_answer() || self.is_picodata() {
             return Ok(None);
         }
