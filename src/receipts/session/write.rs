@@ -167,7 +167,7 @@ impl ReceiptSession {
         };
         self.own = Own::Running;
         let inner = self.inner()?;
-        let begun = match (inner.deferred_begin()).is_some_and(|later| later.begin_with(sql, false))
+        let begun = match (inner.deferred_begin()).is_some_and(|later| later.begin_with(sql, true))
         {
             true => Ok(()),
             false => inner.exec(&begin, NO_PARAMS, call).map(drop),
