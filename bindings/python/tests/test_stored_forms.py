@@ -247,3 +247,10 @@ def test_the_form_of_a_row_counts_before_that_of_its_parent(db):
     for time in (DAY, read):
         db.execute("REPLACE INTO t VALUES (?1, ?1)", [time])
         assert db.execute("SELECT +at, +until FROM t").fetchall() == [(str(DAY), str(DAY))]
+
+
+def test_a_key_that_a_batch_has_given_up_does_not_choose_the_form(db):
+    db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME UNIQUE)")
+    db.execute("INSERT INTO t VALUES (1, '2024-02-29T00:00:00Z'), (2, '2024-03-01T00:00:00Z')")
+    db.executemany("UPDATE t SET at = ? WHERE id = ?", [(DAY + timedelta(hours=1), 2), (DAY, 1)])
+    assert db.execute("SELECT id FROM t ORDER BY at").fetchall() == [(1,), (2,)]

@@ -21,6 +21,8 @@ pub(super) struct Lookup {
     pub(super) table: String,
     pub(super) column: String,
     pub(super) is_uuid: bool,
+    /// Whether the column is the one that a foreign key refers to.
+    pub(super) is_parent: bool,
     pub(super) role: Role,
     /// The bit of the key of which the column is a part, or 0, and the condition of that key's index.
     pub(super) key: i64,

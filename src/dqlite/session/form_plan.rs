@@ -135,8 +135,8 @@ impl DqliteSession {
                     .iter()
                     .filter(finds_rows)
                     .min_by_key(|(_, its)| its.key != Key::Whole);
-                for (alone, mut narrowed) in lookups_in(name, known, columns, &given) {
-                    if at < last && narrowed.is_uuid {
+                for (alone, mut narrowed) in lookups_in(name, at < last, known, columns, &given) {
+                    if narrowed.is_parent && narrowed.is_uuid {
                         continue;
                     }
                     let has_expression = self.describe_key(&mut narrowed, call)?;
@@ -246,6 +246,7 @@ impl DqliteSession {
 /// Returns the lookups in a table that has `all` columns: each by itself if that means the same, and narrowed by other columns.
 fn lookups_in(
     table: &str,
+    is_parent: bool,
     all: &[Column],
     columns: &[Met<'_>],
     given: &Given<'_>,
@@ -270,6 +271,7 @@ fn lookups_in(
                 table: table.to_owned(),
                 column: column.name.clone(),
                 is_uuid,
+                is_parent,
                 role: one.role,
                 prefers_sent: one.role == Role::Equal
                     && parameters

@@ -142,7 +142,13 @@ impl DqliteSession {
                         self.tables.clear();
                         return Err(one.refusal(index, lookup));
                     };
-                    if !lookup.decides(&one.values[index]) {
+                    // An earlier UPDATE of the batch may give up the key that was found.
+                    let may_be_free = lookup.role == Role::Stored
+                        && !lookup.is_parent
+                        && lookup.updated.is_some()
+                        && time.chosen.is_none()
+                        && one.item != all[0].item;
+                    if may_be_free || !lookup.decides(&one.values[index]) {
                         continue;
                     }
                     let is_stored = !forms.is_empty() && !lookup.has_ties;
@@ -157,7 +163,10 @@ impl DqliteSession {
                         let (_, flows) = found.entry(one.item).or_insert((one, Found::new()));
                         let (highest, all) = flows.entry(flow).or_insert((lookup, Vec::new()));
                         // Without enforced foreign keys, a row may have another form than its parent.
-                        if is_stored && lookup.role == Role::Stored && lookup.table != highest.table
+                        if is_stored
+                            && lookup.role == Role::Stored
+                            && highest.is_parent
+                            && !lookup.is_parent
                         {
                             all.clear();
                         }
