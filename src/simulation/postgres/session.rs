@@ -34,6 +34,8 @@ pub(super) struct Session {
     statements: BTreeMap<String, Statement>,
     /// The statement that was bound last, its parameters, and the formats of its columns.
     portal: Option<(Statement, Vec<i64>, Vec<i16>)>,
+    /// The portal without a name, while that is one with a name.
+    unnamed: Option<(Statement, Vec<i64>, Vec<i16>)>,
     /// Whether the statement uses the simple protocol, in which it ends by itself.
     is_simple: bool,
     /// Whether a transaction block is open, between BEGIN and COMMIT.
@@ -229,7 +231,8 @@ impl Postgres {
                 }
             }
             b'B' => {
-                let (_portal, name) = (fields.text(), fields.text());
+                let (portal, name) = (fields.text(), fields.text());
+                session.unnamed = session.portal.take().filter(|_| !portal.is_empty());
                 let statement = session.statements[name];
                 let values = params(&mut fields);
                 session.portal = Some((statement, values, fields.formats()));
@@ -237,8 +240,10 @@ impl Postgres {
             }
             b'E' => self.run(connection, network),
             b'C' => {
-                fields.bytes(1);
-                session.statements.remove(fields.text());
+                match fields.bytes(1) == b"P" {
+                    true => session.portal = session.unnamed.take(),
+                    false => _ = session.statements.remove(fields.text()),
+                }
                 put(b'3', &[], &mut session.output);
             }
             b'S' => {
