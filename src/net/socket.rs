@@ -52,6 +52,8 @@ pub(crate) struct Socket {
     /// `Some` for a connection of a pool.
     traffic: Option<Arc<Traffic>>,
     pub(crate) remote: Remote,
+    /// The process of PostgreSQL that serves the connection.
+    pub(crate) process: Option<i32>,
 }
 
 /// What is known of the node of a directory, beyond what its connection tells.
@@ -169,6 +171,7 @@ impl Socket {
             watch: None,
             traffic: None,
             remote: Remote::default(),
+            process: None,
         })
     }
 

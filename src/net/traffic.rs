@@ -107,6 +107,7 @@ impl Peer {
 pub(crate) struct Traffic {
     peer: Arc<Peer>,
     connection: WeakRaw,
+    pub(crate) process: Option<i32>,
     is_waiting: AtomicBool,
     /// The first wait after the last bytes were received; `NEVER` before it.
     unanswered_since: AtomicMoment,
@@ -124,6 +125,7 @@ impl Traffic {
         Traffic {
             peer,
             connection: connection.downgrade(),
+            process: None,
             is_waiting: AtomicBool::new(false),
             unanswered_since: AtomicMoment::new(Moment::NEVER),
             weight: AtomicU8::new(Weight::Light as u8),

@@ -122,6 +122,15 @@ impl Silence<'_> {
         !heavy.is_empty()
     }
 
+    /// Returns the server's processes that calls wait for, as far as they are known.
+    pub(crate) fn processes(&self) -> Vec<i32> {
+        let waiting = self
+            .connections()
+            .into_iter()
+            .filter(|one| one.weighs(Weight::Light));
+        waiting.filter_map(|one| one.process).collect()
+    }
+
     pub(crate) fn has_spared(&self) -> bool {
         self.connections().iter().any(|one| one.is_spared())
     }
@@ -176,7 +185,9 @@ impl Lookout {
                 connections: Vec::new(),
                 is_asked_about: false,
             });
-        let traffic = Arc::new(Traffic::new(Arc::clone(&server.peer), socket.raw()));
+        let mut traffic = Traffic::new(Arc::clone(&server.peer), socket.raw());
+        traffic.process = socket.process;
+        let traffic = Arc::new(traffic);
         server.connections.push(Arc::downgrade(&traffic));
         socket.replace_traffic(Some(traffic));
     }

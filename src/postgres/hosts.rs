@@ -23,7 +23,7 @@ use crate::net::socket::Idle;
 use crate::net::traffic::Remote;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{CONNECT_TIME, Pulse};
+use crate::postgres::liveness::{CONNECT_TIME, Pulse, runs_calls};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -121,6 +121,10 @@ impl Hosts {
     /// causes. An error that another server would return as well ends the search, and names its host.
     pub(crate) fn connect(&self, login: &Login, call: &Call<'_>) -> Result<PostgresSession> {
         let mut session = self.search(login, call)?;
+        session.channel.stream.socket().process = session
+            .greeting
+            .key
+            .map(|key| i32::from_be_bytes(key.process));
         let new = Met {
             host: session.node().unwrap_or_default().into(),
             remote: session.remote().clone(),
@@ -190,9 +194,10 @@ impl Hosts {
                 .connect(place, Attempt::ALONE, &call)
                 .and_then(|mut session| {
                     check_attrs(&mut session, attrs, &call)?;
-                    check_attrs(&mut session, role, &call)
+                    check_attrs(&mut session, role, &call)?;
+                    runs_calls(&mut session, silence, &call)
                 });
-            checked.is_ok()
+            checked.is_ok_and(|is_only_slow| !is_only_slow)
         };
         while silence.lasts(pulse.pause()) {
             if self.hosts.len() == 1 && others_at(server).is_empty() {

@@ -4,9 +4,11 @@ use std::error::Error as _;
 use std::io;
 use std::time::Duration;
 
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, Result};
+use crate::net::call::Call;
 use crate::pool::lookout::{PATIENCE, Silence};
 use crate::postgres::login::Login;
+use crate::postgres::session::PostgresSession;
 
 /// The time between two questions.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
@@ -57,11 +59,34 @@ impl Pulse {
         );
         let socket = login.dial(silence, &dialling);
         let is_alive = match socket.and_then(|socket| login.knock(socket, silence, &answering)) {
-            // A proxy that turns to closing new connections drains its server. A lost one would have left a question unanswered first.
-            Ok(has_answered) => has_answered || self.is_alive == Some(true),
+            // A proxy that turns to closing new connections drains its standby. A lost one mostly leaves a question unanswered first.
+            Ok(has_answered) => has_answered || self.is_standby && self.is_alive == Some(true),
             Err(error) => !is_silence(&error),
         };
         *self.is_alive.insert(is_alive)
+    }
+}
+
+/// Reports whether the server of a session is at work on all calls that wait. Then it is the silent one, reached through another
+/// proxy, and the first is only full or drained.
+pub(super) fn runs_calls(
+    session: &mut PostgresSession,
+    silence: &Silence<'_>,
+    call: &Call<'_>,
+) -> Result<bool> {
+    let processes: Vec<_> = silence.processes().iter().map(i32::to_string).collect();
+    if processes.is_empty() {
+        return Ok(false);
+    }
+    let question = format!(
+        "SELECT 1 FROM pg_catalog.pg_stat_activity WHERE pid IN ({}) AND pid <> pg_catalog.pg_backend_pid() AND state = 'active' \
+         AND wait_event_type IS DISTINCT FROM 'Client'",
+        processes.join(", ")
+    );
+    match session.query_text(&question, call) {
+        Ok((_, rows)) => Ok(rows == processes.len() as u64),
+        Err(failure) if failure.is_answer() => Ok(false),
+        Err(failure) => Err(failure.error),
     }
 }
 

@@ -391,3 +391,16 @@ fn a_host_that_fails_in_tls_is_passed_over() {
         .unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Tls, "{error}");
 }
+
+#[test]
+fn a_statement_goes_on_behind_a_proxy_that_queues_new_connections() {
+    let (pair, queue) = (
+        shared(),
+        std::net::TcpListener::bind("127.0.0.1:0").unwrap(),
+    );
+    let full = Proxy::start(&pair.primary.address());
+    let pool = open(&[full.address(), &pair.primary.address()], "");
+    let mut connection = pool.acquire().unwrap();
+    full.set_target(&queue.local_addr().unwrap().to_string());
+    connection.exec("SELECT pg_sleep(6)", ()).unwrap();
+}

@@ -250,6 +250,14 @@ impl Postgres {
                 session.is_skipping = false;
                 self.end(connection, network);
             }
+            // Each host is a server of its own, so it runs no statement of another one.
+            b'Q' if Fields(body)
+                .text()
+                .contains("pg_stat_activity WHERE pid IN") =>
+            {
+                put(b'C', &[b"SELECT 0\0"], &mut session.output);
+                self.end(connection, network);
+            }
             b'Q' => {
                 session.is_simple = true;
                 for sql in fields.text().split("; ") {
