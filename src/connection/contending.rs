@@ -5,47 +5,16 @@
 
 use std::time::Duration;
 
+use crate::connection::lock_wait::Contending;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::transaction_state::Begun;
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::contenders::{Contender, GLANCE, Place};
-use crate::pool::driver::Session;
-use crate::pool::node_pool::Lease;
+use crate::pool::contenders::{GLANCE, Place};
 use crate::pool::writers::time_to_wait;
 use crate::sql::Text;
 use crate::value::params::ParamsRef;
-
-/// The wait of one statement.
-pub(super) struct Contending {
-    pub(super) contender: Contender,
-    may_leave: bool,
-    in_transaction: bool,
-    /// The end of its `busy_timeout`, once it has waited elsewhere than in its final place.
-    end: Deadline,
-}
-
-impl Contending {
-    /// Reports whether a statement that the node has refused for the lock has only had its glance, and has left nothing behind.
-    pub(super) fn repeats(&self, lease: &mut Lease) -> bool {
-        let is_unchanged = match self.in_transaction {
-            true => lease.has_blank_transaction(),
-            false => !lease.in_transaction(),
-        };
-        self.contender.is_glancing()
-            && is_unchanged
-            && !lease.peek().is_some_and(Session::has_session_state)
-    }
-
-    /// Returns when the next attempt stops waiting at the node, if that is before its `busy_timeout` would end.
-    pub(super) fn end_of_wait(&self) -> Option<Deadline> {
-        match self.contender.is_glancing() {
-            true => Some(self.end.min(Deadline::after(GLANCE))),
-            false => Some(self.end).filter(|end| *end != Deadline::NONE),
-        }
-    }
-}
 
 impl RecoveringSession {
     /// Chooses where a statement waits for the lock, if it needs that. If that is aside, it has waited there, and has no session.

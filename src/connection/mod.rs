@@ -12,7 +12,7 @@
 //! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
 //! | `pool_call` | a call of a pool leaves no transaction open |
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
-//! | `contending` | a write that waits for the lock leaves the last connection to reads |
+//! | `contending` | a write that waits for the lock leaves the last connection to reads; `lock_wait`: its state |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
 //! | `parked` | results that wait on the server while other statements run; `ahead`: rows that are received before one |
@@ -33,6 +33,7 @@ pub(crate) mod dispatch;
 mod drain;
 mod gather;
 pub(crate) mod group;
+mod lock_wait;
 pub(crate) mod many;
 pub(crate) mod notifications;
 mod parked;

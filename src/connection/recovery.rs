@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::connection::Found;
-use crate::connection::contending::Contending;
+use crate::connection::lock_wait::Contending;
 use crate::connection::reporter::Reporter;
 use crate::connection::settings::Settings;
 use crate::connection::transaction_state::{Begun, TransactionState, has_lost_transaction};

@@ -19,6 +19,7 @@ use crate::pool::driver::Session;
 use crate::pool::lookout::Silence;
 use crate::postgres::liveness::{CONNECT_TIME, PAUSE, is_silence};
 use crate::postgres::login::Login;
+use crate::postgres::picodata::weight::allows_heavy;
 
 /// The most instances that are asked for a sign of life each time.
 const WITNESSES: usize = 3;
@@ -71,7 +72,7 @@ pub(super) fn await_loss(
             return Some(verdict.to_owned());
         }
         let asked = (silence.has_call(Weight::Unknown))
-            .then(|| witness.session.allows_heavy(&silence.within(CONNECT_TIME)));
+            .then(|| allows_heavy(&mut witness.session, &silence.within(CONNECT_TIME)));
         let least = match asked {
             Some(Err(_)) => continue,
             Some(Ok(true)) => Weight::Unknown,

@@ -30,4 +30,4 @@ mod resume;
 pub(super) mod resumption;
 mod texts;
 pub(crate) mod tiers;
-mod weight;
+pub(crate) mod weight;

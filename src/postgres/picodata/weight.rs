@@ -8,7 +8,6 @@ use crate::net::call::Call;
 use crate::net::traffic::Weight;
 use crate::pool::driver::{Session, read_rows};
 use crate::postgres::options::ConnectOptions;
-use crate::postgres::session::PostgresSession;
 use crate::sql::{Facts, Keyword, is_call, names};
 use crate::value::ValueRef;
 
@@ -43,28 +42,26 @@ fn by_limit(text: &str) -> Option<Weight> {
     })
 }
 
-impl PostgresSession {
-    /// Reports whether the cluster says that a statement without a limit of its own may be heavy.
-    ///
-    /// # Errors
-    ///
-    /// The error that broke the connection.
-    pub(crate) fn allows_heavy(&mut self, call: &Call<'_>) -> Result<bool> {
-        let mut weight = None;
-        for explain in EXPLAINS {
-            let read = read_rows(self, explain, call, |row| {
-                if let [ValueRef::Text(line)] = row {
-                    weight = weight.or(by_limit(line));
-                }
-            });
-            match read {
-                Err(error) if self.is_broken() => return Err(error),
-                _ if weight.is_some() => break,
-                _ => {}
+/// Reports whether the cluster says that a statement without a limit of its own may be heavy.
+///
+/// # Errors
+///
+/// The error that broke the connection.
+pub(crate) fn allows_heavy(session: &mut dyn Session, call: &Call<'_>) -> Result<bool> {
+    let mut weight = None;
+    for explain in EXPLAINS {
+        let read = read_rows(session, explain, call, |row| {
+            if let [ValueRef::Text(line)] = row {
+                weight = weight.or(by_limit(line));
             }
+        });
+        match read {
+            Err(error) if session.is_broken() => return Err(error),
+            _ if weight.is_some() => break,
+            _ => {}
         }
-        Ok(weight == Some(Weight::Heavy))
     }
+    Ok(weight == Some(Weight::Heavy))
 }
 
 #[cfg(test)]

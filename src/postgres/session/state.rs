@@ -98,3 +98,33 @@ impl Leftovers {
         self.is_leaving = true;
     }
 }
+
+/// A session's reasons to doubt its statements.
+#[derive(Default)]
+pub(super) struct Doubts {
+    pub(super) count: u64,
+    /// The part of `count` for changes of how names are found.
+    pub(super) renames: u64,
+    /// The transaction that has last changed how names are found. Its end may change that back.
+    pub(super) renamed_in: Option<u64>,
+    /// Whether the transaction that is due runs again by itself if its first statement is outdated.
+    pub(super) is_repeated: bool,
+}
+
+impl Doubts {
+    pub(super) fn add(&mut self) {
+        // One is for the end of `renamed_in`.
+        self.count += 2;
+    }
+
+    #[inline]
+    pub(super) fn note_sent(&mut self, kind: &Kind, transaction: u64) {
+        if kind.facts.renames {
+            self.renamed_in = Some(transaction);
+            self.renames += 2;
+        }
+        if kind.facts.renames || kind.rolls_back() {
+            self.add();
+        }
+    }
+}

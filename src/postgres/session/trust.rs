@@ -12,7 +12,6 @@ use crate::error::Result;
 use crate::net::call::Call;
 use crate::pool::driver::Session;
 use crate::postgres::error::{Cause, Failure};
-use crate::postgres::kind::Kind;
 use crate::postgres::response::Response;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::{RELEASE, UNDO};
@@ -22,36 +21,6 @@ use crate::postgres::statements::Prepared;
 const RUNS: u64 = 6;
 /// A statement's trust is the level of its session at its last run, plus its runs at that level.
 const LEVEL: u64 = RUNS + 1;
-
-/// A session's reasons to doubt its statements.
-#[derive(Default)]
-pub(super) struct Doubts {
-    count: u64,
-    /// The part of `count` for changes of how names are found.
-    renames: u64,
-    /// The transaction that has last changed how names are found. Its end may change that back.
-    renamed_in: Option<u64>,
-    /// Whether the transaction that is due runs again by itself if its first statement is outdated.
-    pub(super) is_repeated: bool,
-}
-
-impl Doubts {
-    pub(super) fn add(&mut self) {
-        // One is for the end of `renamed_in`.
-        self.count += 2;
-    }
-
-    #[inline]
-    pub(super) fn note_sent(&mut self, kind: &Kind, transaction: u64) {
-        if kind.facts.renames {
-            self.renamed_in = Some(transaction);
-            self.renames += 2;
-        }
-        if kind.facts.renames || kind.rolls_back() {
-            self.add();
-        }
-    }
-}
 
 impl PostgresSession {
     /// Returns the trust of a statement that is prepared now.
