@@ -17,6 +17,7 @@
 #include "include/dqlite.h"
 #include "src/conn.h"
 #include "src/gateway.h"
+#include "src/lib/assert.h"
 #include "src/server.h"
 #include "src/utils.h"
 #include "src/vfs.h"
@@ -47,6 +48,9 @@ void quorate_hand_over(void **object);
 #define LARGE_WORK (4 << 20)
 /* The code of a statement that is past a limit. Released drivers take SQLITE_NOMEM with a message of ours for raft's "not leader". */
 #define OVER_LIMIT SQLITE_FULL
+/* The code of a statement that was not applied, and whose connection is of no more use although the node leads. dqlite has it for a
+ * database that is not open, so each driver connects anew. */
+#define CONNECT_AGAIN SQLITE_NOTFOUND
 
 struct client;
 

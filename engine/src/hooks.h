@@ -24,6 +24,7 @@ struct raft_buffer;
 struct raft_entry;
 struct raft_io;
 struct raft_io_append;
+struct raft_io_async_work;
 struct raft_message;
 struct raft_progress;
 struct raft_request_vote;
@@ -60,11 +61,20 @@ void quorate_watch_write(struct raft_io *io, size_t size);
 /* chores.c. Like free, but a large block is freed later. */
 void quorate_free(void *block);
 
-/* statements.c. The first two are for gateway__handle and transport__write. */
+/* arrivals.c. The first is for gateway__handle. */
 int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
 			    void (*answer)(struct handle *, int, uint8_t, uint8_t));
-int quorate_write_answer(struct conn *connection, struct uv_buf_t *bytes, void (*written)(struct transport *, int));
 void quorate_before_close(struct gateway *gateway);
+
+/* jobs.c. For raft_io's async_work, with the work of the gateway. */
+int quorate_submit(struct gateway *gateway, void (*done)(struct raft_io_async_work *, int));
+
+/* errors.c. For sqlite3_extended_errcode and sqlite3_errmsg, after a statement has failed. */
+int quorate_error_code(struct sqlite3 *db);
+const char *quorate_error_message(struct sqlite3 *db);
+
+/* answers.c. The first is for transport__write. */
+int quorate_write_answer(struct conn *connection, struct uv_buf_t *bytes, void (*written)(struct transport *, int));
 /* Ends a connection whose database is to be closed, if its query waits for the client to read. */
 void quorate_end_blocked_query(struct conn *connection);
 
@@ -124,7 +134,7 @@ bool quorate_prepare(struct exec *request, void (*resume)(struct exec *));
 /* Reports whether what follows the statement that was prepared last, which may be NULL, has only blanks, comments and semicolons. */
 bool quorate_is_blank(struct sqlite3 *connection, const char *tail);
 
-/* requests.c. The first returns false unless it takes over the request whose header has arrived. The second frees most of a large
+/* refusals.c. The first returns false unless it takes over the request whose header has arrived. The second frees most of a large
  * buffer, whose content is no longer needed. */
 bool quorate_skip_large_request(struct conn *connection);
 void quorate_shrink(struct buffer *buffer);

@@ -27,8 +27,6 @@ WRAPPED(uv_loop_init);
 /* thread-pool.change */
 void quorate_count_loop(int is_open);
 
-atomic_bool quorate_is_used;
-
 /* libuv leaves the user's field of a loop as it finds it, and dqlite does not clear a new node. */
 int __wrap_uv_loop_init(uv_loop_t *loop)
 {
@@ -57,11 +55,6 @@ int __wrap_uv_loop_close(uv_loop_t *loop)
 	return code;
 }
 
-struct client *quorate_client_of(struct gateway *gateway)
-{
-	return gateway->leader == NULL ? NULL : sqlite3_get_clientdata(gateway->leader->conn, CLIENT_DATA);
-}
-
 static raft_time time_with_lead(struct raft_io *io)
 {
 	struct patches *patches = io->raft->patches;
@@ -76,7 +69,6 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 		return NULL;
 	}
 	OWNS(patches);
-	quorate_is_used = true;
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
@@ -87,7 +79,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	node->raft_io.time = time_with_lead;
 	node->config.heartbeat_timeout = ENDS_STATEMENTS;
 	node->loop.data = node->raft.patches = node->config.vfs.patches = patches;
-	quorate_threads_begin(patches);
+	quorate_threads_begin(patches, &quorate_job_steps);
 	quorate_lease_begin(patches);
 	return patches;
 }
@@ -196,13 +188,14 @@ bool quorate_has_clients(const struct raft *raft)
 static void free_client(void *argument)
 {
 	struct client *client = argument;
+	PRE(!quorate_has_job(client));
 	if (client->patches != NULL) {
 		client->patches->client_count--;
 	}
 	quorate_parking_end(client);
 	quorate_callbacks_end(client);
 	quorate_memory_end(client);
-	free(client->report.message);
+	free(client->request.error.long_message);
 	free(client);
 }
 
@@ -230,10 +223,11 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 		sqlite3_close(leader->conn);
 		return DQLITE_NOMEM;
 	}
+	leader->client = client;
+	client->loop = pthread_self();
 	client->db = leader->conn;
 	client->patches = patches;
 	patches->client_count++;
-	client->has_exact_values = patches->has_exact_values;
 	quorate_callbacks_begin(client, leader->conn);
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,

@@ -20,12 +20,9 @@ struct patches {
 	struct {
 		_Atomic uint64_t milliseconds, heard;
 	} advance;
-	/* The functions of raft_io that were replaced. */
+	/* The function of raft_io that was replaced. */
 	__typeof__(((struct raft_io *)0)->time) time;
-	__typeof__(((struct raft_io *)0)->async_work) async_work;
 	struct filter filter;
-	/* The client whose statement raft is passing to libuv at this moment. */
-	struct client *submitting;
 	struct threads threads;
 	struct lease lease;
 	struct watch watch;
@@ -61,11 +58,7 @@ struct patches {
 	raft_time said_busy;
 };
 
-/* Whether any node has been attached. */
-extern atomic_bool quorate_is_used;
 /* For the loop. Advances raft's clock, if another thread has asked for that and its reason still holds. */
 void quorate_take_advance(struct patches *patches);
-/* Returns NULL for a node that is not attached. No statement of the connection may be running. */
-struct client *quorate_client_of(struct gateway *gateway);
 
 #endif

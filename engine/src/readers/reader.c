@@ -79,8 +79,8 @@ bool quorate_reader_must_stop(struct client *client)
 {
 	struct reader *reader = CONTAINER_OF(client, struct reader, client);
 	uint64_t time = quorate_now();
-	if (!client->is_gone && time > client->next_look) {
-		client->next_look = time;
+	if (!client->is_gone && time > client->request.next_look) {
+		client->request.next_look = time;
 		client->is_gone = time > reader->deadline || reader->read->has_ended(reader->read->call);
 	}
 	return client->is_gone;
@@ -183,7 +183,7 @@ static bool is_acceptable(const struct replica *replica, const struct read *read
 static bool load_schema(struct reader *reader)
 {
 	struct client *client = &reader->client;
-	reader->deadline = client->next_look + PREPARE_TIME;
+	reader->deadline = client->request.next_look + PREPARE_TIME;
 	if (client->db == NULL && (quorate_replica_connect(&client->db) != SQLITE_OK || !restrict_connection(client))) {
 		sqlite3_close(client->db);
 		client->db = NULL;
@@ -219,7 +219,7 @@ static bool has_standard_arithmetic(void)
 static bool prepare(struct reader *reader, const struct read *read)
 {
 	struct client *client = &reader->client;
-	reader->deadline = client->next_look + PREPARE_TIME;
+	reader->deadline = client->request.next_look + PREPARE_TIME;
 	return read->sql_size < LARGEST_BLOCK &&
 	       sqlite3_prepare_v3(client->db, read->sql, (int)read->sql_size, SQLITE_PREPARE_PERSISTENT, read->statement, NULL) ==
 		       SQLITE_OK &&
@@ -238,7 +238,7 @@ static bool run(struct reader *reader, struct read *read)
 	    bind__params(*read->statement, &parameters) != 0 || tuple_decoder__remaining(&parameters) > 0) {
 		return false;
 	}
-	reader->deadline = reader->client.next_look + RUN_TIME;
+	reader->deadline = reader->client.request.next_look + RUN_TIME;
 	reader->answer.offset = sizeof header;
 	int code = quorate_encode_rows(*read->statement, &reader->answer);
 	code = code == SQLITE_ROW ? sqlite3_step(*read->statement) : code;
@@ -263,8 +263,8 @@ enum read_result quorate_engine_read_at(struct reader *reader, struct read *read
 		return quorate_replica_is_gone(&reader->replica) ? GONE : NOT_NOW;
 	}
 	reader->read = read;
-	client->is_gone = client->has_lost_row = false;
-	client->next_look = quorate_now();
+	client->is_gone = false;
+	client->request = (struct request){ .next_look = quorate_now() };
 	client->memory.before_statement = quorate_memory_held(client);
 	quorate_running = client;
 	bool is_answered = follow_schema(reader) && (*read->statement != NULL || prepare(reader, read)) && run(reader, read) &&

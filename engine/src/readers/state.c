@@ -21,10 +21,10 @@ uint64_t quorate_snapshot_to_tell(struct client *client, const struct gateway *g
 		return 0;
 	}
 	if (sqlite3_txn_state(db, "main") != SQLITE_TXN_WRITE) {
-		return quorate_has_parked_snapshot(client) ? 0 : quorate_version_read(client->writer.file);
+		return quorate_has_parked_snapshot(client) ? 0 : quorate_version_read(client->file);
 	}
 	/* Nobody else commits, so once those before it are applied, the writer has the last version. */
-	return client->has_lock && quorate_may_answer(client) ? quorate_last_version(client->writer.file) : 0;
+	return client->has_lock && quorate_may_answer(client) ? quorate_last_version(client->file) : 0;
 }
 
 bool quorate_has_new_state(struct client *client, const struct gateway *gateway)

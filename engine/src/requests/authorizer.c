@@ -1,7 +1,6 @@
 /* Decides which statements a client may run, by the table in surface.h, and says why it refuses one. */
 #include "requests/requests.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -20,112 +19,12 @@ static const struct rule {
 };
 static const struct rule *const end_of_rules = rules + sizeof rules / sizeof *rules;
 
-/* A message may quote a value of any size, and the loop copies it. */
-#define LONGEST_MESSAGE (1 << 20)
-
 /* The allowed pragmas whose argument changes the result of no later query on the connection. */
 #define WITHOUT_STATE                                                                                                                      \
 	"analysis_limit application_id auto_vacuum cache_size checkpoint_fullfsync count_changes defer_foreign_keys foreign_key_check "    \
 	"foreign_key_list foreign_keys fullfsync ignore_check_constraints incremental_vacuum index_info index_list index_xinfo "           \
 	"integrity_check journal_size_limit legacy_alter_table max_page_count mmap_size optimize query_only quick_check "                  \
 	"recursive_triggers secure_delete table_info table_list table_xinfo user_version"
-
-WRAPPED(sqlite3_errmsg);
-WRAPPED(sqlite3_extended_errcode);
-
-void quorate_refuse(struct client *client, const char *format, ...)
-{
-	va_list arguments;
-	va_start(arguments, format);
-	vsnprintf(client->refusal, sizeof client->refusal, format, arguments);
-	va_end(arguments);
-}
-
-void quorate_forget_refusal(struct client *client)
-{
-	client->refusal[0] = '\0';
-	client->denial = 0;
-	client->has_lost_row = false;
-}
-
-/* SQLite does without some of the memory that it is denied, and may then fail for another reason. */
-static bool is_denied(const struct client *client, sqlite3 *db)
-{
-	return client != NULL && client->denial != 0 && (client->has_lost_row || sqlite3_errcode(db) == SQLITE_NOMEM);
-}
-
-/* A connection keeps its encoding, so it cannot read a later database of its name that has another. No attached one can differ. */
-static bool has_former_encoding(sqlite3 *db)
-{
-	return sqlite3_errcode(db) == SQLITE_ERROR && sqlite3_strglob("attached databases*text encoding*", __real_sqlite3_errmsg(db)) == 0;
-}
-
-int __wrap_sqlite3_extended_errcode(sqlite3 *db)
-{
-	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
-	if (client != NULL && client->turn.has_overrun) {
-		return TURN_OVERRUN;
-	}
-	if (client != NULL && client->stop.has_struck) {
-		return STATEMENT_STOPPED;
-	}
-	if (client != NULL && IN(client->denial, TRANSACTION_ENDED, BUSY_AMID_TEXT)) {
-		return client->denial;
-	}
-	/* A driver takes SQLITE_INTERRUPT for the loss of the leadership. */
-	if (client != NULL && client->report.has_failed_collation) {
-		return SQLITE_ERROR;
-	}
-	/* At this code, each driver connects anew. */
-	if (client != NULL && has_former_encoding(db)) {
-		return SQLITE_IOERR_NOT_LEADER;
-	}
-	return is_denied(client, db) ? client->denial : __real_sqlite3_extended_errcode(db);
-}
-
-const char *__wrap_sqlite3_errmsg(sqlite3 *db)
-{
-	struct client *client = sqlite3_get_clientdata(db, CLIENT_DATA);
-	const char *message = __real_sqlite3_errmsg(db);
-	if (client == NULL) {
-		return message;
-	}
-	if (client->stop.has_struck) {
-		return sqlite3_errstr(SQLITE_INTERRUPT);
-	}
-	if (client->denial == BUSY_AMID_TEXT) {
-		return sqlite3_errstr(SQLITE_BUSY);
-	}
-	if (client->denial == TRANSACTION_ENDED) {
-		return "an earlier error has rolled back the transaction, so this statement was not run";
-	}
-	if (client->report.has_failed_collation) {
-		return "user-defined collation raised exception";
-	}
-	if (has_former_encoding(db)) {
-		return "the database was created with another text encoding than this connection has: connect again";
-	}
-	/* SQLite has one fixed message for each of these codes. */
-	int code = sqlite3_errcode(db) & 0xff;
-	if (is_denied(client, db) || (IN(code, SQLITE_AUTH, SQLITE_READONLY, OVER_LIMIT) && client->refusal[0] != '\0')) {
-		return client->refusal;
-	}
-	if (strnlen(message, LONGEST_MESSAGE) < LONGEST_MESSAGE) {
-		return message;
-	}
-	quorate_refuse(client, "%.200s...", message);
-	return client->refusal;
-}
-
-bool quorate_lists(const char *names, const char *name)
-{
-	for (size_t length; (length = strcspn(names, " ")) > 0; names += length + (names[length] == ' ')) {
-		if (sqlite3_strnicmp(names, name, (int)length) == 0 && name[length] == '\0') {
-			return true;
-		}
-	}
-	return false;
-}
 
 static int judge_pragma(struct client *client, const char *name, const char *value, const char *schema)
 {
@@ -134,7 +33,7 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 	/* writes.c passes it on. Outside of a write transaction, dqlite refuses it. */
 	if (is_main && value == NULL && sqlite3_stricmp(name, "delete_database") == 0 &&
 	    sqlite3_txn_state(client->db, "main") == SQLITE_TXN_WRITE) {
-		client->deletes_database = true;
+		client->transaction.deletes_database = true;
 		return SQLITE_IGNORE;
 	}
 	const struct rule *rule = rules;
@@ -152,7 +51,7 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 	if (rule->decision != FIXED || (is_main && rule->value != NULL && sqlite3_stricmp(value, rule->value) == 0)) {
 		return SQLITE_IGNORE;
 	}
-	quorate_refuse(client, "not authorized: PRAGMA %s %s", rule->names, rule->reason);
+	quorate_explain(client, SQLITE_AUTH, SQLITE_AUTH, "not authorized: PRAGMA %s %s", rule->names, rule->reason);
 	return SQLITE_DENY;
 }
 
@@ -175,8 +74,8 @@ static int authorize(void *client, int action, const char *first, const char *se
 	    (first != NULL && (first[0] == '\0' || !strcmp(first, ":memory:") || !strcmp(first, "file::memory:")))) {
 		return SQLITE_OK;
 	}
-	quorate_refuse(client,
-		       "not authorized: ATTACH and VACUUM INTO cannot open a file or another database of the node; attach ':memory:'");
+	quorate_explain(client, SQLITE_AUTH, SQLITE_AUTH,
+			"not authorized: ATTACH and VACUUM INTO cannot open a file or another database of the node; attach ':memory:'");
 	return SQLITE_DENY;
 }
 

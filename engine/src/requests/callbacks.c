@@ -28,8 +28,6 @@
 
 enum kind { SCALAR, AGGREGATE, WINDOW, COLLATION };
 enum method { DEFINED, CALL, STEP, FINALIZE, VALUE, INVERSE, COMPARE };
-/* The type of an answer whose bytes are the message of an error. The others are SQLite's. */
-#define FAILURE 0
 
 struct call {
 	/* The bytes of the values. */
@@ -40,6 +38,7 @@ struct call {
 };
 
 struct datum {
+	/* One of SQLite's, or 0 for an answer whose bytes are the message of an error. */
 	int64_t type;
 	union {
 		int64_t integer;
@@ -239,8 +238,11 @@ static int on_compare(void *function, int first_size, const void *first, int sec
 	sqlite3_free(bytes);
 	struct client *client = quorate_running;
 	if (!is_answered && client != NULL) {
-		client->report.has_failed_collation |= has_replied && client->is_native;
-		client->callbacks.refuses_commit |= !sqlite3_stmt_readonly(client->statement);
+		/* A driver takes SQLITE_INTERRUPT for the loss of the leadership. */
+		if (has_replied && client->is_native) {
+			quorate_fail(client, FAILURE, SQLITE_ERROR, "user-defined collation raised exception");
+		}
+		client->transaction.refuses_commit |= !sqlite3_stmt_readonly(client->statement);
 		sqlite3_interrupt(sqlite3_db_handle(client->statement));
 	}
 	return is_answered ? (answer.integer > 0) - (answer.integer < 0) : 0;

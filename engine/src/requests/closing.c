@@ -10,7 +10,7 @@
 /* Returns the patches of a node whose client holds so much. */
 static struct patches *patches_if_large(struct leader *leader)
 {
-	struct client *client = sqlite3_get_clientdata(leader->conn, CLIENT_DATA);
+	struct client *client = leader->client;
 	return client != NULL && quorate_memory_held(client) > 2 * LARGE_WORK ? client->patches : NULL;
 }
 

@@ -242,7 +242,7 @@ static sqlite3_stmt *prepare_again(struct client *client, sqlite3_stmt *statemen
 	*survey = (struct survey){ .db = client->db };
 	client->parking.survey = survey;
 	if (sqlite3_prepare_v2(client->db, sqlite3_sql(statement), -1, &copy, NULL) != SQLITE_OK) {
-		quorate_forget_refusal(client);
+		quorate_forget_error(client, EXPLANATION);
 	}
 	client->parking.survey = NULL;
 	if (copy != NULL) {
@@ -367,7 +367,7 @@ void quorate_note_own_commit(struct client *client)
 void quorate_restart_without_snapshot(struct client *client)
 {
 	client->parking.seen = UINT64_MAX;
-	client->parking.restarts = true;
+	client->request.restarts = true;
 }
 
 static bool may_use_snapshot(const char *sql)

@@ -42,8 +42,7 @@ static void charge(struct account *account, int64_t bytes)
 
 static bool deny(struct client *client, const char *reason)
 {
-	client->denial = OVER_LIMIT;
-	quorate_refuse(client, "out of memory: %s", reason);
+	quorate_explain(client, SQLITE_NOMEM, OVER_LIMIT, "out of memory: %s", reason);
 	return false;
 }
 
@@ -58,8 +57,7 @@ static bool may_take(struct client *client, int size, int old_size)
 	}
 	/* SQLite rolls back the whole transaction of a query that lacks memory, also of the one by which it reads the schema. */
 	if (client->statement == NULL && sqlite3_get_autocommit(client->db) ? quorate_must_stop(client) : quorate_must_abort(client)) {
-		client->denial = SQLITE_INTERRUPT;
-		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
+		quorate_explain(client, SQLITE_NOMEM, SQLITE_INTERRUPT, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
 		return false;
 	}
 	struct memory *memory = &client->memory;
@@ -158,7 +156,7 @@ int64_t quorate_memory_held(const struct client *client)
 void quorate_memory_give_back(struct client *client)
 {
 	int64_t held = quorate_memory_held(client);
-	if (client->memory.peak - held > WORTH_GIVING_BACK && !client->runs_on_loop) {
+	if (client->memory.peak - held > WORTH_GIVING_BACK && !quorate_is_on_loop(client)) {
 		client->memory.peak = held;
 		quorate_trim_heap();
 	}

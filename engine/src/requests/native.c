@@ -1,13 +1,5 @@
-/* Runs the statements of a native connection, and tells its client what they have left: see PROTOCOL.md. */
-#include "node.h"
-#include "readers/readers.h"
+/* Runs the statements of a native connection, and notes what they have left: see PROTOCOL.md. */
 #include "requests/requests.h"
-
-#include <stdlib.h>
-#include <string.h>
-
-#include "src/protocol.h"
-#include "src/response.h"
 
 /* Returns what dqlite's work returns for a statement that has failed. */
 static int fail(struct exec *exec, bool is_query)
@@ -20,12 +12,9 @@ static int fail(struct exec *exec, bool is_query)
  * as a success, and as the last of its text, until it is answered. */
 static bool commit_before_failing(struct client *client, struct exec *exec)
 {
-	struct report *report = &client->report;
-	report->message = strdup(sqlite3_errmsg(client->db));
-	if (report->message == NULL) {
+	if (!quorate_fail_after_commit(client)) {
 		return false;
 	}
-	report->code = sqlite3_extended_errcode(client->db);
 	exec->status = RAFT_OK;
 	exec->tail = NULL;
 	return true;
@@ -52,7 +41,7 @@ static int attempt(struct client *client, struct raft_io_async_work *work)
 	int code = work->work(work);
 	const struct exec *exec = work->data;
 	bool has_failed = exec->status != RAFT_OK || !IN(code, RAFT_OK, SQLITE_ROW, SQLITE_DONE);
-	if (has_failed && (client->was_refused_lock || sqlite3_extended_errcode(client->db) == SQLITE_BUSY_SNAPSHOT)) {
+	if (has_failed && (quorate_explains(client, SQLITE_READONLY) || quorate_error_code(client->db) == SQLITE_BUSY_SNAPSHOT)) {
 		request->cursor = values;
 		request->decoder = decoder;
 		request->parameters_bound = false;
@@ -68,7 +57,7 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 		return attempt(client, work);
 	}
 	int code = attempt(client, work);
-	if (sqlite3_extended_errcode(client->db) != SQLITE_BUSY_SNAPSHOT || !IN(exec->status, RAFT_OK, RAFT_ERROR)) {
+	if (quorate_error_code(client->db) != SQLITE_BUSY_SNAPSHOT || !IN(exec->status, RAFT_OK, RAFT_ERROR)) {
 		return code;
 	}
 	sqlite3_reset(exec->stmt);
@@ -83,21 +72,21 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 		return attempt(client, work);
 	}
 	struct exec *exec = work->data;
-	struct report *report = &client->report;
+	struct request *request = &client->request;
 	sqlite3 *db = client->db;
-	bool is_query = IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL);
-	if (report->resumed != NULL) {
+	bool is_query = quorate_is_query(client->gateway->req->type);
+	if (request->resumed != NULL) {
 		return quorate_resume_rows(client, exec);
 	}
 	if (sqlite3_stmt_busy(exec->stmt)) {
-		if (quorate_stops_between_rows(client)) {
+		if (quorate_stops_if_asked(client)) {
 			quorate_undo_write(exec->stmt);
 			return fail(exec, is_query);
 		}
 	} else if (quorate_stops_at_start(client, exec->stmt) || !quorate_make_way(client, exec->stmt)) {
 		return fail(exec, is_query);
-	} else if (report->needs_transaction && sqlite3_get_autocommit(db)) {
-		client->denial = TRANSACTION_ENDED;
+	} else if (request->needs_transaction && sqlite3_get_autocommit(db)) {
+		quorate_fail_for_rollback(client);
 		return fail(exec, is_query);
 	}
 	if (quorate_trusts_schema(exec->stmt)) {
@@ -113,7 +102,7 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 	/* A write with RETURNING makes all its changes in its first step. */
 	bool has_written = sqlite3_stmt_busy(exec->stmt);
 	uint64_t writes = quorate_count_writes(db);
-	report->has_committed = false;
+	request->has_committed = false;
 	int code = run_write(client, work, is_query);
 	if (!is_query) {
 		discard_rows(client, exec);
@@ -122,15 +111,15 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 		quorate_look_after_rows(client);
 	}
 	if (is_query ? IN(code, SQLITE_ROW, SQLITE_DONE) : exec->status == RAFT_OK) {
-		report->has_row_id = is_query && code == SQLITE_DONE;
+		request->news = is_query && code == SQLITE_DONE ? HAS_ROW_ID : 0;
 		return code;
 	}
 	if (!has_written && quorate_count_writes(db) == writes) {
 		return code;
 	}
 	if (!sqlite3_get_autocommit(db)) {
-		report->has_kept_changes = !quorate_was_undone(exec->stmt);
-	} else if (report->has_committed && (sqlite3_errcode(db) & 0xff) == SQLITE_CONSTRAINT && commit_before_failing(client, exec)) {
+		request->news = quorate_was_undone(exec->stmt) ? 0 : HAS_KEPT_CHANGES;
+	} else if (request->has_committed && (sqlite3_errcode(db) & 0xff) == SQLITE_CONSTRAINT && commit_before_failing(client, exec)) {
 		return is_query ? SQLITE_DONE : RAFT_OK;
 	}
 	return code;
@@ -140,8 +129,8 @@ int quorate_run_before_lock(struct raft_io_async_work *work)
 {
 	struct client *client = quorate_running;
 	struct exec *exec = work->data;
-	client->parking.restarts = quorate_make_way(client, exec->stmt);
-	return fail(exec, IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL));
+	client->request.restarts = quorate_make_way(client, exec->stmt);
+	return fail(exec, quorate_is_query(client->gateway->req->type));
 }
 
 int quorate_run_step(struct raft_io_async_work *work)
@@ -149,115 +138,4 @@ int quorate_run_step(struct raft_io_async_work *work)
 	struct client *client = quorate_running;
 	quorate_turn_into(work->data, client->gateway->req->type);
 	return quorate_step(client, work);
-}
-
-size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[MOST_REPORTED])
-{
-	size_t count = 0;
-	if (quorate_has_new_state(client, gateway)) {
-		header->extra |= HAS_STATE;
-		words[count++] = client->told_state;
-	}
-	if (!client->is_native) {
-		return count;
-	}
-	header->extra |= sqlite3_get_autocommit(client->db) ? IS_NATIVE : IS_NATIVE | IN_TRANSACTION;
-	if (header->type == DQLITE_RESPONSE_DB && quorate_name_session(&client->session)) {
-		header->extra |= HAS_SESSION_ID;
-		words[count++] = client->session.id;
-	}
-	if (header->type == DQLITE_RESPONSE_ROWS && client->report.parked != 0) {
-		header->extra |= IS_PARKED;
-		words[count++] = client->report.parked;
-	}
-	if (header->type == DQLITE_RESPONSE_FAILURE && client->report.has_kept_changes) {
-		header->extra |= HAS_KEPT_CHANGES;
-	}
-	if (header->type == DQLITE_RESPONSE_ROWS && client->report.has_row_id) {
-		header->extra |= HAS_ROW_ID;
-		words[count++] = (uint64_t)sqlite3_last_insert_rowid(client->db);
-	}
-	if (client->writer.shared != 0) {
-		header->extra |= HAS_SHARED_COMMIT;
-		words[count++] = client->writer.shared;
-		client->writer.shared = 0;
-	}
-	uint64_t snapshot = quorate_snapshot_to_tell(client, gateway);
-	if (snapshot != 0) {
-		header->extra |= HAS_SNAPSHOT;
-		words[count++] = snapshot;
-	}
-	return count;
-}
-
-/* Puts the error of a statement whose changes are now committed in the place of its answer. */
-static bool turn_into_failure(struct conn *connection, struct report *report)
-{
-	struct response_failure failure = { .code = (uint64_t)report->code, .message = report->message };
-	connection->write.offset = sizeof connection->response;
-	char *place = buffer__advance(&connection->write, response_failure__sizeof(&failure));
-	if (place == NULL) {
-		return false;
-	}
-	response_failure__encode(&failure, &place);
-	connection->response.type = DQLITE_RESPONSE_FAILURE;
-	report->has_kept_changes = true;
-	report->code = 0;
-	return true;
-}
-
-static bool is_failure(const struct conn *connection, uint64_t *code)
-{
-	struct cursor body = { (const char *)connection->write.data + sizeof connection->response, sizeof *code };
-	return connection->response.type == DQLITE_RESPONSE_FAILURE && uint64__decode(&body, code) == 0;
-}
-
-/* Reports whether the answer leaves a gap in a transaction with BEGINS_WHOLE, for a reason that the next statement may not meet. Once a
- * transaction writes, it needs neither the lock nor the lease. So the loop has no change of the database to undo. */
-static bool breaks_whole(const struct client *client, const struct conn *connection)
-{
-	uint64_t code;
-	return client->writer.is_whole && is_failure(connection, &code) &&
-	       ((code & 0xff) == SQLITE_BUSY || code == SQLITE_IOERR_NOT_LEADER) && !sqlite3_get_autocommit(client->db) &&
-	       sqlite3_txn_state(client->db, "main") != SQLITE_TXN_WRITE;
-}
-
-/* Reports whether the answer says that SQLite's commit has not reached the log. A later statement of a text fails otherwise. */
-static bool has_lost_commit(const struct conn *connection, const struct report *report)
-{
-	uint64_t code;
-	return report->has_committed && is_failure(connection, &code) && !IN(code, SQLITE_ERROR, BUSY_AMID_TEXT, STATEMENT_STOPPED);
-}
-
-bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer)
-{
-	struct client *client = quorate_client_of(&connection->gateway);
-	struct message *header = &connection->response;
-	struct buffer *buffer = &connection->write;
-	if (client == NULL) {
-		return true;
-	}
-	client->parking.is_spoiled |= has_lost_commit(connection, &client->report);
-	if (client->report.code != 0 && header->type != DQLITE_RESPONSE_FAILURE && !turn_into_failure(connection, &client->report)) {
-		return false;
-	}
-	if (breaks_whole(client, connection) && sqlite3_exec(client->db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
-		return false;
-	}
-	uint64_t words[MOST_REPORTED];
-	size_t count = quorate_report(client, &connection->gateway, header, words), body = buffer->offset - sizeof *header;
-	if (buffer__advance(buffer, count * sizeof *words) == NULL) {
-		return false;
-	}
-	char *place = buffer->data;
-	if (count > 0) {
-		memmove(place + sizeof *header + count * sizeof *words, place + sizeof *header, body);
-	}
-	*answer = (uv_buf_t){ .base = place, .len = buffer->offset };
-	header->words = (uint32_t)(body / 8 + count);
-	message__encode(header, &place);
-	for (size_t i = 0; i < count; i++) {
-		uint64__encode(&words[i], &place);
-	}
-	return true;
 }

@@ -1,4 +1,5 @@
 /* Encodes rows for a native connection: each value as SQLite has it, and each column with its declared type. See PROTOCOL.md. */
+#include "readers/readers.h"
 #include "requests/requests.h"
 
 #include <string.h>
@@ -23,13 +24,24 @@ static enum meaning meaning_of(const char *declared)
 	return is_time ? TIME : AS_STORED;
 }
 
+bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size)
+{
+	/* A local reader shows no error, and asks the node. */
+	if (buffer->offset + size > (client->replica != NULL ? LARGEST_BLOCK : LARGEST_MESSAGE)) {
+		client->request.has_lost_row = true;
+		quorate_fail(client, FAILURE, OVER_LIMIT,
+			     "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
+	}
+	return !client->request.has_lost_row;
+}
+
 /* Appends `size` bytes, and zeros up to the end of the word in which `least` bytes end. */
 static void put(struct client *client, struct buffer *buffer, const void *bytes, size_t size, size_t least)
 {
 	size_t padded = (least + 7) / 8 * 8;
 	char *place = quorate_row_fits(client, buffer, padded) ? buffer__advance(buffer, padded) : NULL;
 	if (place == NULL) {
-		client->has_lost_row = true;
+		client->request.has_lost_row = true;
 		return;
 	}
 	memcpy(place, bytes, size);
@@ -40,7 +52,7 @@ static void put_word(struct client *client, struct buffer *buffer, uint64_t word
 {
 	char *place = buffer__advance(buffer, sizeof word);
 	if (place == NULL) {
-		client->has_lost_row = true;
+		client->request.has_lost_row = true;
 		return;
 	}
 	uint64__encode(&word, &place);
@@ -59,7 +71,7 @@ static int put_bytes(struct client *client, struct buffer *buffer, sqlite3_value
 	size_t size = bytes == NULL ? 0 : (size_t)sqlite3_value_bytes(value);
 	if (bytes == NULL) {
 		/* Only an empty blob has no bytes, unless SQLite lacks the memory to expand or convert a value. */
-		client->has_lost_row |= sqlite3_value_type(value) != SQLITE_BLOB || sqlite3_value_bytes(value) > 0;
+		client->request.has_lost_row |= sqlite3_value_type(value) != SQLITE_BLOB || sqlite3_value_bytes(value) > 0;
 		bytes = "";
 	}
 	if (type == SQLITE_TEXT && memchr(bytes, 0, size) == NULL) {
@@ -95,7 +107,7 @@ static void put_row(struct client *client, sqlite3_stmt *statement, struct buffe
 {
 	size_t types = buffer->offset;
 	put(client, buffer, "", 0, ((size_t)columns + 1) / 2);
-	for (int i = 0; i < columns && !client->has_lost_row; i++) {
+	for (int i = 0; i < columns && !client->request.has_lost_row; i++) {
 		int type = put_value(client, buffer, sqlite3_column_value(statement, i), meanings[i]);
 		((uint8_t *)buffer->data)[types + (size_t)i / 2] |= (uint8_t)(type << (i % 2 * 4));
 	}
@@ -109,8 +121,8 @@ static int encode(struct client *client, sqlite3_stmt *statement, struct buffer 
 		return code;
 	}
 	uint8_t meanings[MOST_COLUMNS];
-	client->has_lost_row = columns > MOST_COLUMNS;
-	columns = client->has_lost_row ? 0 : columns;
+	client->request.has_lost_row = columns > MOST_COLUMNS;
+	columns = client->request.has_lost_row ? 0 : columns;
 	put_word(client, buffer, (uint64_t)columns | HAS_DECLARED_TYPES);
 	for (int i = 0; i < columns; i++) {
 		put_text(client, buffer, sqlite3_column_name(statement, i));
@@ -127,7 +139,7 @@ static int encode(struct client *client, sqlite3_stmt *statement, struct buffer 
 	for (; code == SQLITE_ROW && !client->parking.has_paused; code = sqlite3_step(statement)) {
 		put_row(client, statement, buffer, meanings, columns);
 		client->parking.rows++;
-		if (client->has_lost_row || buffer->offset >= full) {
+		if (client->request.has_lost_row || buffer->offset >= full) {
 			break;
 		}
 	}

@@ -83,22 +83,21 @@ bool quorate_pauses(sqlite3_stmt *statement)
 	if (client == NULL || statement != client->parking.encoded) {
 		return false;
 	}
-	const struct stop *stop = &client->stop;
 	if (client->parking.is_finishing) {
-		return client->parking.has_paused = stop->is_asked && !client->parking.is_amid;
+		return client->parking.has_paused = client->shared.is_asked_to_stop && !client->parking.is_amid;
 	}
-	const struct report *report = &client->report;
-	bool is_late = report->resumed != NULL && (stop->parts > 0 || client->parking.rows > 0) && quorate_now() >= report->window_end;
+	const struct request *request = &client->request;
+	bool is_late = request->resumed != NULL && (request->parts > 0 || client->parking.rows > 0) && quorate_now() >= request->window_end;
 	/* A PARK may be sent right behind a query, whose first message is then wanted whole. */
-	bool parks = stop->parks && (stop->parts > 0 || report->resumed != NULL);
+	bool parks = request->parks && (request->parts > 0 || request->resumed != NULL);
 	return client->parking.has_paused =
-		       (is_late || parks) && !stop->is_asked && !report->cannot_park && sqlite3_stmt_readonly(statement);
+		       (is_late || parks) && !client->shared.is_asked_to_stop && !request->cannot_park && sqlite3_stmt_readonly(statement);
 }
 
 /* Only the last message of an answer may be without rows. */
 static int go_on_unparked(struct client *client, sqlite3_stmt *statement)
 {
-	client->report.cannot_park = true;
+	client->request.cannot_park = true;
 	if (client->parking.rows > 0) {
 		return SQLITE_ROW;
 	}
@@ -133,7 +132,7 @@ int quorate_park(struct client *client, struct exec *exec)
 	connection->read = fresh;
 	parking->request_bytes += size_of(&result->request);
 	sqlite3_rollback_hook(client->db, quorate_on_rollback, client->db);
-	result->id = client->report.parked = ++parking->last_id;
+	result->id = client->request.parked = ++parking->last_id;
 	result->next = parking->first;
 	parking->first = result;
 	memset(parking->harmless, 0, sizeof parking->harmless);
@@ -170,10 +169,9 @@ static bool step(struct client *client, struct parked *result, struct buffer *bu
 	if (code == SQLITE_DONE) {
 		end_statement(client, result, code, "");
 	} else if (code != SQLITE_ROW) {
-		end_statement(client, result, sqlite3_extended_errcode(client->db), sqlite3_errmsg(client->db));
-		quorate_forget_refusal(client);
+		end_statement(client, result, quorate_error_code(client->db), quorate_error_message(client->db));
+		quorate_forget_error(client, FAILURE);
 		quorate_clear_interrupt(client->db);
-		client->report.has_failed_collation = false;
 	}
 	return IN(code, SQLITE_ROW, SQLITE_DONE);
 }
@@ -205,7 +203,7 @@ static void spool_message(struct client *client, struct parked *result, struct b
 		return;
 	}
 	if (!quorate_spool_put(client, &result->spool, rows)) {
-		quorate_forget_refusal(client);
+		quorate_forget_error(client, EXPLANATION);
 		return end_statement(client, result, SQLITE_NOMEM, sqlite3_errstr(SQLITE_NOMEM));
 	}
 	size_t least = (size_t)parking->rows * LEAST_ROW_BYTES;
@@ -227,15 +225,19 @@ bool quorate_finish_result(struct client *client, struct parked *result)
 	while (!stops && result->statement != NULL) {
 		spool_message(client, result, &rows);
 		quorate_look_after_rows(client);
-		stops = (!client->parking.is_amid && quorate_stops_between_rows(client)) || quorate_must_abort(client);
+		stops = (!client->parking.is_amid && quorate_stops_if_asked(client)) || quorate_must_abort(client);
 	}
 	client->parking.is_finishing = client->parking.has_paused = false;
-	client->stop.parts = 0;
+	client->request.parts = 0;
 	buffer__close(&rows);
 	/* SQLite rolls back the transaction of a query that lacks memory. */
 	if (had_transaction && sqlite3_get_autocommit(client->db)) {
-		client->denial = TRANSACTION_ENDED;
+		quorate_fail_for_rollback(client);
 		return false;
+	}
+	/* SQLite knows of no error, and its last code may be SQLITE_ROW. */
+	if (stops) {
+		quorate_fail(client, FAILURE, SQLITE_INTERRUPT, sqlite3_errstr(SQLITE_INTERRUPT));
 	}
 	return !stops;
 }
@@ -246,13 +248,9 @@ void quorate_finish_amid(struct client *client, struct parked *result)
 	struct parking *parking = &client->parking;
 	sqlite3_stmt *encoded = parking->encoded;
 	unsigned rows = parking->rows;
-	int denial = client->denial;
-	bool has_lost_row = client->has_lost_row, has_failed_collation = client->report.has_failed_collation;
-	bool has_struck = client->stop.has_struck, is_interrupted = sqlite3_is_interrupted(client->db);
-	char refusal[sizeof client->refusal];
-	memcpy(refusal, client->refusal, sizeof refusal);
-	quorate_forget_refusal(client);
-	client->stop.has_struck = client->report.has_failed_collation = false;
+	bool is_interrupted = sqlite3_is_interrupted(client->db);
+	struct error error = client->request.error;
+	quorate_forget_error(client, STOP);
 
 	parking->is_amid = true;
 	is_interrupted |= !quorate_finish_result(client, result);
@@ -261,11 +259,7 @@ void quorate_finish_amid(struct client *client, struct parked *result)
 
 	parking->encoded = encoded;
 	parking->rows = rows;
-	client->denial = denial;
-	client->has_lost_row = has_lost_row;
-	client->report.has_failed_collation = has_failed_collation;
-	client->stop.has_struck = has_struck;
-	memcpy(client->refusal, refusal, sizeof refusal);
+	client->request.error = error;
 	if (is_interrupted) {
 		sqlite3_interrupt(client->db);
 	}
@@ -288,29 +282,27 @@ static bool next_message(struct client *client, struct parked *result, struct bu
 
 int quorate_resume_rows(struct client *client, struct exec *exec)
 {
-	struct report *report = &client->report;
-	struct parked *result = report->resumed;
-	struct handle *request = client->gateway->req;
-	if (request->parameters_bound ? quorate_stops_between_rows(client) : quorate_stops_at_start(client, exec->stmt)) {
+	struct request *request = &client->request;
+	struct parked *result = request->resumed;
+	struct handle *handle = client->gateway->req;
+	if (handle->parameters_bound ? quorate_stops_if_asked(client) : quorate_stops_at_start(client, exec->stmt)) {
 		return SQLITE_INTERRUPT;
 	}
-	request->parameters_bound = true;
-	bool has_rows = next_message(client, result, request->buffer);
+	handle->parameters_bound = true;
+	bool has_rows = next_message(client, result, handle->buffer);
 	if (!has_rows) {
-		client->denial = result->code;
-		client->has_lost_row = true;
-		quorate_refuse(client, "%s", result->message);
+		quorate_fail(client, FAILURE, result->code, result->message);
 	}
 	if (!has_rows || (quorate_spool_is_empty(&result->spool) && result->code == SQLITE_DONE)) {
 		free_result(client, result);
-		report->resumed = NULL;
+		request->resumed = NULL;
 		return has_rows ? SQLITE_DONE : SQLITE_ERROR;
 	}
-	report->window -= request->buffer->offset < report->window ? request->buffer->offset : report->window;
-	if (!quorate_look_after_rows(client) && report->window > 0 && quorate_now() < report->window_end) {
+	request->window -= handle->buffer->offset < request->window ? handle->buffer->offset : request->window;
+	if (!quorate_look_after_rows(client) && request->window > 0 && quorate_now() < request->window_end) {
 		return SQLITE_ROW;
 	}
-	report->parked = result->id;
+	request->parked = result->id;
 	return SQLITE_DONE;
 }
 
@@ -344,11 +336,6 @@ bool quorate_parked_take(struct client *client, struct handle *request)
 	return take(client, request->type, &request->cursor, true);
 }
 
-bool quorate_is_dropping(struct gateway *gateway)
-{
-	return gateway->is_native && CONTAINER_OF(gateway, struct conn, gateway)->request.type == REQUEST_DROP_ROWS;
-}
-
 static void end_spoiled_statements(struct client *client)
 {
 	struct parking *parking = &client->parking;
@@ -366,7 +353,8 @@ bool quorate_parked_handle_closed(const struct request_call *call)
 		return false;
 	}
 	if (call->type == REQUEST_RESUME) {
-		quorate_answer_failure(call, SQLITE_IOERR_NOT_LEADER, "not leader");
+		bool leads = call->gateway->raft->state == RAFT_LEADER;
+		quorate_answer_failure(call, leads ? CONNECT_AGAIN : SQLITE_IOERR_NOT_LEADER, leads ? "no database opened" : "not leader");
 	} else {
 		quorate_read_next(CONTAINER_OF(call->gateway, struct conn, gateway));
 	}
@@ -396,12 +384,12 @@ bool quorate_parked_handle(struct client *client, struct request_call *call)
 		return false;
 	}
 	struct parked *result = named_result(client, body);
-	if (result == NULL || uint64__decode(body, &client->report.window) != 0) {
+	if (result == NULL || uint64__decode(body, &client->request.window) != 0) {
 		quorate_answer_failure(call, SQLITE_MISUSE, "no result is parked with this id");
 		return true;
 	}
-	client->report.resumed = result;
-	client->report.window_end = client->report.window == UINT64_MAX ? UINT64_MAX : quorate_now() + WINDOW_TIME;
+	client->request.resumed = result;
+	client->request.window_end = client->request.window == UINT64_MAX ? UINT64_MAX : quorate_now() + WINDOW_TIME;
 	*body = (struct cursor){ carrier, sizeof carrier };
 	call->type = DQLITE_REQUEST_QUERY_SQL;
 	call->schema = 0;

@@ -85,8 +85,6 @@ struct parking {
 	raft_index latest, seen;
 	/* The last entry of any database at that look of the loop. */
 	raft_index visible;
-	/* Whether the statement has made way before it asks for the write lock, and whether it is to begin again for that. */
-	bool has_made_way, restarts;
 	/* Whether a commit has failed whose pages the snapshot has. */
 	bool is_spoiled;
 	/* Hashes of texts that are harmless to all open statements. */
@@ -109,8 +107,6 @@ int quorate_resume_rows(struct client *client, struct exec *exec);
 bool quorate_finish_result(struct client *client, struct parked *result);
 /* The same from within a step of a write, for which no stop counts meanwhile. */
 void quorate_finish_amid(struct client *client, struct parked *result);
-/* Reports whether the request of the loop is a DROP_ROWS. Its answer is not sent. */
-bool quorate_is_dropping(struct gateway *gateway);
 void quorate_free_dropped(struct client *client);
 void quorate_parking_end(struct client *client);
 

@@ -7,13 +7,11 @@
  * To dqlite, such a run is one long request. The thread turns it into each of the requests in turn, so at any moment it can leave the
  * current one to the loop: for its error, its commit, or rows that the client is slow to read. It only peeks at a request before it
  * takes it, so the loop finds the others in the socket. */
-#include "node.h"
-#include "raft/raft.h"
+#include "requests/outbox.h"
 #include "requests/requests.h"
 #include "requests/threads.h"
 #include "storage/storage.h"
 
-#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,9 +22,7 @@
 #include "src/request.h"
 #include "src/response.h"
 
-/* Bytes. Longer requests and answers go through the loop. */
-#define INPUT_SIZE (64 << 10)
-#define OUTPUT_SIZE (64 << 10)
+/* Bytes. A longer answer goes through the loop. */
 #define LONGEST_ANSWER (16 << 10)
 #define FULL_OUTPUT (OUTPUT_SIZE - LONGEST_ANSWER - (4 + MOST_REPORTED) * sizeof(uint64_t))
 /* The milliseconds for which a thread waits for the next request. */
@@ -36,67 +32,20 @@ struct run {
 	struct client *client;
 	struct conn *connection;
 	struct exec *exec;
-	int socket;
-	/* Of the input, the socket still has what follows `taken`, and the next request begins at `next`. */
-	size_t taken, next, end;
-	size_t output_size;
-	/* When the output was last sent, in milliseconds. */
-	uint64_t settled;
-	/* Why output is left: the socket is full, or the answers have seen commits that are not applied. */
-	bool is_congested, is_withheld;
-	char input[INPUT_SIZE], output[OUTPUT_SIZE];
+	struct outbox outbox;
+	/* The messages of rows that the current request has had from this run. */
+	unsigned parts;
 };
-
-/* Answers that the run has not sent. If they are withheld, it has sent none. */
-struct unsent {
-	uv_write_t write;
-	bool is_withheld;
-	size_t size;
-	_Alignas(uint64_t) char bytes[];
-};
-
-/* Sends the answers so far, and takes their requests out of the socket. Never blocks. */
-static void settle(struct run *run)
-{
-	run->settled = quorate_now();
-	run->is_withheld = run->output_size > 0 && !quorate_may_answer(run->client);
-	if (run->output_size > 0 && !run->is_withheld) {
-		quorate_mailbox_dismiss(run->client->callbacks.mailbox);
-		ssize_t sent = send(run->socket, run->output, run->output_size, MSG_NOSIGNAL | MSG_DONTWAIT);
-		if (sent < 0 && errno != EAGAIN && errno != EINTR) {
-			quorate_hang_up(run->client);
-		}
-		sent = sent < 0 ? 0 : sent;
-		run->output_size -= (size_t)sent;
-		memmove(run->output, run->output + sent, run->output_size);
-		run->is_congested = run->output_size > 0;
-	}
-	while (run->taken < run->next && !run->client->is_gone) {
-		ssize_t count = recv(run->socket, run->input + run->taken, run->next - run->taken, MSG_DONTWAIT);
-		if (count > 0) {
-			run->taken += (size_t)count;
-		} else if (count == 0 || errno != EINTR) {
-			quorate_hang_up(run->client);
-		}
-	}
-}
-
-void quorate_run_tick(struct run *run, uint64_t time)
-{
-	if (time != run->settled) {
-		settle(run);
-	}
-}
 
 /* Reports whether the run may go on, and has room for one more answer. */
 static bool may_go_on(struct run *run)
 {
-	if (run->output_size > FULL_OUTPUT) {
-		settle(run);
+	if (run->outbox.output_size > FULL_OUTPUT) {
+		quorate_settle(&run->outbox);
 	}
 	/* The entry that such a client is told must not be older than what the answer has seen. */
 	bool needs_entry = (uint32_t)run->client->gateway->client_id == WANTS_FLOOR;
-	return !quorate_must_abort(run->client) && !run->is_congested && run->output_size <= FULL_OUTPUT &&
+	return !quorate_must_abort(run->client) && run->outbox.flow != IS_CONGESTED && run->outbox.output_size <= FULL_OUTPUT &&
 	       (!needs_entry || quorate_may_answer(run->client));
 }
 
@@ -106,7 +55,7 @@ static void answer(struct run *run, uint8_t type, uint8_t schema, const uint64_t
 	struct buffer *body = &run->connection->write;
 	struct message header = { .type = type, .schema = schema };
 	size_t size = body->offset - sizeof header;
-	char *start = run->output + run->output_size, *place = start + sizeof header;
+	char *start = run->outbox.output + run->outbox.output_size, *place = start + sizeof header;
 	uint64_t report[MOST_REPORTED];
 	size_t reported = quorate_report(run->client, &run->connection->gateway, &header, report);
 	for (size_t i = 0; i < reported; i++) {
@@ -117,14 +66,9 @@ static void answer(struct run *run, uint8_t type, uint8_t schema, const uint64_t
 		uint64__encode(&words[i], &place);
 	}
 	header.words = (uint32_t)(place - start) / 8 - 1;
-	run->output_size += (size_t)(place - start);
+	run->outbox.output_size += (size_t)(place - start);
 	message__encode(&header, &start);
 	body->offset = sizeof header;
-}
-
-static bool is_query(int type)
-{
-	return type == DQLITE_REQUEST_QUERY || type == DQLITE_REQUEST_QUERY_SQL;
 }
 
 /* Makes `statement` the one that the request runs next. */
@@ -154,19 +98,18 @@ static bool conclude(struct run *run, int code)
 	struct client *client = run->client;
 	struct exec *exec = run->exec;
 	int type = run->connection->handle.type;
-	bool has_more_rows = is_query(type) && code == SQLITE_ROW;
-	bool is_done = exec->status == RAFT_OK && (!is_query(type) || code == SQLITE_DONE);
+	bool has_more_rows = quorate_is_query(type) && code == SQLITE_ROW;
+	bool is_done = exec->status == RAFT_OK && (!quorate_is_query(type) || code == SQLITE_DONE);
 	bool keeps_lock = !sqlite3_get_autocommit(client->db) && sqlite3_txn_state(client->db, NULL) == SQLITE_TXN_WRITE;
 	if (!(has_more_rows || (is_done && (keeps_lock || !client->has_lock))) || client->callbacks.next.name != NULL ||
 	    run->connection->write.offset > LONGEST_ANSWER || !may_go_on(run)) {
 		return false;
 	}
 	if (has_more_rows) {
-		bool is_first = run->output_size == 0 && !client->has_sent_rows;
+		bool is_first = run->parts++ == 0 && run->outbox.output_size == 0;
 		answer(run, DQLITE_RESPONSE_ROWS, 0, &(uint64_t){ DQLITE_RESPONSE_ROWS_PART }, 1);
-		client->has_sent_rows = true;
 		if (is_first) {
-			settle(run);
+			quorate_settle(&run->outbox);
 		}
 		return true;
 	}
@@ -178,7 +121,7 @@ static bool conclude(struct run *run, int code)
 			return false;
 		}
 		exec->tail = tail;
-	} else if (is_query(type)) {
+	} else if (quorate_is_query(type)) {
 		answer(run, DQLITE_RESPONSE_ROWS, 0, &(uint64_t){ DQLITE_RESPONSE_ROWS_DONE }, 1);
 	} else {
 		uint64_t result[] = { (uint64_t)sqlite3_last_insert_rowid(client->db), (uint64_t)sqlite3_changes(client->db) };
@@ -196,7 +139,7 @@ static bool conclude(struct run *run, int code)
 
 static bool has_request(struct run *run, struct message *header)
 {
-	struct cursor input = { run->input + run->next, run->end - run->next };
+	struct cursor input = { run->outbox.input + run->outbox.next, run->outbox.end - run->outbox.next };
 	return message__decode(&input, header) == 0 && header->words > 0 && header->words <= input.cap / 8;
 }
 
@@ -205,16 +148,17 @@ static bool await_request(struct run *run, struct message *header)
 	if (has_request(run, header)) {
 		return true;
 	}
-	settle(run);
-	struct pollfd socket = { .fd = run->socket, .events = POLLIN };
-	if (run->is_congested || run->client->is_gone ||
-	    (run->next == run->end && poll(&socket, 1, !run->is_withheld && quorate_threads_linger(run->client) ? LINGER : 0) <= 0)) {
+	quorate_settle(&run->outbox);
+	struct pollfd socket = { .fd = run->outbox.socket, .events = POLLIN };
+	if (run->outbox.flow == IS_CONGESTED || run->client->is_gone ||
+	    (run->outbox.next == run->outbox.end &&
+	     poll(&socket, 1, run->outbox.flow == FLOWS && quorate_threads_linger(run->client) ? LINGER : 0) <= 0)) {
 		return false;
 	}
-	ssize_t count = recv(run->socket, run->input, INPUT_SIZE, MSG_PEEK | MSG_DONTWAIT);
-	run->taken = run->next = 0;
-	run->end = count < 0 ? 0 : (size_t)count;
-	run->settled = quorate_now();
+	ssize_t count = recv(run->outbox.socket, run->outbox.input, INPUT_SIZE, MSG_PEEK | MSG_DONTWAIT);
+	run->outbox.taken = run->outbox.next = 0;
+	run->outbox.end = count < 0 ? 0 : (size_t)count;
+	run->outbox.settled = quorate_now();
 	return has_request(run, header);
 }
 
@@ -306,11 +250,10 @@ static bool await_statement(struct run *run)
 	struct client *client = run->client;
 	struct handle *request = &run->connection->handle;
 	struct message header;
-	while (run->exec->stmt == NULL && !client->stop.is_asked && await_request(run, &header) &&
-	       header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
-		quorate_begin_request(client, header.extra, 0);
-		if (!quorate_turn_admits(client, header.extra) || !may_go_on(run) ||
-		    (quorate_may_begin_reading(client->db) && !quorate_lease_is_fresh(client)) || quorate_may_have_missed_commit(client)) {
+	while (run->exec->stmt == NULL && await_request(run, &header) && header.schema <= DQLITE_REQUEST_PARAMS_SCHEMA_V1) {
+		run->parts = 0;
+		/* The loop asks again, and answers a request that is refused. */
+		if (!quorate_admit(client, &header, 0) || !may_go_on(run)) {
 			return false;
 		}
 		/* The parameters are used in place, and may outlast the run. */
@@ -320,13 +263,13 @@ static bool await_statement(struct run *run)
 		if (body == NULL) {
 			return false;
 		}
-		request->cursor = (struct cursor){ memcpy(body, run->input + run->next + sizeof header, size), size };
+		request->cursor = (struct cursor){ memcpy(body, run->outbox.input + run->outbox.next + sizeof header, size), size };
 		request->type = header.type;
 		request->schema = header.schema;
 		if (!take(run, request)) {
 			return false;
 		}
-		run->next += sizeof header + size;
+		run->outbox.next += sizeof header + size;
 	}
 	return run->exec->stmt != NULL;
 }
@@ -347,28 +290,20 @@ static void on_answered(struct exec *exec)
 	}
 }
 
-static void keep_unsent(struct run *run)
-{
-	struct unsent *unsent = run->client->unsent = malloc(sizeof *unsent + run->output_size);
-	if (unsent == NULL) {
-		return quorate_hang_up(run->client);
-	}
-	unsent->is_withheld = run->is_withheld;
-	unsent->size = run->output_size;
-	memcpy(unsent->bytes, run->output, run->output_size);
-}
-
-static int run_requests(struct raft_io_async_work *work)
+int quorate_run_pipeline(struct raft_io_async_work *work)
 {
 	struct client *client = quorate_running;
-	struct run run;
-	run.client = client;
-	run.connection = CONTAINER_OF(client->gateway, struct conn, gateway);
-	run.exec = work->data;
-	run.socket = quorate_socket_of(client->gateway);
-	run.taken = run.next = run.end = run.output_size = run.settled = 0;
-	run.is_congested = run.is_withheld = false;
-	client->pipeline = &run;
+	/* It waits for its client. */
+	PRE(!quorate_is_on_loop(client));
+	char input[INPUT_SIZE], output[OUTPUT_SIZE];
+	struct run run = {
+		.client = client,
+		.connection = CONTAINER_OF(client->gateway, struct conn, gateway),
+		.exec = work->data,
+		.outbox = { .client = client, .socket = quorate_socket_of(client->gateway), .input = input, .output = output },
+	};
+	bool has_committed = client->request.earlier == SOME_COMMITTED;
+	client->job.outbox = &run.outbox;
 	quorate_turn_into(run.exec, run.connection->handle.type);
 	int code = quorate_step(client, work);
 	while (conclude(&run, code)) {
@@ -384,11 +319,11 @@ static int run_requests(struct raft_io_async_work *work)
 		quorate_watch_progress(client);
 		code = quorate_step(client, work);
 	}
-	client->pipeline = NULL;
-	bool owes_answers = run.output_size > 0;
-	settle(&run);
-	if (!client->is_gone && run.output_size > 0) {
-		keep_unsent(&run);
+	client->job.outbox = NULL;
+	bool owes_answers = run.outbox.output_size > 0;
+	quorate_settle(&run.outbox);
+	if (!client->is_gone && run.outbox.output_size > 0) {
+		quorate_keep_unsent(&run.outbox, has_committed);
 	}
 	/* The loop would have stopped at the first answer that it could not send, before a commit behind it. */
 	if (client->is_gone && owes_answers) {
@@ -397,69 +332,9 @@ static int run_requests(struct raft_io_async_work *work)
 	return code;
 }
 
-void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *work)
+bool quorate_may_pipeline(struct client *client)
 {
 	struct conn *connection = CONTAINER_OF(client->gateway, struct conn, gateway);
 	/* The thread must not overtake what the loop still has to write. */
-	if (uv_stream_get_write_queue_size(connection->transport.stream) == 0 && !quorate_is_loading(client->db)) {
-		work->work = run_requests;
-	}
-}
-
-/* Returns the number of requests that have all of their answer in `unsent`. */
-static size_t count_answered(const struct unsent *unsent)
-{
-	size_t count = 0;
-	struct message header;
-	for (struct cursor rest = { unsent->bytes, unsent->size }; message__decode(&rest, &header) == 0;) {
-		size_t before_last = ((size_t)header.words - 1) * 8;
-		uint64_t last = 0;
-		rest = (struct cursor){ rest.p + before_last, rest.cap - before_last };
-		uint64__decode(&rest, &last);
-		count += header.type != DQLITE_RESPONSE_ROWS || last != DQLITE_RESPONSE_ROWS_PART;
-	}
-	return count;
-}
-
-void quorate_withdraw_answers(struct client *client, bool is_not_applied)
-{
-	struct unsent *withheld = client->unsent;
-	if (withheld == NULL || !withheld->is_withheld) {
-		return;
-	}
-	struct response_failure failure = { .code = SQLITE_IOERR_NOT_LEADER, .message = "not leader" };
-	size_t body_size = response_failure__sizeof(&failure), count = count_answered(withheld);
-	struct message header = { .words = (uint32_t)(body_size / 8), .type = DQLITE_RESPONSE_FAILURE };
-	size_t size = count * (sizeof header + body_size);
-	free(withheld);
-	client->unsent = is_not_applied ? calloc(1, sizeof *withheld + size) : NULL;
-	if (client->unsent == NULL) {
-		return quorate_hang_up(client);
-	}
-	client->unsent->size = size;
-	for (char *place = client->unsent->bytes; count > 0; count--) {
-		message__encode(&header, &place);
-		response_failure__encode(&failure, &place);
-	}
-}
-
-/* The next read or write of the connection meets an error too. */
-static void on_sent(uv_write_t *write, int status)
-{
-	(void)status;
-	free(write);
-}
-
-void quorate_pipeline_end(struct client *client)
-{
-	struct unsent *unsent = client->unsent;
-	if (unsent == NULL) {
-		return;
-	}
-	client->unsent = NULL;
-	uv_buf_t bytes = uv_buf_init(unsent->bytes, (unsigned)unsent->size);
-	if (uv_write(&unsent->write, CONTAINER_OF(client->gateway, struct conn, gateway)->transport.stream, &bytes, 1, on_sent) != 0) {
-		free(unsent);
-		quorate_hang_up(client);
-	}
+	return uv_stream_get_write_queue_size(connection->transport.stream) == 0 && !quorate_is_loading(client->db);
 }

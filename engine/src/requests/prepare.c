@@ -1,29 +1,7 @@
 /* Prepares statements on the threads that run them, where memory.c can stop that.
  *
  * SQLite needs seconds for a statement with thousands of parameters, and a short one can take all memory. */
-#include "node.h"
 #include "requests/requests.h"
-#include "requests/threads.h"
-
-#include <string.h>
-
-const char *quorate_skip_blanks(const char *sql)
-{
-	while (sql != NULL && *(sql += strspn(sql, " \t\n\f\r;")) != '\0') {
-		if (strncmp(sql, "--", 2) == 0) {
-			sql = strchr(sql, '\n');
-		} else if (strncmp(sql, "/*", 2) == 0) {
-			sql = strstr(sql + 2, "*/");
-			sql = sql == NULL ? NULL : sql + 2;
-		} else if (strncmp(sql, "\xef\xbb\xbf", 3) == 0) {
-			/* SQLite takes a byte order mark for a blank. */
-			sql += 3;
-		} else {
-			return sql;
-		}
-	}
-	return "";
-}
 
 static bool is_blank(const char *sql)
 {
@@ -33,14 +11,14 @@ static bool is_blank(const char *sql)
 bool quorate_is_blank(sqlite3 *connection, const char *tail)
 {
 	struct client *client = tail == NULL || tail[0] == '\0' ? NULL : sqlite3_get_clientdata(connection, CLIENT_DATA);
-	return client == NULL ? is_blank(tail) : client->has_blank_tail;
+	return client == NULL ? is_blank(tail) : client->request.has_blank_tail;
 }
 
 static int prepare(struct exec *request, struct client *client)
 {
 	int code = sqlite3_prepare_v2(request->leader->conn, request->sql, -1, &request->stmt, &request->tail);
 	if (code == SQLITE_OK && client != NULL) {
-		client->has_blank_tail = is_blank(request->tail);
+		client->request.has_blank_tail = is_blank(request->tail);
 	}
 	return code;
 }
@@ -48,7 +26,7 @@ static int prepare(struct exec *request, struct client *client)
 static int prepare_on_thread(struct raft_io_async_work *work)
 {
 	struct client *client = quorate_running;
-	if (client == NULL || client->parking.first == NULL || client->report.resumed != NULL) {
+	if (client == NULL || client->parking.first == NULL || client->request.resumed != NULL) {
 		return prepare(work->data, client);
 	}
 	if (quorate_is_dropping(client->gateway)) {
@@ -94,6 +72,6 @@ bool quorate_prepare(struct exec *request, void (*resume)(struct exec *))
 	}
 	client->resume = resume;
 	gateway->work = (struct raft_io_async_work){ .data = request, .work = prepare_on_thread };
-	request->status = gateway->raft->io->async_work(gateway->raft->io, &gateway->work, on_prepared);
+	request->status = quorate_submit(gateway, on_prepared);
 	return request->status == 0;
 }

@@ -4,31 +4,67 @@
 
 #include "requests/client.h"
 
-/* statements.c */
+/* text.c. Returns the text from its first token on. NULL is an empty text. */
+const char *quorate_skip_blanks(const char *sql);
+/* Reports whether `names`, with a blank between two, has a name in any case. */
+bool quorate_lists(const char *names, const char *name);
+
+/* request.c. The client whose statement this thread runs, or NULL. */
 extern _Thread_local struct client *quorate_running;
-void quorate_run_statement(struct client *client);
-/* For the thread of a statement. The second is called before each. */
+/* Aborts unless this thread owns the request, and the transition is allowed. */
+void quorate_move(struct client *client, enum request_state next);
+bool quorate_owns(const struct client *client);
+bool quorate_is_on_loop(const struct client *client);
+bool quorate_has_job(const struct client *client);
+/* Returns NULL if no database is open, or the node is not attached. */
+struct client *quorate_client_of(const struct gateway *gateway);
+bool quorate_is_query(int type);
+/* Reports whether the request of the loop is a DROP_ROWS. Its answer is not sent. */
+bool quorate_is_dropping(struct gateway *gateway);
+/* Milliseconds. */
+uint64_t quorate_now(void);
+/* The socket stays open until the request in progress has ended. */
+int quorate_socket_of(struct gateway *gateway);
+/* Ends the connection. dqlite closes it when the answer fails. */
+void quorate_hang_up(struct client *client);
+
+/* errors.c. These give the request its error: see enum error_kind. */
+void quorate_fail(struct client *client, enum error_kind kind, int code, const char *message);
+void quorate_fail_for_memory(struct client *client);
+void quorate_fail_for_rollback(struct client *client);
+__attribute__((format(printf, 4, 5))) void quorate_explain(struct client *client, int cause, int code, const char *format, ...);
+/* Keeps SQLite's error. Returns false if there is no memory. */
+bool quorate_fail_after_commit(struct client *client);
+bool quorate_explains(const struct client *client, int cause);
+/* For after a failure that is not that of the current request. An error of a later kind than `most` stays. */
+void quorate_forget_error(struct client *client, enum error_kind most);
+/* Answers a request that dqlite does not get. */
+void quorate_answer_failure(const struct request_call *call, int code, const char *message);
+
+/* progress.c, for the thread of a statement. The second is called before each. */
 bool quorate_must_stop(struct client *client);
 void quorate_watch_progress(struct client *client);
 /* Like the first, without the reasons that leave the connection its transaction. */
 bool quorate_must_abort(struct client *client);
-/* Ends the connection. dqlite closes it when the answer fails. */
-void quorate_hang_up(struct client *client);
-/* The socket stays open until the request in progress has ended. */
-int quorate_socket_of(struct gateway *gateway);
-/* The request has `extra` in its header, and has arrived `waited` milliseconds ago. */
-void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited);
-/* Has the loop go on as after an answer. */
-void quorate_read_next(struct conn *connection);
 /* For engine/changes/interrupts.change. Interrupts the statement of this thread if it has to stop, and reports whether it has. */
 bool quorate_interrupt(void);
-/* Passes a request to dqlite. It has arrived `waited` milliseconds ago. If the result is not 0, the connection must be stopped. */
+/* Waits until all that the statement may have seen is applied, and fails if it has to stop first. */
+bool quorate_await_commits(struct client *client);
+/* For SQLite, before it sleeps for one of its locks. The loop may not: its statement fails, and begins again on a thread. */
+bool quorate_may_wait(void);
+
+/* admission.c. The request has arrived `waited` milliseconds ago. The second begins it too, and reports whether it may run on this thread.
+ * If not, on the loop it has its error. */
+void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited);
+bool quorate_admit(struct client *client, const struct message *header, uint64_t waited);
+
+/* arrivals.c. For a request that the lease has let pass. If the result is not 0, the connection must be stopped. */
 int quorate_handle_request(const struct request_call *call, uint64_t waited);
 
-/* Answers a request that dqlite does not get. */
-void quorate_answer_failure(const struct request_call *call, int code, const char *message);
-/* Milliseconds. */
-uint64_t quorate_now(void);
+/* jobs.c */
+extern const struct job_steps quorate_job_steps;
+/* Reports whether SQL is short, and begins with a statement that only begins or ends a small transaction. */
+bool quorate_is_brief(const struct client *client, const char *sql);
 
 /* engine/changes/counters.change. No statement may be running. */
 void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
@@ -38,11 +74,13 @@ int quorate_step(struct client *client, struct raft_io_async_work *work);
 int quorate_run_step(struct raft_io_async_work *work);
 /* In place of a write that has yet to ask for the lock. Finishes the parked results in its way, and has it begin again. */
 int quorate_run_before_lock(struct raft_io_async_work *work);
+
+/* answers.c */
 #define MOST_REPORTED 4
 /* Sets `extra` in the header of an answer, and returns how many of `words` go before its body. */
 size_t quorate_report(struct client *client, const struct gateway *gateway, struct message *header, uint64_t words[MOST_REPORTED]);
-/* Does the same to the answer that the loop is about to write. Returns false if there is no memory. */
-bool quorate_complete_answer(struct conn *connection, uv_buf_t *answer);
+/* Has the loop go on as after an answer. */
+void quorate_read_next(struct conn *connection);
 
 /* engine/changes/leftovers.change. The first returns a number that grows with each change of a row or a page. The second reports whether
  * SQLite has undone a statement that has failed in a transaction. */
@@ -61,13 +99,11 @@ void quorate_expire(sqlite3_stmt *statement);
 /* native_rows.c. As query__batch. */
 int quorate_encode_native_rows(struct client *client, sqlite3_stmt *statement, struct buffer *buffer);
 
-/* stops.c. These report whether an INTERRUPT stops a statement: before its first step, before another message of its rows, and while
- * it runs. */
+/* stops.c. These report whether an INTERRUPT stops a statement: before its first step, without another look at the socket, and
+ * while it runs. */
 bool quorate_stops_at_start(struct client *client, sqlite3_stmt *statement);
-bool quorate_stops_between_rows(struct client *client);
+bool quorate_stops_if_asked(struct client *client);
 bool quorate_stops_amid(struct client *client, uint64_t time);
-/* Returns false unless it has answered the request, as one that is stopped. */
-bool quorate_stops_on_arrival(const struct client *client, const struct request_call *call);
 /* For after each message of rows that is not the last. Reports whether the client has asked to park the rest. */
 bool quorate_look_after_rows(struct client *client);
 
@@ -76,14 +112,9 @@ bool quorate_turn_admits(struct client *client, uint16_t extra);
 bool quorate_turn_is_over(struct client *client, uint64_t time);
 void quorate_announce_turns(struct conn *connection, uv_buf_t *answer);
 
-/* pipeline.c. The loop calls the first before it passes a statement to a thread, and the second when that has ended. */
-void quorate_pipeline_begin(struct client *client, struct raft_io_async_work *work);
-void quorate_pipeline_end(struct client *client);
-/* Takes back the answers that have waited for commits which are lost. Unless nothing of their requests has reached the log, this ends the
- * connection. */
-void quorate_withdraw_answers(struct client *client, bool is_not_applied);
-/* Keeps answers from waiting for a slow statement behind them. */
-void quorate_run_tick(struct run *run, uint64_t time);
+/* pipeline.c. If the first says so on the loop, the second may take the place of quorate_run_step on a worker. */
+bool quorate_may_pipeline(struct client *client);
+int quorate_run_pipeline(struct raft_io_async_work *work);
 /* engine/changes/pipeline.change adds this to dqlite. A request that is running goes on as one of this type. */
 void quorate_turn_into(struct exec *exec, int type);
 
@@ -92,13 +123,8 @@ void quorate_callbacks_begin(struct client *client, sqlite3 *db);
 void quorate_callbacks_define(struct client *client, sqlite3 *db);
 void quorate_callbacks_end(struct client *client);
 
-/* authorizer.c. The first returns a code of SQLite. The second gives the message of the error that SQLite is about to return. */
+/* authorizer.c. Returns a code of SQLite. */
 int quorate_restrict(struct client *client, sqlite3 *db);
-__attribute__((format(printf, 2, 3))) void quorate_refuse(struct client *client, const char *format, ...);
-/* Reports whether `names`, with a blank between two, has a name in any case. */
-bool quorate_lists(const char *names, const char *name);
-/* For after a failure that is not that of the current request. */
-void quorate_forget_refusal(struct client *client);
 
 /* memory.c. The first returns false if there is no memory. */
 bool quorate_memory_begin(struct client *client);
@@ -118,14 +144,12 @@ bool quorate_has_written_virtual_table(sqlite3 *db);
 /* engine/changes/idle-definitions.change. Whether a statement only compares the schema, as CREATE TABLE IF NOT EXISTS may. */
 bool quorate_has_nothing_to_do(sqlite3_stmt *statement);
 
-/* rows.c. Reports whether a buffer has room for `size` more bytes of a row, and otherwise fails its statement. */
+/* native_rows.c. Reports whether a buffer has room for `size` more bytes of a row, and otherwise fails its statement. */
 bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size);
 
-/* requests.c. Returns false unless it has answered the request. */
+/* refusals.c. Returns false unless it has answered the request. */
 bool quorate_requests_refuse(const struct request_call *call);
 
-/* prepare.c: returns the text from its first token on. NULL is an empty text. */
-const char *quorate_skip_blanks(const char *sql);
 /* writes.c: for after each statement. */
 void quorate_review_deletion(struct client *client);
 

@@ -1,5 +1,5 @@
 /* Lets a node send every row that SQLite returns, or say why it cannot. */
-#include "readers/readers.h"
+#include "node.h"
 #include "requests/requests.h"
 
 #include <string.h>
@@ -22,7 +22,7 @@ int __wrap_strcasecmp(const char *one, const char *other)
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 {
 	const char *declared = __real_sqlite3_column_decltype(statement, column);
-	if (declared == NULL || quorate_running == NULL) {
+	if (declared == NULL || quorate_running == NULL || quorate_running->patches == NULL) {
 		return declared;
 	}
 	bool would_change;
@@ -42,7 +42,7 @@ const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 	} else {
 		return declared;
 	}
-	return would_change && quorate_running->has_exact_values ? NULL : declared;
+	return would_change && quorate_running->patches->has_exact_values ? NULL : declared;
 }
 
 /* The result is valid until the next call on this thread. */
@@ -50,24 +50,14 @@ const char *__wrap_sqlite3_column_name(sqlite3_stmt *statement, int column)
 {
 	const char *name = __real_sqlite3_column_name(statement, column);
 	struct client *client = quorate_running;
-	if (client == NULL || !client->wants_types || name == NULL) {
+	const char *sql = client == NULL || client->is_native ? NULL : sqlite3_sql(statement);
+	if (name == NULL || sql == NULL || strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) != 0) {
 		return name;
 	}
-	sqlite3_free(client->typed_name);
-	client->typed_name = sqlite3_mprintf("%s%c%s", name, TYPE_SEPARATOR, __real_sqlite3_column_decltype(statement, column));
-	client->has_lost_row |= client->typed_name == NULL;
-	return client->typed_name;
-}
-
-bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t size)
-{
-	/* A local reader shows no error, and asks the node. */
-	if (buffer->offset + size > (client->replica != NULL ? LARGEST_BLOCK : LARGEST_MESSAGE)) {
-		client->has_lost_row = true;
-		client->denial = OVER_LIMIT;
-		quorate_refuse(client, "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
-	}
-	return !client->has_lost_row;
+	sqlite3_free(client->request.typed_name);
+	client->request.typed_name = sqlite3_mprintf("%s%c%s", name, TYPE_SEPARATOR, __real_sqlite3_column_decltype(statement, column));
+	client->request.has_lost_row |= client->request.typed_name == NULL;
+	return client->request.typed_name;
 }
 
 /* dqlite expects that SQLite has the memory to expand or convert each value, and that each row fits a message. */
@@ -80,12 +70,12 @@ int quorate_encode_value(struct tuple_encoder *encoder, struct value *value)
 	bool is_blob = value->type == SQLITE_BLOB;
 	bool is_empty = is_blob ? value->blob.base == NULL : value->text == NULL || value->text[0] == '\0';
 	if (is_empty) {
-		client->has_lost_row |= sqlite3_errcode(client->db) == SQLITE_NOMEM;
+		client->request.has_lost_row |= sqlite3_errcode(client->db) == SQLITE_NOMEM;
 	} else {
 		quorate_row_fits(client, encoder->buffer, is_blob ? value->blob.len : strlen(value->text));
 	}
-	client->has_lost_row = client->has_lost_row || tuple_encoder__next(encoder, value) != 0;
-	return client->has_lost_row ? SQLITE_NOMEM : 0;
+	client->request.has_lost_row = client->request.has_lost_row || tuple_encoder__next(encoder, value) != 0;
+	return client->request.has_lost_row ? SQLITE_NOMEM : 0;
 }
 
 int quorate_encode_rows(sqlite3_stmt *statement, struct buffer *buffer)
@@ -98,19 +88,15 @@ int quorate_encode_rows(sqlite3_stmt *statement, struct buffer *buffer)
 	if (client->is_native) {
 		code = quorate_encode_native_rows(client, statement, buffer);
 	} else {
-		const char *sql = sqlite3_sql(statement);
-		client->wants_types = sql != NULL && strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) == 0;
 		code = query__batch(statement, buffer);
-		sqlite3_free(client->typed_name);
-		client->typed_name = NULL;
+		sqlite3_free(client->request.typed_name);
+		client->request.typed_name = NULL;
 	}
-	if (!client->has_lost_row) {
+	if (!client->request.has_lost_row) {
 		return code;
 	}
-	if (client->denial == 0) {
-		client->denial = SQLITE_NOMEM;
-		quorate_refuse(client, "%s", sqlite3_errstr(SQLITE_NOMEM));
-	}
+	client->request.has_lost_row = false;
+	quorate_fail_for_memory(client);
 	quorate_undo_write(statement);
 	return SQLITE_NOMEM;
 }

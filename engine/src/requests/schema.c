@@ -8,7 +8,7 @@ void quorate_follow_schema(sqlite3 *db)
 {
 	struct client *client = quorate_running;
 	/* A local reader follows it by itself, and no statement of the loop needs a schema. */
-	if (client == NULL || client->db != db || client->replica != NULL || client->runs_on_loop) {
+	if (client == NULL || client->db != db || client->replica != NULL || quorate_is_on_loop(client)) {
 		return;
 	}
 	uint64_t stamp = quorate_drop_old_schema(db);

@@ -20,18 +20,20 @@ void quorate_begin_session(struct gateway *gateway)
 	struct client *client = quorate_client_of(gateway);
 	if (client != NULL) {
 		client->is_native = gateway->is_native = CONTAINER_OF(gateway, struct conn, gateway)->request.extra == OPENS_NATIVE;
-		pthread_mutex_init(&client->session.lock, NULL);
-		client->session.changed_at = quorate_now();
-		gateway->leader->session = &client->session;
+		pthread_mutex_init(&client->shared.session.lock, NULL);
+		client->shared.session.changed_at = quorate_now();
+		client->gateway = gateway;
+		/* Its first request is the OPEN. */
+		quorate_move(client, DISPATCHED);
 	}
 }
 
 void quorate_note_statement(struct leader *leader, sqlite3_stmt *statement)
 {
-	struct session *session = leader->session;
-	if (session == NULL) {
+	if (leader->client == NULL) {
 		return;
 	}
+	struct session *session = &leader->client->shared.session;
 	/* A text that SQLite has refused is never kept: with a quote missing, nobody can tell its values from its names. */
 	const char *text = sqlite3_sql(statement);
 	pthread_mutex_lock(&session->lock);
@@ -48,17 +50,13 @@ void quorate_note_statement(struct leader *leader, sqlite3_stmt *statement)
 
 static struct session *session_of(const struct conn *connection)
 {
-	return connection->gateway.leader == NULL ? NULL : connection->gateway.leader->session;
-}
-
-static const struct writer *writer_of(const struct conn *connection)
-{
-	return &CONTAINER_OF(session_of(connection), struct client, session)->writer;
+	struct client *client = quorate_client_of(&connection->gateway);
+	return client == NULL ? NULL : &client->shared.session;
 }
 
 static bool is_waiting(const struct conn *connection)
 {
-	return session_of(connection) != NULL && writer_of(connection)->place == WRITER_WAITING;
+	return session_of(connection) != NULL && connection->gateway.leader->client->shared.state == AWAITS_LOCK;
 }
 
 static uint64_t state_of(const struct conn *connection)
@@ -73,7 +71,7 @@ static uint64_t state_of(const struct conn *connection)
 	if (is_waiting(connection)) {
 		return SESSION_WAITING;
 	}
-	if (leader->exec->apply.cb != NULL || writer_of(connection)->place == WRITER_HELD) {
+	if (leader->exec->apply.cb != NULL || leader->client->shared.state == AWAITS_COMMIT) {
 		return SESSION_COMMITTING;
 	}
 	return uv_stream_get_write_queue_size(connection->transport.stream) > 0 ? SESSION_SENDING : SESSION_ACTIVE;
@@ -191,12 +189,11 @@ static struct conn *find(struct dqlite_node *node, uint64_t id)
 int quorate_stop_session(struct dqlite_node *node, uint64_t id, struct buffer *answer)
 {
 	struct conn *connection = find(node, id);
-	/* To ask SQLite for the client would wait for the end of its statement. */
-	struct client *client = connection == NULL ? NULL : CONTAINER_OF(session_of(connection), struct client, session);
+	struct client *client = connection == NULL ? NULL : quorate_client_of(&connection->gateway);
 	if (client == NULL || !client->is_native) {
 		return SQLITE_MISUSE;
 	}
-	client->stop.is_asked = true;
+	client->shared.is_asked_to_stop = true;
 	return quorate_put_word(answer, 0);
 }
 

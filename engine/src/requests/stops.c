@@ -11,7 +11,7 @@
 #include "src/protocol.h"
 
 /* SQLite rolls back the transaction of a write that is interrupted, so a statement that is about to end is left to do so. It is stopped
- * after it was seen running at so many ticks of the clock. One whose thread has merely not had a processor is not slow. */
+ * after it was seen running at so many ticks of the clock. */
 #define LEAST_TICKS 3
 /* The socket is looked at after each of so many messages of rows, and later after one of so many. */
 #define PARTS_PER_LOOK 16
@@ -19,14 +19,14 @@
 #define BYTES_PER_MILLISECOND (128 << 10)
 
 /* A pipeline leaves requests in the socket that it has served, so a PARK with a statement behind it was meant for an earlier one. */
-static void read_wishes(struct stop *stop, struct cursor requests)
+static void read_wishes(struct client *client, struct cursor requests)
 {
 	struct message header;
-	while (!stop->is_asked && message__decode(&requests, &header) == 0) {
+	while (!client->shared.is_asked_to_stop && message__decode(&requests, &header) == 0) {
 		if (header.type == DQLITE_REQUEST_INTERRUPT) {
-			stop->is_asked = true;
+			client->shared.is_asked_to_stop = true;
 		}
-		stop->parks = header.type == REQUEST_PARK || (stop->parks && header.type == REQUEST_DROP_ROWS);
+		client->request.parks = header.type == REQUEST_PARK || (client->request.parks && header.type == REQUEST_DROP_ROWS);
 		size_t size = header.words <= requests.cap / 8 ? (size_t)header.words * 8 : requests.cap;
 		requests.p += size;
 		requests.cap -= size;
@@ -35,66 +35,56 @@ static void read_wishes(struct stop *stop, struct cursor requests)
 
 static bool look(struct client *client, uint64_t time)
 {
-	struct stop *stop = &client->stop;
 	int socket = quorate_socket_of(client->gateway), size = 0;
-	char *requests = stop->is_asked || ioctl(socket, FIONREAD, &size) != 0 || size <= 0 ? NULL : malloc((size_t)size);
-	stop->parks = false;
+	char *requests = client->shared.is_asked_to_stop || ioctl(socket, FIONREAD, &size) != 0 || size <= 0 ? NULL : malloc((size_t)size);
+	client->request.parks = false;
 	if (requests != NULL) {
 		ssize_t count = recv(socket, requests, (size_t)size, MSG_PEEK | MSG_DONTWAIT);
-		read_wishes(stop, (struct cursor){ requests, count > 0 ? (size_t)count : 0 });
+		read_wishes(client, (struct cursor){ requests, count > 0 ? (size_t)count : 0 });
 		free(requests);
 	}
-	stop->next_look = time + 1 + (uint64_t)size / BYTES_PER_MILLISECOND;
-	return stop->is_asked;
+	client->next_peek = time + 1 + (uint64_t)size / BYTES_PER_MILLISECOND;
+	return client->shared.is_asked_to_stop;
 }
 
 static bool is_asked(struct client *client, uint64_t time)
 {
-	return client->stop.is_asked || (time >= client->stop.next_look && look(client, time));
+	return client->shared.is_asked_to_stop || (time >= client->next_peek && look(client, time));
 }
 
-/* Such a request waits for neither the lock nor a thread. Nor is it prepared, which is when many pragmas take effect. */
-bool quorate_stops_on_arrival(const struct client *client, const struct request_call *call)
+static bool strike(struct client *client, bool stops)
 {
-	bool stops = client->stop.is_asked &&
-		     IN(call->type, DQLITE_REQUEST_EXEC, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL);
 	if (stops) {
-		quorate_answer_failure(call, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
+		quorate_fail(client, STOP, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
 	}
 	return stops;
 }
 
 bool quorate_stops_at_start(struct client *client, sqlite3_stmt *statement)
 {
-	struct stop *stop = &client->stop;
-	stop->ticks = stop->parts = 0;
-	stop->parks = client->parking.has_paused = false;
+	client->request.stop_ticks.count = client->request.parts = 0;
+	client->request.parks = client->parking.has_paused = false;
 	/* A COMMIT or a ROLLBACK is stopped only together with a statement before it. */
 	bool rules_transaction = sqlite3_stmt_readonly(statement) && sqlite3_column_count(statement) == 0;
-	return stop->has_struck = rules_transaction ? stop->is_asked : is_asked(client, quorate_now());
+	return strike(client, rules_transaction ? client->shared.is_asked_to_stop : is_asked(client, quorate_now()));
 }
 
 bool quorate_look_after_rows(struct client *client)
 {
-	struct stop *stop = &client->stop;
-	bool is_due = ++stop->parts <= PARTS_PER_LOOK || stop->parts % PARTS_PER_LOOK == 0;
-	return client->parking.has_paused || (is_due && !look(client, quorate_now()) && stop->parks);
+	bool is_due = ++client->request.parts <= PARTS_PER_LOOK || client->request.parts % PARTS_PER_LOOK == 0;
+	return client->parking.has_paused || (is_due && !look(client, quorate_now()) && client->request.parks);
 }
 
-bool quorate_stops_between_rows(struct client *client)
+bool quorate_stops_if_asked(struct client *client)
 {
-	return client->stop.has_struck = client->stop.is_asked;
+	return strike(client, client->shared.is_asked_to_stop);
 }
 
 bool quorate_stops_amid(struct client *client, uint64_t time)
 {
-	struct stop *stop = &client->stop;
 	/* The INTERRUPT is not meant for a result that is being finished, which pauses instead. */
 	if (!client->is_native || client->replica != NULL || !is_asked(client, time) || client->parking.is_finishing) {
 		return false;
 	}
-	stop->ticks += time != stop->last_tick;
-	stop->last_tick = time;
-	stop->has_struck |= stop->ticks >= LEAST_TICKS;
-	return stop->has_struck;
+	return strike(client, quorate_count_tick(&client->request.stop_ticks, time) >= LEAST_TICKS || client->request.error.kind == STOP);
 }

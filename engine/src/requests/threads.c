@@ -6,25 +6,15 @@
 #include "requests/threads.h"
 #include "node.h"
 #include "requests/requests.h"
-#include "storage/storage.h"
 
 #include <signal.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "src/db.h"
-#include "src/protocol.h"
-#include "src/vfs.h"
+#include "src/raft/uv.h"
 
-/* The most bytes of a statement that runs on the loop, and of its connection's memory. */
-#define BRIEF_TEXT 256
-#define BRIEF_MEMORY (8 << 20)
 /* The milliseconds after which a statement leaves its place among the threads to others. */
 #define SLOW 10
 /* For each of `pool_threads`, so many more may wait for the next request of their client (pipeline.c). */
 #define LINGERING 8
-
-WRAPPED(uv_queue_work);
 
 void quorate_push(struct clients *list, struct client *client)
 {
@@ -36,29 +26,85 @@ void quorate_push(struct clients *list, struct client *client)
 struct client *quorate_pop(struct clients *list)
 {
 	struct client *client = list->first;
+	PRE(client != NULL);
 	list->first = client->next;
 	return client;
+}
+
+void quorate_threads_hand_back(struct client *client)
+{
+	struct threads *threads = &client->patches->threads;
+	struct uv *io = client->patches->node->raft_io.impl;
+	PRE(threads->unfinished > 0);
+	if (--threads->unfinished == 0) {
+		uv_unref((uv_handle_t *)&threads->wake);
+		queue_remove(&threads->work);
+	}
+	threads->steps->hand_back(client);
+	uvMaybeFireCloseCb(io);
+}
+
+static struct writers *first_due(struct threads *threads)
+{
+	pthread_mutex_lock(&threads->lock);
+	struct writers *writers = queue_empty(&threads->due) ? NULL : QUEUE_DATA(queue_head(&threads->due), struct writers, due);
+	pthread_mutex_unlock(&threads->lock);
+	return writers;
+}
+
+static void on_wake(uv_async_t *wake)
+{
+	struct threads *threads = CONTAINER_OF(wake, struct threads, wake);
+	for (struct writers *writers; (writers = first_due(threads)) != NULL;) {
+		quorate_threads_forget(writers);
+		threads->steps->propose(writers);
+	}
+	pthread_mutex_lock(&threads->lock);
+	struct clients finished = threads->finished;
+	threads->finished.first = NULL;
+	pthread_mutex_unlock(&threads->lock);
+	while (finished.first != NULL) {
+		quorate_threads_hand_back(quorate_pop(&finished));
+	}
+}
+
+static void on_turn(uv_idle_t *turn)
+{
+	uv_idle_stop(turn);
+	on_wake(&CONTAINER_OF(turn, struct threads, turn)->wake);
+}
+
+/* The loop needs no system call to remind itself. The handles live until all threads have ended. */
+static void wake_loop(struct threads *threads, bool is_on_loop)
+{
+	if (is_on_loop) {
+		uv_idle_start(&threads->turn, on_turn);
+	} else {
+		uv_async_send(&threads->wake);
+	}
 }
 
 void quorate_threads_finish(struct client *client)
 {
 	struct threads *threads = &client->patches->threads;
+	bool is_on_loop = quorate_is_on_loop(client);
+	quorate_move(client, FINISHED);
 	pthread_mutex_lock(&threads->lock);
 	quorate_push(&threads->finished, client);
-	/* The loop would wake only to wait for the lock. The handle lives until all threads have ended. */
 	pthread_mutex_unlock(&threads->lock);
-	uv_async_send(&threads->wake);
+	wake_loop(threads, is_on_loop);
 }
 
-void quorate_threads_call_loop(struct writers *writers)
+void quorate_threads_call_loop(struct client *client)
 {
-	struct threads *threads = &writers->patches->threads;
+	struct threads *threads = &client->patches->threads;
+	PRE(quorate_has_mutex(client->writers));
 	pthread_mutex_lock(&threads->lock);
-	if (queue_empty(&writers->due)) {
-		queue_insert_tail(&threads->due, &writers->due);
+	if (queue_empty(&client->writers->due)) {
+		queue_insert_tail(&threads->due, &client->writers->due);
 	}
 	pthread_mutex_unlock(&threads->lock);
-	uv_async_send(&threads->wake);
+	wake_loop(threads, quorate_is_on_loop(client));
 }
 
 void quorate_threads_forget(struct writers *writers)
@@ -68,15 +114,6 @@ void quorate_threads_forget(struct writers *writers)
 	queue_remove(&writers->due);
 	queue_init(&writers->due);
 	pthread_mutex_unlock(&threads->lock);
-}
-
-static void conclude(struct client *client, bool is_on_thread)
-{
-	if (client->has_lock) {
-		quorate_conclude_write(client, is_on_thread);
-	} else {
-		quorate_threads_finish(client);
-	}
 }
 
 static void *serve(void *argument)
@@ -96,23 +133,23 @@ static void *serve(void *argument)
 		quorate_pop(&threads->waiting);
 		threads->waiting_count--;
 		threads->idle--;
-		client->slow_from = quorate_now() + SLOW;
+		client->job.slow_from = quorate_now() + SLOW;
 		client->next = threads->running;
 		threads->running = client;
 		pthread_mutex_unlock(&threads->lock);
-		quorate_run_statement(client);
+		threads->steps->run(client);
 		pthread_mutex_lock(&threads->lock);
 		struct client **place = &threads->running;
 		while (*place != client) {
 			place = &(*place)->next;
 		}
 		*place = client->next;
-		threads->slow -= client->is_slow;
+		threads->slow -= client->job.slow_from == 0;
 		/* A thread that may give itself the next writer is not free for another statement. */
 		bool has_lock = client->has_lock;
 		threads->idle += !has_lock;
 		pthread_mutex_unlock(&threads->lock);
-		conclude(client, true);
+		threads->steps->conclude(client);
 		pthread_mutex_lock(&threads->lock);
 		threads->idle += has_lock;
 	}
@@ -167,8 +204,8 @@ static void watch(uv_timer_t *watchdog)
 	uint64_t time = quorate_now();
 	pthread_mutex_lock(&threads->lock);
 	for (struct client *client = threads->running; client != NULL; client = client->next) {
-		if (!client->is_slow && time >= client->slow_from) {
-			client->is_slow = true;
+		if (client->job.slow_from != 0 && time >= client->job.slow_from) {
+			client->job.slow_from = 0;
 			threads->slow++;
 		}
 	}
@@ -185,19 +222,22 @@ bool quorate_threads_linger(struct client *client)
 	struct patches *patches = client->patches;
 	struct threads *threads = &patches->threads;
 	pthread_mutex_lock(&threads->lock);
-	if (!client->is_slow && threads->slow < LINGERING * patches->node->config.pool_thread_count) {
-		client->is_slow = true;
+	if (client->job.slow_from != 0 && threads->slow < LINGERING * patches->node->config.pool_thread_count) {
+		client->job.slow_from = 0;
 		threads->slow++;
 		grow(patches);
 	}
-	bool lingers = client->is_slow;
+	bool lingers = client->job.slow_from == 0;
 	pthread_mutex_unlock(&threads->lock);
 	return lingers;
 }
 
-void quorate_threads_run(struct client *client, bool is_taken_here)
+void quorate_threads_run(struct client *client)
 {
 	struct threads *threads = &client->patches->threads;
+	/* A worker calls this only when it is about to look for work. */
+	bool is_taken_here = !quorate_is_on_loop(client);
+	quorate_move(client, QUEUED);
 	pthread_mutex_lock(&threads->lock);
 	quorate_push(&threads->waiting, client);
 	threads->waiting_count++;
@@ -215,77 +255,6 @@ void quorate_threads_run(struct client *client, bool is_taken_here)
 	}
 }
 
-void quorate_threads_resume(struct client *client)
-{
-	struct threads *threads = &client->patches->threads;
-	if (--threads->unfinished == 0) {
-		uv_unref((uv_handle_t *)&threads->wake);
-	}
-	quorate_resume_writer(client);
-	quorate_pipeline_end(client);
-	client->after(client->work, 0);
-}
-
-static struct writers *first_due(struct threads *threads)
-{
-	pthread_mutex_lock(&threads->lock);
-	struct writers *writers = queue_empty(&threads->due) ? NULL : QUEUE_DATA(queue_head(&threads->due), struct writers, due);
-	pthread_mutex_unlock(&threads->lock);
-	return writers;
-}
-
-static void on_wake(uv_async_t *wake)
-{
-	struct threads *threads = CONTAINER_OF(wake, struct threads, wake);
-	for (struct writers *writers; (writers = first_due(threads)) != NULL;) {
-		quorate_threads_forget(writers);
-		quorate_propose(writers);
-	}
-	pthread_mutex_lock(&threads->lock);
-	struct clients finished = threads->finished;
-	threads->finished.first = NULL;
-	pthread_mutex_unlock(&threads->lock);
-	while (finished.first != NULL) {
-		quorate_threads_resume(quorate_pop(&finished));
-	}
-}
-
-/* Such a statement takes less time than the way to a thread and back. */
-bool quorate_is_brief(const struct client *client, const char *text)
-{
-	static const char *const verbs[] = { "BEGIN", "COMMIT", "SAVEPOINT ", "RELEASE " };
-	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
-		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
-			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
-			       client->parking.first == NULL && !quorate_has_written_virtual_table(client->db);
-		}
-	}
-	return false;
-}
-
-bool quorate_may_wait(void)
-{
-	struct client *client = quorate_running;
-	if (client == NULL) {
-		return false;
-	}
-	client->needs_thread = client->runs_on_loop;
-	return !client->runs_on_loop;
-}
-
-/* Reports whether the statement has run. SQLite waits only before it begins a transaction, so otherwise nothing has happened. */
-static bool try_on_loop(struct client *client)
-{
-	client->needs_thread = false;
-	quorate_run_statement(client);
-	if (client->needs_thread) {
-		sqlite3_reset(client->statement);
-		client->gateway->leader->exec->status = RAFT_OK;
-		client->runs_on_loop = false;
-	}
-	return client->runs_on_loop;
-}
-
 /* Reports whether there is a thread. The last one ends only with the node. */
 static bool has_thread(struct patches *patches)
 {
@@ -299,19 +268,15 @@ static bool has_thread(struct patches *patches)
 	return has_one;
 }
 
-int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_after_work_cb after)
+bool quorate_threads_expect(struct patches *patches)
 {
-	struct patches *patches = loop->data;
-	if (patches == NULL || patches->submitting == NULL) {
-		return __real_uv_queue_work(loop, work, run, after);
-	}
-	struct client *client = patches->submitting;
 	struct threads *threads = &patches->threads;
+	uv_loop_t *loop = &patches->node->loop;
 	if (!threads->has_handles) {
-		int code = uv_async_init(loop, &threads->wake, on_wake);
-		if (code != 0) {
-			return code;
+		if (uv_async_init(loop, &threads->wake, on_wake) != 0) {
+			return false;
 		}
+		uv_idle_init(loop, &threads->turn);
 		uv_timer_init(loop, &threads->watchdog);
 		uv_timer_init(loop, &threads->review);
 		uv_unref((uv_handle_t *)&threads->wake);
@@ -320,95 +285,23 @@ int __wrap_uv_queue_work(uv_loop_t *loop, uv_work_t *work, uv_work_cb run, uv_af
 		threads->has_handles = true;
 	}
 	if (!has_thread(patches)) {
-		return UV_EAGAIN;
+		return false;
 	}
-	client->work = work;
-	client->run = run;
-	client->after = after;
-	client->is_slow = false;
-	threads->unfinished++;
-	uv_ref((uv_handle_t *)&threads->wake);
-	if (client->needs_lock && !quorate_ask_for_lock(client)) {
-		return 0;
+	if (threads->unfinished++ == 0) {
+		struct uv *io = patches->node->raft_io.impl;
+		queue_insert_tail(&io->async_work_reqs, &threads->work);
+		uv_ref((uv_handle_t *)&threads->wake);
 	}
-	if (client->runs_on_loop && try_on_loop(client)) {
-		conclude(client, false);
-	} else {
-		quorate_threads_run(client, false);
-	}
-	return 0;
+	return true;
 }
 
-/* The commit of a statement that has failed is discarded. */
-static int run_job(struct raft_io_async_work *work)
+void quorate_threads_begin(struct patches *patches, const struct job_steps *steps)
 {
-	struct client *client = quorate_running;
-	const struct exec *exec = work->data;
-	int code = client->job(work);
-	bool is_query = IN(client->gateway->req->type, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_QUERY_SQL);
-	client->writer.may_share = client->has_lock && exec->status == RAFT_OK && (!is_query || code == SQLITE_DONE) &&
-				   quorate_may_seal(client->writer.file) && !quorate_is_loading(client->db);
-	return code;
-}
-
-/* Decides where a statement runs, and what it needs. `exec` has none while that is prepared. */
-static void plan(struct client *client, struct exec *exec, struct raft_io_async_work *work)
-{
-	sqlite3_stmt *statement = client->statement = exec->stmt;
-	bool begins = !sqlite3_stmt_busy(statement);
-	bool may_write = begins && !client->has_lock && !sqlite3_stmt_readonly(statement);
-	/* In a transaction such a statement waits all the same, since a snapshot from before the owner's commit allows no later write. */
-	client->writer.does_without = may_write && quorate_has_nothing_to_do(statement);
-	client->needs_lock = may_write && !(client->writer.does_without && sqlite3_get_autocommit(client->db));
-	client->runs_on_loop =
-		quorate_is_brief(client, sqlite3_sql(statement)) && (!client->needs_lock || quorate_is_lock_free(client->writer.writers));
-	client->writer.may_share = client->writer.has_seen = false;
-	if (client->has_lock) {
-		exec->leader->db->active_leader = NULL;
-	}
-	if (begins) {
-		client->memory.before_statement = quorate_memory_held(client);
-		client->memory.database_size = (int64_t)VfsDatabaseSize(exec->leader->conn, 0);
-	}
-	/* Spooling may take long, and nobody should wait for that. */
-	client->parking.has_made_way = client->needs_lock && client->parking.first != NULL && !client->parking.has_made_way;
-	if (client->parking.has_made_way) {
-		client->needs_lock = client->runs_on_loop = false;
-		work->work = quorate_run_before_lock;
-	} else if (statement != NULL) {
-		work->work = quorate_run_step;
-		if (!client->runs_on_loop) {
-			quorate_pipeline_begin(client, work);
-		}
-		client->job = work->work;
-		work->work = run_job;
-	}
-}
-
-/* raft_io's async_work. Raft still counts the work, and so does not close before its end. */
-static int submit(struct raft_io *io, struct raft_io_async_work *work, raft_io_async_work_cb done)
-{
-	struct patches *patches = io->raft->patches;
-	/* Raft's own work is a snapshot. All other work is that of a gateway. */
-	if (work->data != &patches->node->raft) {
-		struct exec *exec = work->data;
-		if ((patches->submitting = quorate_client_of(exec->data)) != NULL) {
-			plan(patches->submitting, exec, work);
-		}
-	}
-	int code = patches->async_work(io, work, done);
-	patches->submitting = NULL;
-	return code;
-}
-
-void quorate_threads_begin(struct patches *patches)
-{
+	patches->threads.steps = steps;
 	pthread_mutex_init(&patches->threads.lock, NULL);
 	pthread_cond_init(&patches->threads.has_work, NULL);
 	pthread_cond_init(&patches->threads.has_ended, NULL);
 	queue_init(&patches->threads.due);
-	patches->async_work = patches->node->raft_io.async_work;
-	patches->node->raft_io.async_work = submit;
 }
 
 /* The node's own thread has ended, or was never started. */
@@ -423,12 +316,12 @@ void quorate_threads_end(struct patches *patches)
 	}
 	pthread_mutex_unlock(&threads->lock);
 	if (threads->has_handles) {
+		uv_close((uv_handle_t *)&threads->turn, NULL);
 		uv_close((uv_handle_t *)&threads->watchdog, NULL);
 		uv_close((uv_handle_t *)&threads->review, NULL);
 		uv_close((uv_handle_t *)&threads->wake, NULL);
 		uv_run(&patches->node->loop, UV_RUN_NOWAIT);
 	}
-	patches->node->raft_io.async_work = patches->async_work;
 	pthread_cond_destroy(&threads->has_ended);
 	pthread_cond_destroy(&threads->has_work);
 	pthread_mutex_destroy(&threads->lock);

@@ -13,8 +13,15 @@ void quorate_push(struct clients *list, struct client *client);
 /* The list is not empty. */
 struct client *quorate_pop(struct clients *list);
 
+/* What is done with a job. A worker calls the first two, and the loop the others. The last may free the client. */
+struct job_steps {
+	void (*run)(struct client *), (*conclude)(struct client *);
+	void (*propose)(struct writers *), (*hand_back)(struct client *);
+};
+
 /* The threads that run the statements of one node. */
 struct threads {
+	const struct job_steps *steps;
 	pthread_mutex_t lock;
 	pthread_cond_t has_work, has_ended;
 	struct clients waiting, finished;
@@ -28,30 +35,29 @@ struct threads {
 	bool is_ending;
 	/* The rest belongs to the node's loop. */
 	uv_async_t wake;
+	uv_idle_t turn;
 	uv_timer_t watchdog, review;
 	bool has_handles;
+	/* While there are jobs, `work` is among that of raft, which does not close before their end. */
 	unsigned unfinished;
+	queue work;
 };
 
 /* threads.c */
-void quorate_threads_begin(struct patches *patches);
+void quorate_threads_begin(struct patches *patches, const struct job_steps *steps);
 /* Reports whether it has started one. Without `joinable`, it is detached. */
 bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument);
-/* Reports whether SQL is short, and begins with a statement that only begins or ends a small transaction. */
-bool quorate_is_brief(const struct client *client, const char *sql);
 /* For the thread of a statement. Reports whether it may wait for its client, and then leaves its place among the threads to others. */
 bool quorate_threads_linger(struct client *client);
-/* For a statement that dqlite has submitted. The first gives it to a thread; with `is_taken_here`, the caller is one that is about to
- * look for work, and otherwise the loop. The second has the loop call the third, which lets dqlite go on, and may free the client. */
-void quorate_threads_run(struct client *client, bool is_taken_here);
+/* For the loop, before each job. Returns false if there is no thread. */
+bool quorate_threads_expect(struct patches *patches);
+/* The first gives a job to a worker. The second has the loop call the third, which lets dqlite go on, and may free the client. */
+void quorate_threads_run(struct client *client);
 void quorate_threads_finish(struct client *client);
-void quorate_threads_resume(struct client *client);
-/* The first has the loop call quorate_propose, and the second takes that back. */
-void quorate_threads_call_loop(struct writers *writers);
+void quorate_threads_hand_back(struct client *client);
+/* The first has the loop propose the commits of the client's database, and the second takes that back. */
+void quorate_threads_call_loop(struct client *client);
 void quorate_threads_forget(struct writers *writers);
 void quorate_threads_end(struct patches *patches);
-
-/* For SQLite, before it sleeps for one of its locks. The loop may not: its statement fails, and begins again on a thread. */
-bool quorate_may_wait(void);
 
 #endif

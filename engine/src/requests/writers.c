@@ -24,29 +24,43 @@ bool quorate_join_writers(struct client *client, struct leader *leader)
 {
 	struct db *db = leader->db;
 	struct patches *patches = leader->raft->patches;
-	sqlite3_file_control(leader->conn, NULL, SQLITE_FCNTL_FILE_POINTER, &client->writer.file);
+	sqlite3_file_control(leader->conn, NULL, SQLITE_FCNTL_FILE_POINTER, &client->file);
 	if (db->writers == NULL) {
 		if ((db->writers = malloc(sizeof *db->writers)) == NULL) {
 			return false;
 		}
-		*db->writers = (struct writers){ .patches = patches, .db = db, .pages = quorate_pages_of(client->writer.file) };
+		*db->writers = (struct writers){ .patches = patches, .db = db, .pages = quorate_pages_of(client->file) };
 		pthread_mutex_init(&db->writers->lock, NULL);
 		queue_init(&db->writers->due);
 		queue_insert_tail(&patches->writers, &db->writers->link);
 	}
-	leader->writers = client->writer.writers = db->writers;
+	leader->writers = client->writers = db->writers;
 	db->writers->users++;
 	return true;
 }
 
-void quorate_limit_wait(struct client *client, uint16_t extra)
+void quorate_enter(struct writers *writers)
 {
-	struct writer *writer = &client->writer;
-	writer->has_limit = client->is_native && (extra & LIMITS_WAIT) != 0;
-	writer->limit = (uint64_t)(extra & WAIT_MASK) * ((extra & WAIT_IS_COARSE) != 0 ? COARSE_WAIT : 1);
-	if (client->is_native && sqlite3_get_autocommit(client->db)) {
-		writer->is_whole = extra == BEGINS_WHOLE;
+	pthread_mutex_lock(&writers->lock);
+	writers->holder = pthread_self();
+}
+
+void quorate_leave(struct writers *writers)
+{
+	const struct clients *held = &writers->held;
+	PRE(quorate_has_mutex(writers));
+	POST(writers->applied <= writers->proposed && writers->proposed <= writers->made);
+	if (writers->loss != 0) {
+		/* What is built on a lost commit is lost: only the owner has yet to learn of it. */
+		POST(writers->owner != NULL && writers->proposed == writers->applied && held->first == NULL);
+	} else if (held->first == NULL) {
+		/* Each commit that is not applied holds back its answer, and no answer waits for another reason. */
+		POST(writers->made == writers->applied);
+	} else {
+		POST(held->first->job.awaited == writers->applied + 1 && held->last->job.awaited == writers->made);
 	}
+	writers->holder = (pthread_t){ 0 };
+	pthread_mutex_unlock(&writers->lock);
 }
 
 static bool may_grant(struct writers *writers, uint64_t now)
@@ -57,110 +71,120 @@ static bool may_grant(struct writers *writers, uint64_t now)
 
 static void grant(struct writers *writers, struct client *client, uint64_t now)
 {
+	PRE(writers->owner == NULL && writers->loss == 0 && !client->has_lock);
 	writers->owner = client->gateway->leader;
 	writers->locked_at = now;
 	/* The wait is no part of a turn. */
-	client->turn.began = now;
+	client->turn_began = now;
 	client->has_lock = true;
-	client->writer.place = WRITER_ELSEWHERE;
-	quorate_begin_writing(client->writer.file);
+	quorate_begin_writing(client->file);
 }
 
 static void vacate(struct writers *writers)
 {
 	writers->owner = NULL;
-	if (writers->is_lost) {
-		writers->is_lost = false;
+	if (writers->loss != 0) {
+		writers->loss = 0;
 		writers->made = writers->applied;
 	}
 }
 
 void quorate_release_lock(struct client *client)
 {
+	PRE(quorate_has_mutex(client->writers) && client->writers->owner == client->gateway->leader);
 	client->has_lock = false;
-	quorate_end_writing(client->writer.file);
-	vacate(client->writer.writers);
+	quorate_end_writing(client->file);
+	vacate(client->writers);
 }
 
-void quorate_finish_writer(struct client *client, int failure)
+void quorate_turn_away(struct client *client, int code, const char *message)
 {
-	client->writer.failure = failure;
-	client->writer.place = WRITER_ELSEWHERE;
+	quorate_fail(client, VERDICT, code, message);
 	quorate_threads_finish(client);
 }
 
-static bool has_expired(const struct writers *writers, const struct writer *writer, uint64_t now)
+static bool has_expired(const struct writers *writers, const struct job *job, uint64_t now)
 {
-	return now >= writer->expires_at && (!writer->is_patient || now >= writers->locked_at + SLOW_OWNER);
+	return now >= job->expires_at && (job->patience == 0 || now >= writers->locked_at + job->patience);
 }
 
-static void refuse(struct client *client, bool is_taken_here)
+static void refuse(struct client *client)
 {
-	if (client->writer.does_without) {
-		client->writer.place = WRITER_ELSEWHERE;
-		return quorate_threads_run(client, is_taken_here);
+	if (client->job.need == PREFERS_LOCK) {
+		return quorate_threads_run(client);
 	}
-	bool is_amid_text = client->is_native && client->writer.has_run;
-	client->denial = is_amid_text ? BUSY_AMID_TEXT : client->denial;
-	quorate_finish_writer(client, is_amid_text ? RAFT_ERROR : RAFT_BUSY);
+	bool is_amid_text = client->is_native && client->request.earlier != NOTHING_RAN;
+	quorate_turn_away(client, is_amid_text ? BUSY_AMID_TEXT : SQLITE_BUSY, sqlite3_errstr(SQLITE_BUSY));
 }
 
-void quorate_admit_next(struct writers *writers, bool is_taken_here)
+void quorate_admit_next(struct writers *writers)
 {
+	PRE(quorate_has_mutex(writers));
 	uint64_t now = quorate_now();
 	while (writers->waiting.first != NULL && may_grant(writers, now)) {
 		struct client *client = quorate_pop(&writers->waiting);
-		if (client->writer.has_limit && has_expired(writers, &client->writer, now)) {
-			refuse(client, is_taken_here);
+		if (client->request.wait_limit != NO_LIMIT && has_expired(writers, &client->job, now)) {
+			refuse(client);
 			continue;
 		}
 		grant(writers, client, now);
 		/* Before its first step, the statement looks whether its client has given up. */
-		client->next_look = client->stop.next_look = 0;
-		quorate_threads_run(client, is_taken_here);
+		client->request.next_look = client->next_peek = 0;
+		quorate_threads_run(client);
 	}
+}
+
+bool quorate_may_answer(struct client *client)
+{
+	struct writers *writers = client->writers;
+	if (!client->has_lock) {
+		return true;
+	}
+	quorate_enter(writers);
+	bool is_applied = writers->made == writers->applied;
+	quorate_leave(writers);
+	return is_applied;
 }
 
 bool quorate_is_lock_free(struct writers *writers)
 {
-	pthread_mutex_lock(&writers->lock);
+	quorate_enter(writers);
 	bool is_free = writers->owner == NULL && writers->waiting.first == NULL && writers->made == writers->applied;
-	pthread_mutex_unlock(&writers->lock);
+	quorate_leave(writers);
 	return is_free;
 }
 
-static void set_expiry(struct client *client, uint64_t now)
+static void set_expiry(struct client *client, bool has_read, uint64_t now)
 {
-	struct writer *writer = &client->writer;
-	uint64_t of_node = writer->writers->db->config->busy_timeout;
-	/* The owner's commit would leave such a transaction with an old snapshot. SQLite does not let it wait either. */
-	bool has_read = sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ && !sqlite3_get_autocommit(client->db) &&
-			!quorate_has_parked_snapshot(client);
-	writer->is_patient = !writer->has_limit && !has_read;
-	writer->expires_at = now + (writer->has_limit && !has_read && writer->limit > of_node ? writer->limit : of_node);
+	struct job *job = &client->job;
+	uint64_t of_node = client->writers->db->config->busy_timeout, limit = client->request.wait_limit;
+	/* The owner's commit would leave a transaction that has read with an old snapshot. SQLite does not let it wait either. */
+	job->patience = limit == NO_LIMIT && !has_read ? SLOW_OWNER : 0;
+	job->expires_at = now + (limit != NO_LIMIT && !has_read && limit > of_node ? limit : of_node);
 	/* Such a client could not tell which statement has failed, and would run the others again. */
-	if (!writer->has_limit && writer->has_run) {
-		writer->expires_at = UINT64_MAX;
+	if (limit == NO_LIMIT && client->request.earlier != NOTHING_RAN) {
+		job->expires_at = UINT64_MAX;
 	}
 }
 
-bool quorate_ask_for_lock(struct client *client)
+bool quorate_ask_for_lock(struct client *client, bool has_read)
 {
-	struct writers *writers = client->writer.writers;
+	struct writers *writers = client->writers;
 	uint64_t now = quorate_now();
-	set_expiry(client, now);
-	pthread_mutex_lock(&writers->lock);
+	set_expiry(client, has_read, now);
+	quorate_enter(writers);
 	bool is_granted = writers->waiting.first == NULL && may_grant(writers, now), waits = false;
 	if (is_granted) {
 		grant(writers, client, now);
-	} else if (has_expired(writers, &client->writer, now)) {
-		refuse(client, false);
+	} else if (has_expired(writers, &client->job, now)) {
+		quorate_move(client, AWAITS_LOCK);
+		refuse(client);
 	} else {
-		client->writer.place = WRITER_WAITING;
+		quorate_move(client, AWAITS_LOCK);
 		quorate_push(&writers->waiting, client);
 		waits = true;
 	}
-	pthread_mutex_unlock(&writers->lock);
+	quorate_leave(writers);
 	struct patches *patches = writers->patches;
 	patches->lock_waits += !is_granted;
 	if (waits && !uv_is_active((uv_handle_t *)&patches->threads.review)) {
@@ -176,11 +200,11 @@ static bool gives_up(struct writers *writers, struct client *client, short event
 		quorate_hang_up(client);
 	}
 	if (client->is_gone || client->gateway->req->cancellation_requested) {
-		quorate_finish_writer(client, RAFT_CANCELED);
+		quorate_turn_away(client, SQLITE_IOERR, EXEC_FAILED);
 	} else if (events != 0 && client->is_native && quorate_stops_at_start(client, client->statement)) {
-		quorate_finish_writer(client, RAFT_ERROR);
-	} else if (has_expired(writers, &client->writer, now)) {
-		refuse(client, false);
+		quorate_turn_away(client, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
+	} else if (has_expired(writers, &client->job, now)) {
+		refuse(client);
 	} else {
 		return false;
 	}
@@ -217,10 +241,10 @@ void quorate_review_waiting(uv_timer_t *timer)
 	queue *item;
 	QUEUE_FOREACH (item, &patches->writers) {
 		struct writers *writers = QUEUE_DATA(item, struct writers, link);
-		pthread_mutex_lock(&writers->lock);
+		quorate_enter(writers);
 		review(writers);
 		is_needed |= writers->waiting.first != NULL;
-		pthread_mutex_unlock(&writers->lock);
+		quorate_leave(writers);
 	}
 	if (!is_needed) {
 		uv_timer_stop(timer);
@@ -229,35 +253,38 @@ void quorate_review_waiting(uv_timer_t *timer)
 
 void quorate_end_statement(struct leader *leader)
 {
-	struct client *client = sqlite3_get_clientdata(leader->conn, CLIENT_DATA);
-	client->writer.has_run = client->writer.has_run || leader->next != NULL;
+	struct client *client = leader->client;
+	PRE(!quorate_has_job(client));
+	if (leader->next != NULL && client->request.earlier == NOTHING_RAN) {
+		client->request.earlier = SOME_RAN;
+	}
 	if (!client->has_lock) {
 		return;
 	}
 	leader->db->active_leader = NULL;
 	quorate_discard_commit(leader->conn);
 	if (sqlite3_txn_state(leader->conn, NULL) != SQLITE_TXN_WRITE) {
-		pthread_mutex_lock(&leader->writers->lock);
+		quorate_enter(leader->writers);
 		quorate_release_lock(client);
-		quorate_admit_next(leader->writers, false);
-		pthread_mutex_unlock(&leader->writers->lock);
+		quorate_admit_next(leader->writers);
+		quorate_leave(leader->writers);
 	}
 }
 
 void quorate_bequeath_lock(struct leader *leader, struct leader *heir)
 {
 	struct writers *writers = leader->writers;
-	pthread_mutex_lock(&writers->lock);
+	quorate_enter(writers);
 	writers->owner = writers->owner == leader ? heir : writers->owner;
-	pthread_mutex_unlock(&writers->lock);
+	quorate_leave(writers);
 }
 
 uint64_t quorate_lock_age(struct writers *writers, const struct leader *leader)
 {
-	pthread_mutex_lock(&writers->lock);
+	quorate_enter(writers);
 	bool is_held = writers->owner != NULL && (leader == NULL || writers->owner == leader);
 	uint64_t age = is_held ? quorate_now() - writers->locked_at : SESSION_HAS_NONE;
-	pthread_mutex_unlock(&writers->lock);
+	quorate_leave(writers);
 	return age;
 }
 
@@ -276,13 +303,14 @@ void quorate_after_leaving(struct writers *writers, bool had_lock)
 	if (writers == NULL) {
 		return;
 	}
-	pthread_mutex_lock(&writers->lock);
+	quorate_enter(writers);
 	if (had_lock) {
 		vacate(writers);
-		quorate_admit_next(writers, false);
+		quorate_admit_next(writers);
 	}
-	pthread_mutex_unlock(&writers->lock);
+	quorate_leave(writers);
 	if (--writers->users == 0) {
+		POST(writers->owner == NULL && writers->waiting.first == NULL && writers->made == writers->applied);
 		quorate_threads_forget(writers);
 		queue_remove(&writers->link);
 		pthread_mutex_destroy(&writers->lock);

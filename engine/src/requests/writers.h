@@ -18,45 +18,27 @@ struct writers {
 
 	/* For the rest. It is taken before the lock of the threads. */
 	pthread_mutex_t lock;
+	pthread_t holder;
 	/* Who has the write lock, or NULL, and when it was last given to anyone. */
 	struct leader *owner;
 	uint64_t locked_at;
 	/* Those that wait for the lock, and those whose answer waits for a commit. */
 	struct clients waiting, held;
-	/* Commits are counted: those that SQLite has made, those of them that raft has, and those that it has applied. */
+	/* Commits are counted: those that SQLite has made, those of them that raft has, and those that it has applied. Only the loop
+	 * changes the last two. */
 	uint64_t made, proposed, applied;
 	uint64_t proposed_at;
-	/* Whether the owner has built on commits that are lost, or has lost its leader. */
-	atomic_bool is_lost;
+	/* If not 0, the code of raft for which the owner has lost its leader, or the commits that it has built on. */
+	atomic_int loss;
 };
 
-/* A client's part in that. */
-struct writer {
-	struct writers *writers;
-	sqlite3_file *file;
-	/* The milliseconds for which a statement of the request may wait, if the client has said that. */
-	uint64_t limit;
-	bool has_limit;
-	/* Whether the open transaction has begun with BEGINS_WHOLE. */
-	bool is_whole;
-	/* Whether an earlier statement of the request has run, and whether one has committed. */
-	bool has_run, has_committed;
-	/* While it waits: from when on it may be refused, and whether only a slow owner is a reason for that. */
-	uint64_t expires_at;
-	bool is_patient;
-	/* Whether the statement runs without the lock, if it is refused that. */
-	bool does_without;
-	_Atomic enum { WRITER_ELSEWHERE, WRITER_WAITING, WRITER_HELD } place;
-	/* Whether the statement has ended with a commit that can share an entry, and whether that is sealed. */
-	bool may_share, has_commit;
-	/* Whether it has run with the lock, and the last commit that it may have seen then. */
-	bool has_seen;
-	uint64_t awaited;
-	/* If not 0, the code of raft with which the statement fails, whatever it has returned. */
-	int failure;
-	/* The word of HAS_SHARED_COMMIT, or 0. */
-	uint64_t shared;
-};
+static inline bool quorate_has_mutex(const struct writers *writers)
+{
+	return pthread_equal(writers->holder, pthread_self());
+}
+
+/* dqlite's message for SQLITE_IOERR. Drivers know it for an unknown outcome, after which they connect anew. */
+#define EXEC_FAILED "leader exec failed"
 
 /* What this node has done as a leader. */
 struct commit_totals {
@@ -68,33 +50,30 @@ struct commit_totals {
 
 /* writers.c, for the loop. The first returns false if there is no memory. */
 bool quorate_join_writers(struct client *client, struct leader *leader);
-/* Takes what a request says of its wait, and of a refusal, from `extra`. Also for the thread of a pipeline. */
-void quorate_limit_wait(struct client *client, uint16_t extra);
 /* Reports whether a statement would get the lock now, and see only what is applied. */
 bool quorate_is_lock_free(struct writers *writers);
 /* Reports whether the statement has the lock. If not, it is later given to a thread, or finished with a failure. */
-bool quorate_ask_for_lock(struct client *client);
+bool quorate_ask_for_lock(struct client *client, bool has_read);
 /* For the timer of struct threads. */
 void quorate_review_waiting(uv_timer_t *timer);
 /* Gives the lock to `heir`, if `leader` has it. */
 void quorate_bequeath_lock(struct leader *leader, struct leader *heir);
 /* Returns the milliseconds for which the lock has been held, by `leader` unless that is NULL, or else SESSION_HAS_NONE. */
 uint64_t quorate_lock_age(struct writers *writers, const struct leader *leader);
-/* These need the lock of `writers`. `is_taken_here` says that the caller is a thread which is about to look for work. */
-void quorate_release_lock(struct client *client);
-void quorate_admit_next(struct writers *writers, bool is_taken_here);
-void quorate_finish_writer(struct client *client, int failure);
-
-/* shared_commits.c. A statement that had the lock has run: this seals its commit, passes on the lock, and finishes the statement once
- * all that it may have seen is applied. */
-void quorate_conclude_write(struct client *client, bool is_taken_here);
-/* For the thread of a statement. The first reports whether all that it may have seen is applied. The second waits for that, and fails if
- * the statement has to stop first. */
+/* For any thread. The first reports whether all that the client may have seen is applied. The others take and release the mutex. */
 bool quorate_may_answer(struct client *client);
-bool quorate_await_commits(struct client *client);
-/* For the loop. The first makes an entry of the commits that are sealed. The second is called before dqlite goes on with a statement. */
+void quorate_enter(struct writers *writers);
+void quorate_leave(struct writers *writers);
+/* These need the mutex. The last finishes a job with a VERDICT. */
+void quorate_release_lock(struct client *client);
+void quorate_admit_next(struct writers *writers);
+void quorate_turn_away(struct client *client, int code, const char *message);
+
+/* shared_commits.c. A job that had the lock has run: this seals its commit, passes on the lock, and finishes the job once all that it may
+ * have seen is applied. */
+void quorate_conclude_write(struct client *client);
+/* For the loop. Makes an entry of the commits that are sealed. */
 void quorate_propose(struct writers *writers);
-void quorate_resume_writer(struct client *client);
 
 /* storage/ahead.inc. `file` is the main file of a connection. */
 struct vfsDatabase *quorate_pages_of(sqlite3_file *file);

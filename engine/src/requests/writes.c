@@ -10,9 +10,8 @@ bool quorate_may_write(void)
 	if (client == NULL || (client->has_lock && (client->statement == NULL || !sqlite3_stmt_readonly(client->statement)))) {
 		return true;
 	}
-	client->was_refused_lock = true;
-	quorate_refuse(client,
-		       "this statement writes, as `optimize` does, although SQLite takes it for a query: run it after BEGIN IMMEDIATE");
+	quorate_explain(client, SQLITE_READONLY, SQLITE_READONLY,
+			"this statement writes, as `optimize` does, although SQLite takes it for a query: run it after BEGIN IMMEDIATE");
 	return false;
 }
 
@@ -21,18 +20,20 @@ bool quorate_may_write(void)
 bool quorate_restart_as_write(struct exec *request)
 {
 	struct gateway *gateway = request->data;
-	struct client *client = sqlite3_get_clientdata(request->leader->conn, CLIENT_DATA);
-	if (client != NULL && client->parking.restarts) {
-		client->parking.restarts = false;
+	struct client *client = request->leader->client;
+	if (client == NULL || client->request.error.kind == VERDICT) {
+		return false;
+	}
+	if (client->request.restarts) {
+		client->request.restarts = false;
 		request->status = request->leader->close_cb == NULL ? RAFT_OK : RAFT_LEADERSHIPLOST;
 		return request->status == RAFT_OK;
 	}
-	if (client == NULL || !client->was_refused_lock || client->has_lock || sqlite3_stmt_readonly(request->stmt) ||
+	if (!quorate_explains(client, SQLITE_READONLY) || client->has_lock || sqlite3_stmt_readonly(request->stmt) ||
 	    gateway->req->cancellation_requested) {
 		return false;
 	}
-	client->was_refused_lock = false;
-	client->refusal[0] = '\0';
+	quorate_forget_error(client, EXPLANATION);
 	sqlite3_reset(request->stmt);
 	gateway->req->buffer->offset = gateway->req->body_offset;
 	request->status = request->leader->close_cb == NULL ? RAFT_OK : RAFT_LEADERSHIPLOST;
@@ -65,8 +66,8 @@ void quorate_undo_write(sqlite3_stmt *statement)
 /* The authorizer takes the pragma when it is parsed, so also under EXPLAIN. ROLLBACK TO may have undone it. */
 void quorate_review_deletion(struct client *client)
 {
-	client->deletes_database = client->deletes_database && !sqlite3_stmt_isexplain(client->statement) &&
-				   sqlite3_strnicmp(quorate_skip_blanks(sqlite3_sql(client->statement)), "ROLLBACK", 8) != 0;
+	client->transaction.deletes_database = client->transaction.deletes_database && !sqlite3_stmt_isexplain(client->statement) &&
+					       sqlite3_strnicmp(quorate_skip_blanks(sqlite3_sql(client->statement)), "ROLLBACK", 8) != 0;
 }
 
 /* dqlite learns of PRAGMA delete_database only now. It would delete the database however the transaction ends, and abort if the
@@ -78,18 +79,18 @@ int quorate_on_commit(void *connection)
 		return 0;
 	}
 	/* A function that was interrupted may have given a wrong result. */
-	if (client->callbacks.refuses_commit || sqlite3_is_interrupted(connection)) {
+	if (client->transaction.refuses_commit || sqlite3_is_interrupted(connection)) {
 		return 1;
 	}
 	/* The page that stands for a deletion is made from the header that is applied. */
-	if (client->deletes_database && !quorate_await_commits(client)) {
+	if (client->transaction.deletes_database && !quorate_await_commits(client)) {
 		return 1;
 	}
-	client->report.has_committed = true;
-	if (!client->deletes_database) {
+	client->request.has_committed = true;
+	if (!client->transaction.deletes_database) {
 		return 0;
 	}
-	client->deletes_database = false;
+	client->transaction.deletes_database = false;
 	char *pragma[4] = { NULL, "delete_database" };
 	int code = sqlite3_file_control(connection, "main", SQLITE_FCNTL_PRAGMA, pragma);
 	sqlite3_free(pragma[0]);
@@ -103,7 +104,7 @@ void quorate_on_rollback(void *connection)
 	if (client == NULL) {
 		return;
 	}
-	client->callbacks.refuses_commit = false;
+	client->transaction.refuses_commit = false;
 	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
 		result->is_undone |= result->sources.is_uncommitted;
 	}

@@ -10,6 +10,8 @@
 #define MOST_AHEAD 768
 
 #define HEADERS_SIZE (2 * VFS__WAL_INDEX_HEADER_SIZE)
+/* The word of such a header that has the number of frames. */
+#define FRAME_COUNT 4
 
 static bool has_state(const struct vfsMainFile *file)
 {
@@ -218,6 +220,9 @@ bool quorate_seal(sqlite3_file *file)
 		memcpy(frames + ahead->count, wal->tx, wal->n_tx * sizeof *frames);
 		ahead->frames = frames;
 		ahead->count += wal->n_tx;
+		/* The writer has seen every commit before its own. */
+		dqlite_assert(ahead->holder == (struct vfsMainFile *)file && ahead->head[FRAME_COUNT] == wal->n_frames + ahead->count);
+		dqlite_assert(!ahead->is_lost);
 		memcpy(ahead->sealed, ahead->head, HEADERS_SIZE);
 		sqlite3_free(wal->tx);
 		wal->tx = NULL;
@@ -236,6 +241,7 @@ bool quorate_gather(struct vfsDatabase *database, struct vfsTransaction *commit)
 {
 	struct ahead *ahead = &database->ahead;
 	mtx_lock(&database->wal.mtx);
+	dqlite_assert(ahead->count > 0 && ahead->proposed_count == 0 && !ahead->is_lost);
 	unsigned count = ahead->proposed_count = ahead->count;
 	memcpy(ahead->proposed, ahead->sealed, HEADERS_SIZE);
 	uint64_t *order = malloc(count * sizeof *order);
@@ -256,6 +262,8 @@ bool quorate_gather(struct vfsDatabase *database, struct vfsTransaction *commit)
 				commit->page_numbers[commit->n_pages++] = order[i] >> 32;
 			}
 		}
+		/* Any node can apply the entry. */
+		dqlite_assert(commit->n_pages > 0 && commit->page_numbers[commit->n_pages - 1] <= size);
 	}
 	ahead->newest_count = commit->n_pages;
 	mtx_unlock(&database->wal.mtx);
@@ -319,6 +327,8 @@ bool quorate_apply_ahead(sqlite3_vfs *vfs, struct vfsDatabase *database, bool is
 	bool may_checkpoint = is_idle && ahead->count == 0;
 	bool is_forced = may_checkpoint && begin_forced_checkpoint(&file);
 	mtx_lock(&database->wal.mtx);
+	/* Readers see all that is applied, and nothing else. */
+	dqlite_assert(ahead->proposed[FRAME_COUNT] == database->wal.n_frames);
 	publish_header(database, ahead->proposed);
 	ahead->proposed_count = 0;
 	review_head(ahead);

@@ -24,7 +24,7 @@ bool quorate_may_commit(unsigned count, unsigned page_size)
 {
 	bool fits = count * (page_size + (uint64_t)sizeof(uint64_t)) <= LARGEST_ENTRY;
 	if (!fits && quorate_running != NULL) {
-		quorate_refuse(quorate_running, "a transaction may change 2 GiB of pages; split this one");
+		quorate_explain(quorate_running, OVER_LIMIT, OVER_LIMIT, "a transaction may change 2 GiB of pages; split this one");
 	}
 	return fits;
 }
@@ -57,19 +57,19 @@ void quorate_make_entry(struct client *client)
 	if (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0) {
 		return;
 	}
-	client->has_entry = true;
-	quorate_encode_entry(client->gateway->leader->db, &commit, &client->entry);
+	client->job.has_entry = true;
+	quorate_encode_entry(client->gateway->leader->db, &commit, &client->job.entry);
 	quorate_free_pages(&commit);
 }
 
 bool quorate_take_entry(sqlite3 *connection, struct raft_buffer *entry)
 {
 	struct client *client = sqlite3_get_clientdata(connection, CLIENT_DATA);
-	if (client == NULL || !client->has_entry) {
+	if (client == NULL || !client->job.has_entry) {
 		return false;
 	}
-	client->has_entry = false;
-	*entry = client->entry;
+	client->job.has_entry = false;
+	*entry = client->job.entry;
 	quorate_mark_polled(connection);
 	return true;
 }

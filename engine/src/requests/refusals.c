@@ -23,6 +23,11 @@ static void skip(struct transport *transport, int status)
 		struct request_call call = { .request = &connection->handle,
 					     .buffer = &connection->write,
 					     .answer = connection->handle.cb };
+		struct client *client = quorate_client_of(&connection->gateway);
+		if (client != NULL) {
+			quorate_move(client, DISPATCHED);
+			quorate_begin_request(client, 0, 0);
+		}
 		connection->write.offset = message__sizeof(&connection->response);
 		return quorate_answer_failure(&call, OVER_LIMIT,
 					      "a request may have 1 GiB, with its SQL and its parameters; split this one");

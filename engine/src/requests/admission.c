@@ -1,0 +1,47 @@
+/* Begins a request, and decides whether it may run. The loop and the thread of a pipeline both ask here. */
+#include "raft/raft.h"
+#include "requests/requests.h"
+
+#include <stdlib.h>
+
+#include "src/protocol.h"
+
+/* The milliseconds from the arrival of a request to the first look at its socket. */
+#define FIRST_LOOK 50
+
+void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited)
+{
+	PRE(IN(client->shared.state, DISPATCHED, RUNNING) && quorate_owns(client));
+	extra = client->is_native ? extra : 0;
+	bool limits_wait = (extra & LIMITS_WAIT) != 0;
+	free(client->request.error.long_message);
+	client->request = (struct request){
+		.wait_limit = limits_wait ? (uint64_t)(extra & WAIT_MASK) * ((extra & WAIT_IS_COARSE) != 0 ? COARSE_WAIT : 1) : NO_LIMIT,
+		.needs_transaction = limits_wait ? (extra & WAIT_NEEDS_TRANSACTION) != 0 : extra == NEEDS_TRANSACTION,
+		.next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0),
+	};
+	if (sqlite3_get_autocommit(client->db)) {
+		client->transaction = (struct transaction){ .is_whole = extra == BEGINS_WHOLE };
+	}
+}
+
+/* Only the loop can end a stop, renew the lease, or tell the age of a snapshot. */
+static bool needs_loop(const struct client *client)
+{
+	return client->shared.is_asked_to_stop || (quorate_may_begin_reading(client->db) && !quorate_lease_is_fresh(client)) ||
+	       quorate_may_have_missed_commit(client);
+}
+
+bool quorate_admit(struct client *client, const struct message *header, uint64_t waited)
+{
+	quorate_begin_request(client, header->extra, waited);
+	if (!quorate_is_on_loop(client) && needs_loop(client)) {
+		return false;
+	}
+	/* Such a request waits for neither the lock nor a thread. Nor is it prepared, which is when many pragmas take effect. */
+	if (IN(header->type, DQLITE_REQUEST_EXEC, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL) &&
+	    quorate_stops_if_asked(client)) {
+		return false;
+	}
+	return quorate_turn_admits(client, header->extra);
+}
