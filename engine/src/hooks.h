@@ -143,8 +143,6 @@ void quorate_shrink(struct buffer *buffer);
 bool quorate_may_write(void);
 /* Reports whether a statement has failed only for want of the write lock, and is ready to ask for it and run again. */
 bool quorate_restart_as_write(struct exec *request);
-/* Undoes a commit that dqlite has not replicated. */
-void quorate_discard_commit(struct sqlite3 *connection);
 
 /* databases.c. The last deletes each database that was not kept since the first, and returns a code of raft. */
 void quorate_restore_begin(struct registry *registry);
@@ -176,6 +174,8 @@ bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const str
 bool quorate_may_commit(unsigned count, unsigned page_size);
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
+/* Undoes a commit that dqlite has not replicated. */
+void quorate_discard_commit(struct sqlite3 *connection);
 /* engine/changes/large-commits.change. The two halves of VfsPoll, and the checksum of the WAL over one page alone. */
 int quorate_take_pages(struct sqlite3 *connection, struct vfsTransaction *commit);
 void quorate_mark_polled(struct sqlite3 *connection);

@@ -184,7 +184,7 @@ test-sources:
 test-tools:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/stages bindings/testing
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/stages tests/engine bindings/testing
 
 # The crate, the sdist and a git address, each in a program outside the checkout, and a second build of the engine.
 test-installs: engine

@@ -45,6 +45,11 @@ struct transaction {
 	bool is_whole;
 	/* Whether it has had PRAGMA delete_database, and whether a collation has failed in one of its writes. */
 	bool deletes_database, refuses_commit;
+	/* What it may have written, and how many of its savepoints are older than the last write, at most. */
+	struct trees written;
+	unsigned savepoints;
+	/* Whether it began with the snapshot of parked results, and has yet to read. */
+	bool borrows_snapshot;
 };
 
 /* What is added to the connection of a client. It lives as long as its SQLite connection. Times are those of quorate_now. */

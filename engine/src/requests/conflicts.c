@@ -85,8 +85,8 @@ void quorate_note_write(const void *database, unsigned root)
 		return;
 	}
 	struct parking *parking = &client->parking;
-	quorate_add_tree(&parking->written, database, root);
-	parking->savepoints = UINT_MAX;
+	quorate_add_tree(&client->transaction.written, database, root);
+	client->transaction.savepoints = UINT_MAX;
 	for (struct parked *result = parking->first; result != NULL && parking->stepped == NULL; result = result->next) {
 		if (result->statement != NULL && !result->sources.is_opaque &&
 		    has(&result->sources.trees, (struct tree){ database, root })) {
@@ -98,7 +98,7 @@ void quorate_note_write(const void *database, unsigned root)
 void quorate_note_read(void)
 {
 	if (quorate_running != NULL && quorate_running->parking.stepped == NULL) {
-		quorate_running->parking.borrows_snapshot = false;
+		quorate_running->transaction.borrows_snapshot = false;
 	}
 }
 
@@ -265,7 +265,7 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 	struct survey survey;
 	sqlite3_stmt *copy = prepare_again(client, query, &survey);
 	sqlite3 *db = client->db;
-	const struct trees *written = &client->parking.written;
+	const struct trees *written = &client->transaction.written;
 	quorate_list_trees(query, false, &sources->trees);
 	/* A module may have writes in its memory, which it stores at any later statement. */
 	struct trees pending = { .count = 0 };
@@ -275,7 +275,7 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 	sources->is_opaque = survey.is_opaque || sqlite3_stmt_isexplain(query);
 	sources->has_module = survey.has_module;
 	sources->lists_schema = survey.lists_schema;
-	sources->savepoints = client->parking.savepoints;
+	sources->savepoints = client->transaction.savepoints;
 	sources->is_recursive = survey.is_recursive;
 	sources->has_database = sources->is_opaque || survey.lists_schema || quorate_uses_database(query);
 	bool has_seen_writes =
@@ -350,7 +350,7 @@ bool quorate_defers_pragma(struct client *client, const char *name, const char *
 
 bool quorate_has_parked_snapshot(const struct client *client)
 {
-	return client->parking.first != NULL && (sqlite3_get_autocommit(client->db) || client->parking.borrows_snapshot) &&
+	return client->parking.first != NULL && (sqlite3_get_autocommit(client->db) || client->transaction.borrows_snapshot) &&
 	       sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ;
 }
 
@@ -424,8 +424,8 @@ static void follow_transaction(struct client *client)
 	struct parking *parking = &client->parking;
 	bool is_outside = sqlite3_get_autocommit(client->db);
 	unsigned depth = quorate_savepoint_depth(client->db, NULL);
-	parking->written.count = is_outside ? 0 : parking->written.count;
-	parking->savepoints = depth < parking->savepoints ? depth : parking->savepoints;
+	client->transaction.written.count = is_outside ? 0 : client->transaction.written.count;
+	client->transaction.savepoints = depth < client->transaction.savepoints ? depth : client->transaction.savepoints;
 	for (struct parked *result = parking->first; result != NULL; result = result->next) {
 		struct sources *sources = &result->sources;
 		sources->is_uncommitted &= !is_outside;
@@ -440,9 +440,9 @@ bool quorate_make_way(struct client *client, sqlite3_stmt *statement)
 	if (parking->first != NULL && !(quorate_renew_snapshot(client, sqlite3_sql(statement)) && avoid_conflicts(client, statement))) {
 		return false;
 	}
-	if (sqlite3_get_autocommit(client->db) || parking->borrows_snapshot) {
-		parking->borrows_snapshot = quorate_has_parked_snapshot(client);
-		parking->seen = parking->borrows_snapshot ? parking->seen : parking->latest;
+	if (sqlite3_get_autocommit(client->db) || client->transaction.borrows_snapshot) {
+		client->transaction.borrows_snapshot = quorate_has_parked_snapshot(client);
+		parking->seen = client->transaction.borrows_snapshot ? parking->seen : parking->latest;
 	}
 	return true;
 }

@@ -5,19 +5,12 @@
 #include "node.h"
 #include "requests/requests.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "src/db.h"
 #include "src/protocol.h"
 
-/* The MiB from which the rest of a result is taken for endless. They grow by so many times the size of its database. Small rows take far
- * longer for as many bytes, so each counts as LEAST_ROW_BYTES. */
-#define MOST_MIB 4096
-#define MOST_RECURSIVE_MIB 512
-#define DATABASE_COPIES 16
-#define LEAST_ROW_BYTES 64
 /* The milliseconds after which a RESUME of a part ends, once it has a row. Its client waits for all of them. */
 #define WINDOW_TIME 100
 /* The bytes of the requests of a connection's parked statements, each of which has a page at least. */
@@ -27,55 +20,6 @@
 static const _Alignas(uint64_t) char carrier[32] = "\0\0\0\0\0\0\0\0SELECT 'parked rows'";
 /* That of the PREPARE which takes a DROP_ROWS to a thread. */
 static const _Alignas(uint64_t) char blank[16] = "\0\0\0\0\0\0\0\0 ";
-
-static size_t size_of(const struct buffer *buffer)
-{
-	return buffer->n_pages * buffer->page_size;
-}
-
-static void end_statement(struct client *client, struct parked *result, int code, const char *message)
-{
-	result->code = code;
-	snprintf(result->message, sizeof result->message, "%s", message);
-	if (result->statement != NULL) {
-		sqlite3_finalize(result->statement);
-		result->statement = NULL;
-		if (client->parking.borrows_snapshot) {
-			quorate_release_snapshot(client->db);
-		}
-		client->parking.request_bytes -= size_of(&result->request);
-		buffer__close(&result->request);
-	}
-}
-
-static void free_result(struct client *client, struct parked *result)
-{
-	struct parked **place = &client->parking.first;
-	while (*place != result) {
-		place = &(*place)->next;
-	}
-	*place = result->next;
-	end_statement(client, result, SQLITE_DONE, "");
-	quorate_spool_clear(client, &result->spool);
-	free(result);
-}
-
-void quorate_free_dropped(struct client *client)
-{
-	for (struct parked *result = client->parking.first, *next; result != NULL; result = next) {
-		next = result->next;
-		if (result->is_dropped) {
-			free_result(client, result);
-		}
-	}
-}
-
-void quorate_parking_end(struct client *client)
-{
-	while (client->parking.first != NULL) {
-		free_result(client, client->parking.first);
-	}
-}
 
 bool quorate_pauses(sqlite3_stmt *statement)
 {
@@ -130,154 +74,13 @@ int quorate_park(struct client *client, struct exec *exec)
 	result->changes = sqlite3_changes64(client->db);
 	result->request = connection->read;
 	connection->read = fresh;
-	parking->request_bytes += size_of(&result->request);
+	parking->request_bytes += result->request.n_pages * result->request.page_size;
 	sqlite3_rollback_hook(client->db, quorate_on_rollback, client->db);
 	result->id = client->request.parked = ++parking->last_id;
 	result->next = parking->first;
 	parking->first = result;
 	memset(parking->harmless, 0, sizeof parking->harmless);
 	return SQLITE_DONE;
-}
-
-static void swap_counts(sqlite3 *db, struct parked *result)
-{
-	sqlite3_int64 row_id = sqlite3_last_insert_rowid(db), changes = sqlite3_changes64(db);
-	sqlite3_set_last_insert_rowid(db, result->row_id);
-	quorate_set_changes(db, result->changes);
-	result->row_id = row_id;
-	result->changes = changes;
-}
-
-/* Has the statement make one message, and reports whether it has. Its error is not that of the current request. */
-static bool step(struct client *client, struct parked *result, struct buffer *buffer)
-{
-	if (result->is_undone) {
-		end_statement(client, result, SQLITE_ABORT_ROLLBACK,
-			      "the rows have ended with an error that has rolled back their transaction");
-		return false;
-	}
-	quorate_clear_interrupt(client->db);
-	quorate_forget_expiry(result->statement);
-	sqlite3_stmt *current = client->statement;
-	client->statement = result->statement;
-	client->parking.stepped = result;
-	swap_counts(client->db, result);
-	int code = quorate_encode_rows(result->statement, buffer);
-	swap_counts(client->db, result);
-	client->parking.stepped = NULL;
-	client->statement = current;
-	if (code == SQLITE_DONE) {
-		end_statement(client, result, code, "");
-	} else if (code != SQLITE_ROW) {
-		end_statement(client, result, quorate_error_code(client->db), quorate_error_message(client->db));
-		quorate_forget_error(client, FAILURE);
-		quorate_clear_interrupt(client->db);
-	}
-	return IN(code, SQLITE_ROW, SQLITE_DONE);
-}
-
-/* Has a result fail behind the rows of its spool if that may not grow. */
-static void check_limits(struct client *client, struct parked *result)
-{
-	unsigned most = result->sources.is_recursive ? MOST_RECURSIVE_MIB : MOST_MIB;
-	char cause[100], message[sizeof result->message];
-	if (quorate_spool_is_full(client, &result->spool)) {
-		snprintf(cause, sizeof cause, "the node cannot write a temporary file: %s", strerror(result->spool.error));
-	} else if (result->spooled >= ((uint64_t)most << 20) + DATABASE_COPIES * (uint64_t)client->memory.database_size) {
-		snprintf(cause, sizeof cause, "the limit is %u MiB plus %d times the database", most, DATABASE_COPIES);
-	} else {
-		return;
-	}
-	snprintf(message, sizeof message,
-		 "the rest of this result was in the way of another statement of its connection, and too large to keep (%s); "
-		 "read it on a connection of its own",
-		 cause);
-	end_statement(client, result, OVER_LIMIT, message);
-}
-
-static void spool_message(struct client *client, struct parked *result, struct buffer *rows)
-{
-	struct parking *parking = &client->parking;
-	buffer__reset(rows);
-	if (!step(client, result, rows) || (parking->has_paused && parking->rows == 0)) {
-		return;
-	}
-	if (!quorate_spool_put(client, &result->spool, rows)) {
-		quorate_forget_error(client, EXPLANATION);
-		return end_statement(client, result, SQLITE_NOMEM, sqlite3_errstr(SQLITE_NOMEM));
-	}
-	size_t least = (size_t)parking->rows * LEAST_ROW_BYTES;
-	result->spooled += rows->offset > least ? rows->offset : least;
-	if (result->statement != NULL) {
-		check_limits(client, result);
-	}
-}
-
-bool quorate_finish_result(struct client *client, struct parked *result)
-{
-	struct buffer rows;
-	if (buffer__init(&rows) != 0) {
-		end_statement(client, result, SQLITE_NOMEM, sqlite3_errstr(SQLITE_NOMEM));
-		return true;
-	}
-	bool had_transaction = !sqlite3_get_autocommit(client->db), stops = false;
-	client->parking.is_finishing = true;
-	while (!stops && result->statement != NULL) {
-		spool_message(client, result, &rows);
-		quorate_look_after_rows(client);
-		stops = (!client->parking.is_amid && quorate_stops_if_asked(client)) || quorate_must_abort(client);
-	}
-	client->parking.is_finishing = client->parking.has_paused = false;
-	client->request.parts = 0;
-	buffer__close(&rows);
-	/* SQLite rolls back the transaction of a query that lacks memory. */
-	if (had_transaction && sqlite3_get_autocommit(client->db)) {
-		quorate_fail_for_rollback(client);
-		return false;
-	}
-	/* SQLite knows of no error, and its last code may be SQLITE_ROW. */
-	if (stops) {
-		quorate_fail(client, FAILURE, SQLITE_INTERRUPT, sqlite3_errstr(SQLITE_INTERRUPT));
-	}
-	return !stops;
-}
-
-void quorate_finish_amid(struct client *client, struct parked *result)
-{
-	/* The write may be making a message, or failing. */
-	struct parking *parking = &client->parking;
-	sqlite3_stmt *encoded = parking->encoded;
-	unsigned rows = parking->rows;
-	bool is_interrupted = sqlite3_is_interrupted(client->db);
-	struct error error = client->request.error;
-	quorate_forget_error(client, STOP);
-
-	parking->is_amid = true;
-	is_interrupted |= !quorate_finish_result(client, result);
-	parking->is_amid = false;
-	result->is_undone = result->statement != NULL;
-
-	parking->encoded = encoded;
-	parking->rows = rows;
-	client->request.error = error;
-	if (is_interrupted) {
-		sqlite3_interrupt(client->db);
-	}
-}
-
-/* Puts the next message into the buffer, and reports whether there is one. */
-static bool next_message(struct client *client, struct parked *result, struct buffer *buffer)
-{
-	if (quorate_spool_is_empty(&result->spool)) {
-		return result->statement != NULL && step(client, result, buffer);
-	}
-	int error = quorate_spool_take(client, &result->spool, buffer);
-	if (error != 0) {
-		char message[sizeof result->message];
-		snprintf(message, sizeof message, "the node cannot read the rest of this result, which it had kept: %s", strerror(error));
-		end_statement(client, result, SQLITE_ERROR, message);
-	}
-	return error == 0;
 }
 
 int quorate_resume_rows(struct client *client, struct exec *exec)
@@ -289,12 +92,12 @@ int quorate_resume_rows(struct client *client, struct exec *exec)
 		return SQLITE_INTERRUPT;
 	}
 	handle->parameters_bound = true;
-	bool has_rows = next_message(client, result, handle->buffer);
+	bool has_rows = quorate_next_message(client, result, handle->buffer);
 	if (!has_rows) {
 		quorate_fail(client, FAILURE, result->code, result->message);
 	}
 	if (!has_rows || (quorate_spool_is_empty(&result->spool) && result->code == SQLITE_DONE)) {
-		free_result(client, result);
+		quorate_free_result(client, result);
 		request->resumed = NULL;
 		return has_rows ? SQLITE_DONE : SQLITE_ERROR;
 	}
@@ -326,7 +129,7 @@ static bool take(struct client *client, int type, struct cursor *body, bool may_
 		return false;
 	}
 	if (result != NULL) {
-		free_result(client, result);
+		quorate_free_result(client, result);
 	}
 	return client->is_native && IN(type, REQUEST_PARK, REQUEST_DROP_ROWS);
 }
@@ -341,7 +144,7 @@ static void end_spoiled_statements(struct client *client)
 	struct parking *parking = &client->parking;
 	for (struct parked *result = parking->first; parking->is_spoiled && result != NULL; result = result->next) {
 		if (result->statement != NULL && result->sources.has_database) {
-			end_statement(client, result, SQLITE_ABORT_ROLLBACK, "the rows have ended with a commit that has failed");
+			quorate_end_result(client, result, SQLITE_ABORT_ROLLBACK, "the rows have ended with a commit that has failed");
 		}
 	}
 	parking->is_spoiled = false;

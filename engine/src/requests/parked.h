@@ -66,11 +66,6 @@ struct parking {
 	/* Of all requests. */
 	size_t request_bytes;
 	struct spools spools;
-	/* What the open transaction may have written, and how many of its savepoints are older than the last write, at most. */
-	struct trees written;
-	unsigned savepoints;
-	/* Whether that transaction began with the snapshot of parked results, and has yet to read. */
-	bool borrows_snapshot;
 	/* The statement that is making a message, whether it has paused in place of a row, and the rows of that message. */
 	sqlite3_stmt *encoded;
 	bool has_paused;
@@ -103,6 +98,12 @@ bool quorate_parked_handle_closed(const struct request_call *call);
 int quorate_park(struct client *client, struct exec *exec);
 /* Makes the next message for a RESUME. Returns SQLITE_ROW, SQLITE_DONE or an error. */
 int quorate_resume_rows(struct client *client, struct exec *exec);
+
+/* results.c. Puts the next message into the buffer, and reports whether there is one. */
+bool quorate_next_message(struct client *client, struct parked *result, struct buffer *buffer);
+/* Finalizes the statement. The code and the message follow the rows of the spool. */
+void quorate_end_result(struct client *client, struct parked *result, int code, const char *message);
+void quorate_free_result(struct client *client, struct parked *result);
 /* Runs a statement to its end, into its spool. Returns false if the current request has to fail. The result loses nothing by that. */
 bool quorate_finish_result(struct client *client, struct parked *result);
 /* The same from within a step of a write, for which no stop counts meanwhile. */

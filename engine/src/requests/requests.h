@@ -41,7 +41,7 @@ void quorate_forget_error(struct client *client, enum error_kind most);
 /* Answers a request that dqlite does not get. */
 void quorate_answer_failure(const struct request_call *call, int code, const char *message);
 
-/* progress.c, for the thread of a statement. The second is called before each. */
+/* statements.c, for the thread of a statement. The second is called before each. */
 bool quorate_must_stop(struct client *client);
 void quorate_watch_progress(struct client *client);
 /* Like the first, without the reasons that leave the connection its transaction. */

@@ -1,8 +1,5 @@
 /* Keeps SQLite from writing what dqlite would not replicate. Either case would keep the lock for ever, or abort the node. */
 #include "requests/requests.h"
-#include "storage/storage.h"
-
-#include "src/vfs.h"
 
 bool quorate_may_write(void)
 {
@@ -38,20 +35,6 @@ bool quorate_restart_as_write(struct exec *request)
 	gateway->req->buffer->offset = gateway->req->body_offset;
 	request->status = request->leader->close_cb == NULL ? RAFT_OK : RAFT_LEADERSHIPLOST;
 	return request->status == RAFT_OK;
-}
-
-/* SQLite commits some statements that fail or are reset: one with OR FAIL, and one whose rows nobody has asked for. */
-void quorate_discard_commit(sqlite3 *connection)
-{
-	struct vfsTransaction commit = { 0 };
-	struct raft_buffer entry;
-	if (quorate_take_entry(connection, &entry)) {
-		raft_free(entry.base);
-		VfsAbort(connection);
-	} else if (VfsPoll(connection, &commit) == SQLITE_OK && commit.n_pages > 0) {
-		quorate_free_pages(&commit);
-		VfsAbort(connection);
-	}
 }
 
 /* A mere reset would keep a write with RETURNING. */

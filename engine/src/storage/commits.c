@@ -74,6 +74,20 @@ bool quorate_take_entry(sqlite3 *connection, struct raft_buffer *entry)
 	return true;
 }
 
+/* SQLite commits some statements that fail or are reset: one with OR FAIL, and one whose rows nobody has asked for. */
+void quorate_discard_commit(sqlite3 *connection)
+{
+	struct vfsTransaction commit = { 0 };
+	struct raft_buffer entry;
+	if (quorate_take_entry(connection, &entry)) {
+		raft_free(entry.base);
+		VfsAbort(connection);
+	} else if (VfsPoll(connection, &commit) == SQLITE_OK && commit.n_pages > 0) {
+		quorate_free_pages(&commit);
+		VfsAbort(connection);
+	}
+}
+
 /* The pages of the entry that raft applies next. */
 struct staging {
 	raft_index index;
