@@ -20,7 +20,7 @@ here=$root/engine
 # shellcheck source=engine/common.sh
 . "$here/common.sh"
 sources=$(sh engine/sources.sh)
-files=$(checked analyser 'engine/src/*.c' 'tests/engine/*.c' 'tests/raft/*.c' | sed "s|^|$root/|")
+files=$(checked analyser 'engine/src/*.c' 'tests/engine/*.c' 'tests/raft/*.c' 'tests/schedules/*.c' | sed "s|^|$root/|")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 lay_out "$sources" "$work/tree"

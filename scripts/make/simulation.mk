@@ -9,7 +9,17 @@ RUNS ?= 50000
 # The parts of a run that are left in, as a failing one names them; all unless set.
 KEEP ?=
 
-.PHONY: simulation simulation-raft
+.PHONY: simulation simulation-raft schedules schedules-quick
+
+# The requests of a node under a seeded scheduler: tests/schedules/README.md.
+schedules: SEEDS ?= 100000
+schedules: engine
+	tests/schedules/build.sh target/schedules
+	target/schedules '$(SEED)' '$(SEEDS)'
+
+schedules-quick: engine-if-possible
+	@if [ -e target/engine ]; then $(MAKE) --no-print-directory --assume-old=engine schedules SEED=1 SEEDS=1000; \
+	else scripts/not-run.sh tests/schedules "it needs the engine"; fi
 
 # The raft of the engine: tests/raft/README.md.
 simulation-raft: SEEDS ?= 10000

@@ -90,6 +90,8 @@ PARTS = {
     "long": targets("test-long"),
     "simulation": Part([campaign("simulation")]),
     "raft": targets("simulation-raft"),
+    "schedules": targets("schedules"),
+    "pauses": targets("faults-operator QUORATE_TEST_PAUSES=50", "faults DATABASE=dqlite QUORATE_TEST_PAUSES=50"),
     "faults": targets("faults", "faults-operator", "faults-replicas"),
     "liveness": targets("faults-liveness"),
     "damage": targets("test-damage"),

@@ -88,6 +88,7 @@ TEST = [
         for database in ("postgres", "dqlite", "cluster", "picodata")
     ),
     test("bystanders", "python3 tests/bystanders/run.py"),
+    Stage("schedules", Kind.TEST, f"{MAKE} schedules-quick", ("engine",)),
     test("surface", "python3 tests/surface/run.py"),
     test("sessions", "python3 tests/sessions/run.py"),
     *rust_stages(FIRST_RUST),
