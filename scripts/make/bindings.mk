@@ -14,7 +14,7 @@ python-check:
 	cd bindings/python && ../../$(PYTHON) -m ruff check --quiet
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
 	cd bindings/python && ../../$(PYTHON) -m mypy
-	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py bindings/testing/dqlite_testing engine/tools
+	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py bindings/testing/causes.py bindings/testing/dqlite_testing engine/tools
 
 # Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
 python-test: python-check python-own python-suite libraries-quick-python django-quick

@@ -24,11 +24,12 @@ sys.path += [str(ROOT / "bindings/python/src"), str(ROOT / "bindings/testing")]
 PROGRAM = os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/debug/quorate"))
 os.environ.setdefault("QUORATE_LIBRARY", str(Path(PROGRAM).with_name("libquorate.so")))
 
+import causes  # noqa: E402
 import quorate  # noqa: E402
 from dqlite_testing import DqliteNodes  # noqa: E402
 from processes import DEADLINE, wait_for  # noqa: E402
 
-__all__ = ["quorate", "wait_for"]
+__all__ = ["causes", "quorate", "wait_for"]
 
 FORM = "%Y-%m-%dT%H:%M:%S.%f%z"
 DELETE_DATABASE = "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT"

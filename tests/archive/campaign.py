@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 
-from archives import ROOT, Archiver, Nodes, Refused, files, now, periods, restored
+from archives import ROOT, Archiver, Nodes, Refused, causes, files, now, periods, restored
 from workload import Workload
 
 sys.path.append(str(ROOT / "tests/faults"))
@@ -115,7 +115,8 @@ def campaign(options: argparse.Namespace) -> None:
                 time.sleep(chance.uniform(0.5, 3))
                 new = (path for path in files(archiver.archive) if path not in sums)
                 sums.update({path: hashlib.sha256(path.read_bytes()).digest() for path in new})
-                site.suffer(how, machines, chance.uniform(0.2, 1.2))
+                with causes.injected():
+                    site.suffer(how, machines, chance.uniform(0.2, 1.2))
         finally:
             ends.set()
         for writer in writers:
@@ -142,7 +143,8 @@ def main() -> int:
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.inside:
-        campaign(options)
+        with causes.watched():
+            campaign(options)
     elif not os.access("/dev/loop-control", os.W_OK) or subprocess.run([*NAMESPACES, "true"], capture_output=True).returncode:
         not_run("the campaign of the archiver", "it needs root and loop devices")
     else:

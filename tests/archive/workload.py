@@ -10,7 +10,7 @@ from bisect import bisect_right
 from collections import Counter
 from datetime import datetime
 
-from archives import DELETE_DATABASE, digest, now, quorate
+from archives import DELETE_DATABASE, causes, digest, now, quorate
 
 # The seconds for which one commit is tried.
 PATIENCE = 120
@@ -75,6 +75,7 @@ def commit(pool: quorate.Pool, sql: str) -> None:
         except quorate.Error as error:
             if "UNIQUE constraint failed: steps.n" in str(error):
                 return
+            causes.note(error)
             if time.monotonic() > end:
                 raise
             time.sleep(0.05)

@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from faults import Fault
 from session import Session
-from shared import DqliteNodes, default_program, loopback, wire
+from shared import DqliteNodes, default_program, loopback, watched, wire
 
 T = TypeVar("T")
 
@@ -154,7 +154,7 @@ class Nodes(DqliteNodes):
 
 @contextmanager
 def started(options: argparse.Namespace, *arguments: str, has_tls: bool = False) -> Iterator[Nodes]:
-    with tempfile.TemporaryDirectory(prefix="quorate-bystanders-") as folder:
+    with watched(), tempfile.TemporaryDirectory(prefix="quorate-bystanders-") as folder:
         nodes = Nodes(Path(folder), options, list(arguments))
         if has_tls:
             nodes.use_tls()

@@ -25,10 +25,25 @@ static double now(void)
     return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
 }
 
+/* For bindings/testing/causes.py. */
+static void note(const quorate_error *error)
+{
+    struct timespec time;
+    clock_gettime(CLOCK_REALTIME, &time);
+    int32_t code = 0;
+    quorate_error_code(error, &code);
+    const char *message = quorate_error_message(error, NULL);
+    FILE *record = fopen(getenv("QUORATE_TEST_CAUSES"), "a");
+    if (!record) abort();
+    fprintf(record, "%ld.%09ld\terror\t%d\t%.*s\n", (long)time.tv_sec, time.tv_nsec, code, (int)strcspn(message, "\n"), message);
+    fclose(record);
+}
+
 /* Returns the outcome of a call and frees its error. */
 static const char *outcome(quorate_status status, quorate_error *error)
 {
     if (status == QUORATE_STATUS_OK) return "ok";
+    note(error);
     static char word[80];
     const char *token = quorate_error_token(error, NULL);
     if (token) snprintf(word, sizeof word, "unknown=%s", token);

@@ -6,6 +6,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+import causes
 import quorate
 
 INSERT = "INSERT INTO written (client, n) VALUES (?, ?)"
@@ -46,6 +47,7 @@ class Client:
 
     @staticmethod
     def outcome(error):
+        causes.note(error)
         if error.token:
             return f"unknown={error.token}"
         return "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused"
@@ -70,7 +72,8 @@ class Client:
     def many(self):
         try:
             connection = self.pool.connection(autocommit=True)
-        except quorate.Error:
+        except quorate.Error as error:
+            causes.note(error)
             return
         values = self.values(10)
         rows = [(self.name, value) for value in values]

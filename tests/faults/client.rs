@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use quorate::{Batch, Outcome, Pool, Result, TransactionMode};
 
@@ -22,9 +22,20 @@ struct Client {
     next: i64,
 }
 
+/// For bindings/testing/causes.py.
+fn note(error: &quorate::Error) {
+    let time = UNIX_EPOCH.elapsed().expect("the time").as_secs_f64();
+    let message = error.to_string().replace('\n', " ");
+    let line = format!("{time}\terror\t{}\t{message}\n", error.code().unwrap_or(0));
+    let path = std::env::var("QUORATE_TEST_CAUSES").expect("a record");
+    let mut record = File::options().append(true).open(path).expect("the record");
+    record.write_all(line.as_bytes()).expect("the record");
+}
+
 fn outcome<T>(result: &Result<T>) -> String {
     match result
         .as_ref()
+        .inspect_err(|error| note(error))
         .map_err(|error| (error.outcome(), error.token()))
     {
         Ok(_) => "ok".to_owned(),

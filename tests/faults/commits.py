@@ -3,20 +3,13 @@
 from __future__ import annotations
 
 import http.client
-import os
 from collections import Counter
 from contextlib import closing
-from pathlib import Path
 
 MONITOR_PORT = 9101
 METRICS = {"quorate_commits_total": "commits", "quorate_commit_entries_total": "entries", "quorate_commits_lost_total": "lost"}
 # A fault is amid commits if so many writes are open.
 SEVERAL = 2
-
-
-def has_engine() -> bool:
-    """Report whether target/debug/quorate runs the engine of this checkout. Other nodes share and count no commits."""
-    return "QUORATE_LIBDQLITE" not in os.environ and (Path(__file__).resolve().parents[2] / "target/engine").exists()
 
 
 class Commits:

@@ -19,9 +19,9 @@ faults-operator: faults-judge
 	$(DEBUG_BUILD)
 	python3 tests/faults/operations/campaign.py --seconds $(SECONDS) --seed $(SEED) $(OPTIONS)
 
-LIVENESS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:tests/faults python3 tests/faults/liveness
+LIVENESS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:bindings/testing:tests/faults python3 tests/faults/liveness
 
-REPLICAS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:tests/faults:tests/faults/operations \
+REPLICAS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:bindings/testing:tests/faults:tests/faults/operations \
 	python3 tests/faults/replicas/run.py
 
 faults-replicas: faults-judge

@@ -27,6 +27,7 @@ At the end other programs than the driver read the tables, and these counts must
     late      a call that ran past its deadline
     grown     a client that uses more and more descriptors, threads or memory
     stuck     a client whose calls all fail for six seconds, although the faults are over
+    uncaused  an error that no fault explains, a stalled event loop, or a failed assertion (bindings/testing/causes.py)
 
 On the engine, each fault waits for a moment at which several writes are open, and the nodes count shared commits:
 
@@ -60,8 +61,11 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[2] / "bindings/testing"))
+
+import causes
 from checker import RECOVERY, Checker, Found, calls, is_writing
-from commits import SEVERAL, has_engine
+from commits import SEVERAL
 from network import Network
 from resources import Resources, grew
 from schedule import carry_out
@@ -83,7 +87,7 @@ COMMANDS = {
 
 def environment(arguments: argparse.Namespace) -> dict[str, str]:
     found = dict(os.environ, QUORATE_LIBRARY=str(DEBUG / "libquorate.so"), LD_LIBRARY_PATH=str(ROOT / "target/debug-library"))
-    found["PYTHONPATH"] = str(ROOT / "bindings/python/src")
+    found["PYTHONPATH"] = f"{ROOT}/bindings/python/src:{ROOT}/bindings/testing"
     found["QUORATE_FAULTS_TIMEOUT"] = str(arguments.timeout)
     if arguments.repeat_unknown:
         found["QUORATE_FAULTS_REPEAT"] = "1"
@@ -144,14 +148,16 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
             clients[one] = start(one, url, seconds, directory, arguments)
         resources = Resources(clients)
         resources.start()
-        counted = servers if isinstance(servers, Dqlite) and has_engine() else None
+        counted = servers if isinstance(servers, Dqlite) and causes.has_engine() else None
         open_writes: list[int] = []
 
         def aim() -> None:
             if counted:
                 open_writes.append(await_writes(counted, directory))
 
-        faults = carry_out(servers, network, arguments.seed, arguments.seconds, aim)
+        # The faults follow each other faster than a cluster recovers, and its members change between them.
+        with causes.injected(aftermath=RECOVERY + arguments.timeout):
+            faults = carry_out(servers, network, arguments.seed, arguments.seconds, aim)
         # The last fault takes longer if it has to wait for an election.
         ends_calmly = clients_end - time.monotonic() >= RECOVERY
         failed = [language for language, client in clients.items() if client.wait(60) != 0]
@@ -212,7 +218,12 @@ def main() -> int:
     directory = Path(tempfile.mkdtemp(prefix="quorate-faults-"))
     # PostgreSQL runs as another user.
     directory.chmod(0o755)
-    fine = campaign(arguments, directory)
+    try:
+        with causes.watched():
+            fine = campaign(arguments, directory)
+    except causes.Uncaused as uncaused:
+        print(f"  uncaused: {uncaused}")
+        fine = False
     if fine:
         shutil.rmtree(directory, ignore_errors=True)
     else:

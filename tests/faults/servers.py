@@ -15,12 +15,13 @@ from functools import partial
 from pathlib import Path
 from typing import Union
 
-from commits import MONITOR_PORT, Commits, has_engine
+from commits import MONITOR_PORT, Commits
 from network import Network, run
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
+from causes import has_engine  # noqa: E402
 from dqlite_testing import DqliteNodes  # noqa: E402
 from picodata_servers import PicodataServers  # noqa: E402
 from processes import wait_for  # noqa: E402

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
+import causes
 import quorate
 from dqlite_testing import Node, default_program
 
@@ -59,8 +60,9 @@ class Nodes:
 
     def end(self, number: int, how: signal.Signals) -> None:
         process = self.processes.pop(number)
-        process.send_signal(how)
-        process.wait(DEADLINE)
+        with causes.injected():
+            process.send_signal(how)
+            process.wait(DEADLINE)
 
     def output(self, number: int) -> str:
         return self.processes[number].output()
@@ -73,6 +75,7 @@ class Nodes:
                 if (found := condition()) is not None:
                     return found
             except quorate.Error as error:
+                causes.note(error)
                 last = error
             time.sleep(0.02)
         said = "".join(f"\nnode {n}, status {one.poll()}: {self.output(n)}" for n, one in self.processes.items())

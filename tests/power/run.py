@@ -16,6 +16,7 @@ sys.path += [str(ROOT / "tests/faults"), str(ROOT / "tests/faults/operations")]
 os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"))
 os.environ["PATH"] += ":/usr/sbin:/sbin"
 
+import causes  # noqa: E402
 import crowd  # noqa: E402
 import mounts  # noqa: E402
 from commits import SEVERAL  # noqa: E402
@@ -103,7 +104,7 @@ def try_life(name: str, options: argparse.Namespace, counts: Counter[str]) -> No
             continue
         chance = random.Random(f"{options.seed} {cut.number}")
         counts["cuts"] += 1
-        with mounts.after(cut, options.file_system, chance):
+        with mounts.after(cut, options.file_system, chance), causes.injected():
             left = ", ".join(sorted(f"{file} ({file.stat().st_size})" for file in Path().glob("disk*/*/data/*")))
             try:
                 counts["with a torn write"] += any("is incomplete" in text for text in check(cut, chance, counts))
@@ -126,7 +127,8 @@ def try_all(options: argparse.Namespace) -> int:
                 mounts.run("cc", "-shared", "-fPIC", "-o", "no_sync.so", ROOT / "tests/power/no_sync.c")
                 os.environ.update(LD_PRELOAD=f"{top}/no_sync.so", NO_SYNC=options.no_sync)
             try:
-                try_life(name, options, counts)
+                with causes.watched():
+                    try_life(name, options, counts)
             finally:
                 os.environ.pop("LD_PRELOAD", None)
                 os.chdir("/")

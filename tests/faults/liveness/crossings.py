@@ -14,6 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
+import causes
 import quorate
 from contents import SCHEMAS, Contents
 from incidents import DESCRIPTORS, INCIDENTS
@@ -53,6 +54,7 @@ def configure(nodes: Nodes, plan: Plan, random: Random) -> None:
         nodes.prefix = ["prlimit", f"--nofile={DESCRIPTORS}"]
     elif plan.condition == "slow-disks":
         run("cc", "-shared", "-fPIC", "-o", nodes.folder / "slow.so", Path(__file__).with_name("slow_sync.c"))
+        # This replaces the watch of causes.py, since the loop sleeps in its syncs.
         nodes.prefix = ["env", f"LD_PRELOAD={nodes.folder}/slow.so", f"SLOW_SYNC={nodes.folder}/delay"]
 
 
@@ -91,7 +93,7 @@ def live(plan: Plan) -> tuple[bool, str]:
     """Return whether the run has passed, and its line of the report."""
     random, folder, step, waits = Random(plan.seed), Path(tempfile.mkdtemp(prefix="quorate-liveness-")), "the set-up", []
     try:
-        with running(plan.nodes, folder) as nodes:
+        with causes.watched(), running(plan.nodes, folder) as nodes:
             configure(nodes, plan, random)
             nodes.found()
             contents = Contents(nodes)
@@ -102,9 +104,10 @@ def live(plan: Plan) -> tuple[bool, str]:
             await_health(nodes, contents)
             worsen(nodes, plan.condition)
             for step in plan.incidents:
-                INCIDENTS[step](nodes, contents, random)
-                waits.append(round(await_health(nodes, contents), 1))
-    except (Violation, quorate.Error) as error:
+                with causes.injected():
+                    INCIDENTS[step](nodes, contents, random)
+                    waits.append(round(await_health(nodes, contents), 1))
+    except (Violation, causes.Uncaused, quorate.Error) as error:
         return False, f"{plan}\n  FAILED in {step}: {error}\n  the logs and the directories are in {folder}"
     shutil.rmtree(folder)
     return True, f"{plan}: seconds until a write: {waits}"

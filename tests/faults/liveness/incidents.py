@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from random import Random
 
+import causes
 import quorate
 from contents import Contents
 from nodes import PROGRAM, Nodes, Violation, until
@@ -85,9 +86,11 @@ def crowd(nodes: Nodes, _: Contents, random: Random) -> None:
         with contextlib.suppress(OSError):
             for _client in range(DESCRIPTORS):
                 clients.enter_context(socket.create_connection((nodes.network.host(index), nodes.port), timeout=2))
-        with contextlib.suppress(quorate.Error):
+        try:
             for _row in range(30):
                 pool.exec("REPLACE INTO t (rowid, a) VALUES (1, randomblob(1000000))", timeout=5)
+        except quorate.Error as error:
+            causes.note(error)
     with contextlib.suppress(subprocess.TimeoutExpired):
         if nodes.processes[index].wait(2) > 0 and "open files" in nodes.processes[index].last_words():
             nodes.stop(index)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[3] / "bindings/testing"))
 
+import causes
 import quorate
 from dqlite_testing import Node, NotReady, default_program
 from network import Network
@@ -33,6 +34,7 @@ def until(what: str, limit: float, obstacle: Callable[[], object], pause: float 
         try:
             found = obstacle()
         except quorate.Error as error:
+            causes.note(error)
             found = error
         if not found:
             return time.monotonic() - began

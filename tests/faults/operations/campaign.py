@@ -20,7 +20,7 @@ from one_run import SIZES, Result, live, plan
 
 # isort: split
 # `machines` has made this one importable.
-from commits import has_engine
+from causes import has_engine
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -25,7 +25,8 @@ class Clients:
         self.read_bytes = 0
         self.known: list[Call] = []
         kinds = {f"w{number}": "write" for number in range(WRITERS)} | {f"r{n}": kind for n, kind in enumerate(readers)}
-        environment = dict(os.environ, QUORATE_LIBRARY=str(cluster.build.library), PYTHONPATH=str(cluster.build.package))
+        path = f"{cluster.build.package}:{Path(__file__).resolve().parents[3]}/bindings/testing"
+        environment = dict(os.environ, QUORATE_LIBRARY=str(cluster.build.library), PYTHONPATH=path)
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         for name, kind in kinds.items():
             machine = cluster.network.prefix(cluster.writers_machine) if kind == "write" else []

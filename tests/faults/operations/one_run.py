@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import shutil
+import sys
 import tempfile
 import time
 from collections import Counter
@@ -11,6 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "bindings/testing"))
+
+import causes
 import history
 from clients import Clients
 from events import EVENTS, Event
@@ -22,6 +26,8 @@ from strikes import Strike
 
 SIZES = [1, 2, 3, 5, 3]
 EVENTS_OF_A_RUN = 4
+# The writes before the first event, of which none may fail.
+CALM_WRITES = 300
 
 
 class Plan(NamedTuple):
@@ -90,6 +96,8 @@ class Run:
         """Cause the events. After a failure, nothing more can be promised of the cluster, so the run ends."""
         self.operator.grow(self.cluster.members[0])
         copy = self.check()
+        self.clients.rush()
+        self.operator.wait_for_writes(CALM_WRITES)
         for number, name in enumerate(self.plan.events, 1):
             if self.result.failures:
                 return
@@ -99,8 +107,10 @@ class Run:
             self.times.append((time.monotonic_ns(), f"event {number}, {name}"))
             self.cluster.note(f"=== {self.times[-1][1]}; {self.operator.leader} leads")
             self.result.events[name] += 1
-            EVENTS[name][0](Event(self.operator, random.Random(f"{self.plan.seed} {number}")))
-            copy = self.check()
+            # The tables are gone if no disk has held them.
+            with causes.injected("no such table"):
+                EVENTS[name][0](Event(self.operator, random.Random(f"{self.plan.seed} {number}")))
+                copy = self.check()
         if not self.result.failures:
             self.times.append((time.monotonic_ns(), "the reading of the disks"))
             self.cluster.stop_all()
@@ -126,8 +136,7 @@ class Run:
             acknowledged -= loss.values
 
 
-def live(plan: Plan, build: Build, readers: list[str]) -> Result:
-    folder = Path(tempfile.mkdtemp(prefix=f"quorate-operations-{plan.seed}-"))
+def live_in(folder: Path, plan: Plan, build: Build, readers: list[str]) -> Result:
     cluster = Cluster(build, folder, plan.size, plan.voters, plan.options)
     cluster.note(str(plan))
     clients = Clients(cluster, readers)
@@ -147,8 +156,18 @@ def live(plan: Plan, build: Build, readers: list[str]) -> Result:
     finally:
         clients.end()
         cluster.end(keep_disks=bool(run.result.failures))
-    if run.result.failures:
-        run.result.folder = folder
+    return run.result
+
+
+def live(plan: Plan, build: Build, readers: list[str]) -> Result:
+    folder = Path(tempfile.mkdtemp(prefix=f"quorate-operations-{plan.seed}-"))
+    try:
+        with causes.watched():
+            result = live_in(folder, plan, build, readers)
+    except causes.Uncaused as uncaused:
+        result.failures.append(("the run", Failure("uncaused", str(uncaused))))
+    if result.failures:
+        result.folder = folder
     else:
         shutil.rmtree(folder)
-    return run.result
+    return result

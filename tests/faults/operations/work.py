@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import causes
 import quorate
 from ledger import Call
 
@@ -38,6 +39,13 @@ class Write:
 
     def autocommit(self) -> None:
         self.pool.exec(INSERT, (self.key, self.value))
+
+    def after_nothing(self) -> None:
+        """A write that changes nothing has the lock between the commits of others."""
+        self.is_sent = False
+        self.pool.exec("DELETE FROM debit WHERE rowid = 0")
+        self.is_sent = True
+        self.autocommit()
 
     def returning(self) -> None:
         (self.found,) = self.pool.query_row(INSERT_RETURNING, (self.key, self.value))
@@ -78,8 +86,8 @@ class Write:
 
 
 FORMS: dict[str, Callable[[Write], None]] = {
-    form.__name__: form
-    for form in (Write.autocommit, Write.returning, Write.constraint, Write.string, Write.batch, Write.interactive)
+    name: getattr(Write, name)
+    for name in ("autocommit", "after_nothing", "returning", "constraint", "string", "batch", "interactive")
 }
 
 
@@ -96,6 +104,8 @@ def write(pool: quorate.Pool, call: Call, tell: Callable[[Call], object] = lambd
     try:
         FORMS[call.form](attempt)
     except quorate.Error as error:
+        if call.form != "constraint" or not isinstance(error, quorate.IntegrityError):
+            causes.note(error)
         outcome = outcome_of(error) if attempt.is_sent else "refused"
     return call._replace(outcome=outcome, end=time.monotonic_ns(), found=attempt.found)
 
@@ -106,5 +116,6 @@ def read(pool: quorate.Pool, client: str, kind: str, chance: random.Random) -> C
     try:
         values, outcome = pool.query_row(READ, (key,))[0].split(), "ok"
     except quorate.Error as error:
+        causes.note(error)
         values, outcome = [], outcome_of(error)
     return Call(client, kind, key, values, outcome, begin, time.monotonic_ns())

@@ -17,6 +17,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import causes
 import quorate
 
 # All clients use the same key for so many nanoseconds, which keeps the sets small.
@@ -32,6 +33,7 @@ WRITE = "INSERT INTO debit VALUES (?, ?, zeroblob(200))"
 # In seconds, on average.
 PAUSES = {"write": 0.05, "read": 0.002, "stale": 0.002, "transact": 0.02}
 AFTER_FAILURE = 0.2
+SQLITE_BUSY = 5
 # In seconds: how long a read may wait to be written to the journal.
 LONGEST_RUN = 0.1
 
@@ -141,6 +143,9 @@ def main() -> None:
                     break
             except quorate.Error as error:
                 print(f"{name}: {error}", file=sys.stderr)
+                # As in SQLite, a transaction that has read is refused a write beside another one, or after it.
+                if kind != "transact" or (error.code or 0) & 0xFF != SQLITE_BUSY:
+                    causes.note(error)
 
 
 if __name__ == "__main__":

@@ -21,6 +21,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+import causes
 import history
 import quorate
 from ledger import Call
@@ -130,13 +131,16 @@ class Campaign:
             pool.exec(self.chance.choice(CHANGES))
 
     def run(self, seconds: float) -> Counter[str]:
-        for machine in range(self.machines):
-            self.start(machine, "write")
+        # The writers begin before their cluster is complete.
+        with causes.injected("no such table", aftermath=1):
+            for machine in range(self.machines):
+                self.start(machine, "write")
+            with quorate.Pool(self.url) as pool:
+                pool.exec(SCHEMA, timeout=30)
         names = ["kill a node", "kill a reader", "stop a reader", "change", "stop the leader"]
         names += ["cut off the leader", "cut off a follower", "stop a follower", "transfer"] * (self.machines > 1)
         faults: Counter[str] = Counter()
         with quorate.Pool(self.url) as pool, quorate.Cluster(self.url) as cluster:
-            pool.exec(SCHEMA, timeout=30)
             for machine in range(self.machines):
                 for kind in ["read", "stale", "transact"]:
                     self.start(machine, kind)
@@ -145,9 +149,11 @@ class Campaign:
                 for name in self.chance.sample(names, len(names)):
                     time.sleep(0.7)
                     try:
-                        self.fault(name, cluster, pool)
+                        with causes.injected():
+                            self.fault(name, cluster, pool)
                         faults[name] += 1
                     except quorate.Error as error:
+                        causes.note(error)
                         print(f"not done: {name}: {error}")
         return faults
 
@@ -210,4 +216,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    with causes.watched():
+        main()
