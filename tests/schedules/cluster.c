@@ -140,6 +140,7 @@ static void end_append(void *request)
 	if (is_deposing) {
 		note("the disk is full");
 		fails_append = false;
+		faults.of_log++;
 	}
 	((struct raft_io_append *)request)->cb(request, is_deposing ? RAFT_NOSPACE : 0);
 	is_deposing = false;

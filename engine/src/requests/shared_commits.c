@@ -102,6 +102,7 @@ static void on_applied(struct raft_apply *entry, int status)
 	writers->db->read_index = entry->index;
 	quorate_watch_commit(&patches->node->raft, entry);
 	struct clients answered = { 0 };
+	struct client *owner = NULL;
 	quorate_enter(writers);
 	uint64_t count = writers->proposed - writers->applied;
 	writers->applied = writers->proposed;
@@ -115,14 +116,21 @@ static void on_applied(struct raft_apply *entry, int status)
 			}
 		}
 		quorate_move(client, FINISHED);
-		quorate_push(&answered, client);
+		if (client->has_lock) {
+			owner = client;
+		} else {
+			quorate_push(&answered, client);
+		}
 	}
 	quorate_admit_next(writers);
 	quorate_leave(writers);
 	patches->commit_totals.commits += count;
 	patches->commit_totals.entries++;
 	quorate_propose(writers);
-	/* The last of these may free `writers`. */
+	/* The whole queue waits for the next request of the owner. The last of these may free `writers`. */
+	if (owner != NULL) {
+		quorate_threads_hand_back(owner);
+	}
 	while (answered.first != NULL) {
 		quorate_threads_hand_back(quorate_pop(&answered));
 	}

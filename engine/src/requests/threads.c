@@ -74,25 +74,22 @@ static void on_turn(uv_idle_t *turn)
 	on_wake(&CONTAINER_OF(turn, struct threads, turn)->wake);
 }
 
-/* The loop needs no system call to remind itself. The handles live until all threads have ended. */
-static void wake_loop(struct threads *threads, bool is_on_loop)
+/* The loop needs no system call to remind itself. A worker wakes it in `serve`, when it has no mutex for which the loop would wait. */
+static void remind_loop(const struct client *client)
 {
-	if (is_on_loop) {
-		uv_idle_start(&threads->turn, on_turn);
-	} else {
-		uv_async_send(&threads->wake);
+	if (quorate_is_on_loop(client)) {
+		uv_idle_start(&client->patches->threads.turn, on_turn);
 	}
 }
 
 void quorate_threads_finish(struct client *client)
 {
 	struct threads *threads = &client->patches->threads;
-	bool is_on_loop = quorate_is_on_loop(client);
+	remind_loop(client);
 	quorate_move(client, FINISHED);
 	pthread_mutex_lock(&threads->lock);
 	quorate_push(&threads->finished, client);
 	pthread_mutex_unlock(&threads->lock);
-	wake_loop(threads, is_on_loop);
 }
 
 void quorate_threads_call_loop(struct client *client)
@@ -104,7 +101,7 @@ void quorate_threads_call_loop(struct client *client)
 		queue_insert_tail(&threads->due, &client->writers->due);
 	}
 	pthread_mutex_unlock(&threads->lock);
-	wake_loop(threads, quorate_is_on_loop(client));
+	remind_loop(client);
 }
 
 void quorate_threads_forget(struct writers *writers)
@@ -151,6 +148,12 @@ static void *serve(void *argument)
 		pthread_mutex_unlock(&threads->lock);
 		threads->steps->conclude(client);
 		pthread_mutex_lock(&threads->lock);
+		if (threads->finished.first != NULL || !queue_empty(&threads->due)) {
+			pthread_mutex_unlock(&threads->lock);
+			/* The handle lives until all threads have ended. */
+			uv_async_send(&threads->wake);
+			pthread_mutex_lock(&threads->lock);
+		}
 		threads->idle += has_lock;
 	}
 	threads->idle--;
