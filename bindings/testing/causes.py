@@ -67,13 +67,13 @@ def findings(lines: Iterable[str], knows_codes: bool = True) -> Iterator[str]:
     faults = [(float(began), float(ended), explains) for began, kind, ended, explains in rows if kind == "fault"]
     for moment, kind, code, text in rows:
         present = [explains for began, ended, explains in faults if began <= float(moment) <= ended]
+        is_named = any(part and part in text for part in present)
         if kind == "defect":
             yield text
         elif kind == "error" and not present:
             yield f"without a fault: {text}"
-        elif kind == "error" and knows_codes and not is_symptom(int(code), text):
-            if not any(part and part in text for part in present):
-                yield f"no fault has this effect: {text}"
+        elif kind == "error" and knows_codes and not (is_symptom(int(code), text) or is_named):
+            yield f"no fault has this effect: {text}"
 
 
 @contextmanager

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Links the scheduler with the objects of the engine. The status is 3 if the engine's sources cannot be had.
 #
-#     build.sh PROGRAM [address]
+#     build.sh PROGRAM
 # shellcheck disable=SC2046 # the flags are lists of words
 set -eu
 tests=$(cd "$(dirname "$0")" && pwd)
@@ -10,13 +10,12 @@ here=$tests/../../engine
 . "$here/common.sh"
 program=$(realpath -m "$1")
 sources=$(sh "$here/sources.sh")
-variant=${2:-}
 open_cache
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 lay_out "$sources" "$work/tree"
 cd "$work/tree"
-sh "$here/compile.sh" library "$cache/objects" "$variant"
+sh "$here/compile.sh" library "$cache/objects"
 mkdir -p quorate/schedules "${program%/*}"
 cp "$tests"/*.[ch] quorate/schedules
 sum <"$tests/schedules.h" >>quorate.included
