@@ -43,5 +43,6 @@ bool quorate_admit(struct client *client, const struct message *header, uint64_t
 	    quorate_stops_if_asked(client)) {
 		return false;
 	}
-	return quorate_turn_admits(client, header->extra);
+	/* These are no part of a turn, and a refusal would be an answer to the last two. */
+	return IN(header->type, REQUEST_COPY, REQUEST_PARK, REQUEST_DROP_ROWS) || quorate_turn_admits(client, header->extra);
 }

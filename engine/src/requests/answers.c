@@ -73,8 +73,10 @@ static bool is_failure(const struct conn *connection, uint64_t *code)
 static bool breaks_whole(const struct client *client, const struct conn *connection)
 {
 	uint64_t code;
+	/* dqlite has that code also for the id of a statement that it does not know. */
+	bool must_connect = client->request.error.kind != NO_ERROR && client->request.error.code == CONNECT_AGAIN;
 	return client->transaction.is_whole && is_failure(connection, &code) &&
-	       ((code & 0xff) == SQLITE_BUSY || IN(code, SQLITE_IOERR_NOT_LEADER, CONNECT_AGAIN)) && !sqlite3_get_autocommit(client->db) &&
+	       ((code & 0xff) == SQLITE_BUSY || code == SQLITE_IOERR_NOT_LEADER || must_connect) && !sqlite3_get_autocommit(client->db) &&
 	       sqlite3_txn_state(client->db, "main") != SQLITE_TXN_WRITE;
 }
 

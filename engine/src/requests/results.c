@@ -176,7 +176,9 @@ void quorate_finish_amid(struct client *client, struct parked *result)
 
 	parking->encoded = encoded;
 	parking->rows = rows;
-	client->request.error = error;
+	if (client->request.error.kind != STOP) {
+		client->request.error = error;
+	}
 	if (is_interrupted) {
 		sqlite3_interrupt(client->db);
 	}
