@@ -51,6 +51,10 @@ void quorate_fail_for_memory(struct client *client)
 
 void quorate_fail_for_rollback(struct client *client)
 {
+	/* The loss of the leadership denies SQLite its memory, which may be that error. A client repeats its transaction for this one. */
+	if (__atomic_load_n(&client->gateway->leader->close_cb, __ATOMIC_RELAXED) != NULL && client->request.earlier != SOME_COMMITTED) {
+		return quorate_fail(client, FAILURE, SQLITE_IOERR_NOT_LEADER, "not leader");
+	}
 	quorate_fail(client, FAILURE, TRANSACTION_ENDED, "an earlier error has rolled back the transaction, so this statement was not run");
 }
 
