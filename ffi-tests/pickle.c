@@ -204,6 +204,20 @@ static void marshalled(void)
     REFUSED(WITH("(\1\0\0\0NN"));
 }
 
+static void plain(void)
+{
+    static const char statement[] = WITH("(\1\0\0\0i\7\0\0\0");
+    quorate_pickled_query asked = {.size = sizeof asked, .timeout_ms = -1, .max_rows = 2, .buffer = buffer, .buffer_len = SIZE};
+    quorate_rows *rows = NULL;
+    memcpy(buffer, statement, sizeof statement);
+    CHECK(quorate_connection_query_local(connection, &asked, &rows, NULL) == QUORATE_STATUS_UNSUPPORTED);
+    OK(quorate_connection_query_plain(connection, &asked, &rows, &error));
+    CHECK(buffer[0] == ')' && HAS("[\1\0\0\0)\1i\7\0\0\0"));
+    quorate_rows_free(rows);
+    /* The result is no statement. */
+    CHECK(quorate_connection_query_plain(connection, &asked, &rows, NULL) == QUORATE_STATUS_MISUSE);
+}
+
 int main(void)
 {
     quorate_pool *pool = open_pool();
@@ -215,6 +229,7 @@ int main(void)
     again_after_close();
     sets();
     marshalled();
+    plain();
     quorate_connection_free(connection);
     quorate_pool_free(pool);
     return 0;

@@ -4065,6 +4065,33 @@ quorate_status quorate_connection_query_marshal(const struct quorate_connection 
                                                 struct quorate_error **out_error);
 
 /**
+ * Like `quorate_connection_query_pickle`, with less work for Python. If `query->sql` is NULL, the buffer begins with the
+ * statement, as `quorate_connection_query_marshal` takes it.
+ *
+ * If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
+ * instead. It has the same items, and its first byte is `)`.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_connection_query_plain(const struct quorate_connection *connection,
+                                              const struct quorate_pickled_query *query,
+                                              struct quorate_rows **out_rows,
+                                              struct quorate_error **out_error);
+
+/**
+ * Like `quorate_connection_query_plain`, for an event loop: it waits for nothing, and calls no callback. It runs only a
+ * query that the local pages of an embedded database answer within some milliseconds.
+ *
+ * Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_connection_query_local(const struct quorate_connection *connection,
+                                              const struct quorate_pickled_query *query,
+                                              struct quorate_rows **out_rows,
+                                              struct quorate_error **out_error);
+
+/**
  * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
  * The rows handle that it returned is invalidated.
  *

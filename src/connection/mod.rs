@@ -44,6 +44,7 @@ pub(crate) mod rows;
 mod scan;
 mod settings;
 mod skipped;
+mod submitting;
 pub(crate) mod transaction;
 mod transaction_state;
 mod trip;
@@ -62,7 +63,6 @@ use crate::net::call::Call;
 use crate::net::cancel::{CancelHandle, Running};
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Socket;
-use crate::net::stream::Submission;
 use crate::pool::answer::Answer;
 use crate::pool::driver::{ExecResult, RoutingHint, Session};
 use crate::pool::inner::PoolInner;
@@ -480,42 +480,6 @@ impl Connection {
         self.reading = self.deadline;
         let (deadline, now) = self.begin_run()?;
         self.run_until(deadline, now, sql, Reads::Beginning, operation)
-    }
-
-    /// Sends a statement ahead of the call that runs it, for a host program that waits for sockets itself. The next call
-    /// reads its response, within the deadline of this one. Returns the socket that receives the response, and whether
-    /// the response has begun to arrive, or `None` if there is no response to wait for. Never blocks.
-    ///
-    /// The next call must be made whatever the result of the wait; see
-    /// [`Session::submit`](crate::pool::driver::Session::submit).
-    pub(crate) fn submit(
-        &mut self,
-        sql: &str,
-        params: ParamsRef<'_>,
-    ) -> Option<(&mut Socket, bool)> {
-        self.session.ready()?;
-        let sql = &Text::new(sql);
-        if self.copy.is_some()
-            || self.joins_groups(sql)
-            || self.check_counters(sql).is_err()
-            || self.session.lease.as_mut()?.meets_writers(sql)
-        {
-            return None;
-        }
-        self.report_call();
-        let (deadline, now) = self.begin_run().ok()?;
-        self.next_call = Some(deadline);
-        let call = Call::within(deadline, self.cancel.get());
-        call.check_at(now).ok()?;
-        let submission = self.session.ready()?.submit(sql, params, &call);
-        self.session.sent = now;
-        self.session.is_submitted = submission.is_some();
-        let is_answered = match submission? {
-            Submission::Part => return None,
-            Submission::Whole => false,
-            Submission::Answered => true,
-        };
-        Some((self.socket()?, is_answered))
     }
 
     /// Returns the socket of the connection; `None` after a failure.

@@ -469,7 +469,7 @@ impl Session for DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Option<Submission> {
-        self.send_ahead(sql, params, call)
+        self.send_ahead(sql, params, Some(call))
     }
 
     fn socket(&mut self) -> Option<&mut Socket> {

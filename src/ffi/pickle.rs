@@ -29,12 +29,14 @@ use std::ffi::c_char;
 use std::ptr::null_mut;
 
 use crate::connection::many::Many;
+use crate::error::{Error, ErrorKind};
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::{quorate_connection, quorate_result};
 use crate::ffi::error::quorate_error;
 use crate::ffi::pickle::answer::Pickle;
 use crate::ffi::pickle::marshal::with_statement;
+use crate::ffi::pickle::plain::Plain;
 use crate::ffi::pickle::sets::Sets;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::Inside;
@@ -43,9 +45,11 @@ use crate::ffi::steps::quorate_many;
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::{slice, slice_mut, text};
 use crate::value::params::ParamsRef;
+use crate::value::row::Row;
 
 mod answer;
 mod marshal;
+mod plain;
 mod sets;
 
 /// A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
@@ -91,11 +95,11 @@ pub unsafe extern "C" fn quorate_connection_query_pickle(
         let query = whole(query)?;
         let sql = text(query.sql, query.sql_len, "sql")?;
         let buffer = slice_mut(query.buffer, query.buffer_len, "buffer")?;
-        let pickle = Pickle::new(buffer)?;
+        Pickle::new(buffer)?;
         let bounds = bounds(query.timeout_ms, query.cancel)?;
         with_params(query.params, query.params_len, |params| {
             inside.begin(&bounds)?.start_query(sql, params)?;
-            first_rows(&mut inside, query.max_rows, pickle)
+            first_rows(&mut inside, query.max_rows, buffer, false)
         })
     })
 }
@@ -118,14 +122,90 @@ pub unsafe extern "C" fn quorate_connection_query_marshal(
         let mut inside = borrow(connection, "connection")?.enter()?;
         let query = whole(query)?;
         let statement = slice(statement, statement_len as usize, "statement")?;
-        let pickle = Pickle::new(slice_mut(query.buffer, query.buffer_len, "buffer")?)?;
+        let buffer = slice_mut(query.buffer, query.buffer_len, "buffer")?;
+        Pickle::new(buffer)?;
         let bounds = bounds(query.timeout_ms, query.cancel)?;
-        with_statement(statement, |sql, params| {
+        with_statement(statement, false, |sql, params| {
             let params = ParamsRef::Positional(params);
             inside.begin(&bounds)?.start_query(sql, params)?;
-            first_rows(&mut inside, query.max_rows, pickle)
+            first_rows(&mut inside, query.max_rows, buffer, false)
         })
     })
+}
+
+/// Like `quorate_connection_query_pickle`, with less work for Python. If `query->sql` is NULL, the buffer begins with the
+/// statement, as `quorate_connection_query_marshal` takes it.
+///
+/// If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
+/// instead. It has the same items, and its first byte is `)`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_query_plain(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    out_rows: *mut *mut quorate_rows,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_rows, "out_rows"), || {
+        query_plain(borrow(connection, "connection")?, whole(query)?, false)
+    })
+}
+
+/// Like `quorate_connection_query_plain`, for an event loop: it waits for nothing, and calls no callback. It runs only a
+/// query that the local pages of an embedded database answer within some milliseconds.
+///
+/// Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_query_local(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    out_rows: *mut *mut quorate_rows,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_rows, "out_rows"), || {
+        query_plain(borrow(connection, "connection")?, whole(query)?, true)
+    })
+}
+
+/// # Safety
+///
+/// The pointers of `query` are NULL, or valid for their lengths.
+unsafe fn query_plain(
+    connection: &quorate_connection,
+    query: &quorate_pickled_query,
+    is_local: bool,
+) -> FfiResult<*mut quorate_rows> {
+    let not_local = || Error::new(ErrorKind::Unsupported, "the statement needs the server");
+    let mut inside = connection.enter()?;
+    // SAFETY: guaranteed by the caller.
+    let (buffer, bounds) = unsafe {
+        (
+            slice_mut(query.buffer, query.buffer_len, "buffer")?,
+            bounds(query.timeout_ms, query.cancel)?,
+        )
+    };
+    Pickle::new(buffer)?;
+    if is_local && inside.is_reading() {
+        return Err(not_local().into());
+    }
+    let mut start = |sql: &str, params: ParamsRef<'_>| -> FfiResult<()> {
+        let connection = inside.begin(&bounds)?;
+        if is_local && !connection.answer_locally(sql, params) {
+            return Err(not_local().into());
+        }
+        Ok(connection.start_query(sql, params)?)
+    };
+    if query.sql.is_null() {
+        with_statement(buffer, true, |sql, params| {
+            start(sql, ParamsRef::Positional(params))
+        })?;
+    } else {
+        // SAFETY: guaranteed by the caller.
+        unsafe {
+            let sql = text(query.sql, query.sql_len, "sql")?;
+            with_params(query.params, query.params_len, |params| start(sql, params))?;
+        }
+    }
+    first_rows(&mut inside, query.max_rows, buffer, true)
 }
 
 /// Returns a query that has all its members.
@@ -144,29 +224,40 @@ unsafe fn whole<'a>(query: *const quorate_pickled_query) -> FfiResult<&'a quorat
     Ok(query)
 }
 
-/// Writes the rows that have arrived to the pickle, and returns the remaining ones.
+/// Writes the rows that have arrived to the buffer, and returns the remaining ones.
 fn first_rows(
     inside: &mut Inside<'_>,
     max_rows: usize,
-    mut pickle: Pickle<'_>,
+    buffer: &mut [u8],
+    may_be_plain: bool,
 ) -> FfiResult<*mut quorate_rows> {
     let handle_id = inside.start_rows();
     let connection = inside.connection()?;
     let (columns, result) = (connection.columns().clone(), connection.written());
-    pickle.begin(&columns);
-    let mut failure = None;
-    inside.take_received(&columns, |row| {
-        pickle.rows() < max_rows
-            && pickle.row(row).unwrap_or_else(|error| {
-                failure = Some(error);
-                false
-            })
-    })?;
-    // The row that failed is kept, and is offered again when the remaining rows are read.
-    drop(failure);
-    let done = inside.is_done();
-    pickle.end(done, result);
-    if done {
+    let plain = may_be_plain.then(|| Plain::begin(buffer, &columns));
+    let (mut plain, mut has_refused) = (plain.filter(Plain::fits), false);
+    if let Some(plain) = &mut plain {
+        inside.take_received(&columns, |row| {
+            let is_wanted = plain.rows() < max_rows;
+            has_refused = is_wanted && !plain.row(row);
+            is_wanted && !has_refused
+        })?;
+    }
+    if let Some(plain) = plain.filter(|_| !has_refused) {
+        plain.end(inside.is_done(), result);
+    } else {
+        let mut pickle = Pickle::new(buffer)?;
+        pickle.begin(&columns);
+        // A row that fails is kept, and is offered again when the remaining rows are read.
+        let take = |row: &Row<'_>| pickle.rows() < max_rows && pickle.row(row).unwrap_or(false);
+        match has_refused {
+            // No plain row is longer as a pickle.
+            true => inside.take_received_again(take)?,
+            false => inside.take_received(&columns, take)?,
+        }
+        pickle.end(inside.is_done(), result);
+    }
+    if inside.is_done() {
         return Ok(null_mut());
     }
     Ok(quorate_rows::resume(inside, handle_id, columns, result))
@@ -321,5 +412,5 @@ pub(crate) fn count_sets(pickle: &[u8]) -> usize {
 /// Returns the number of parameters of a marshalled statement.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn count_params(statement: &[u8]) -> usize {
-    with_statement(statement, |_, params| Ok(params.len())).unwrap_or(0)
+    with_statement(statement, false, |_, params| Ok(params.len())).unwrap_or(0)
 }

@@ -213,6 +213,9 @@ pub(crate) trait SingleWriter {
     /// session.
     fn set_counters(&mut self, counters: ExecResult, call: &Call<'_>) -> Result<()>;
 
+    /// Like [`Session::submit`], but sends nothing. Reports whether the local replica has answered.
+    fn answer_locally(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> bool;
+
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool;
 

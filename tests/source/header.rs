@@ -586,6 +586,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "depends on the statements: steps.c",
     ),
     (
+        "quorate_connection_query_local",
+        "the model has no embedded database: pickle.c, and Python's test_gevent.py",
+    ),
+    (
         "quorate_connection_renew_timeout",
         "the model has no deadlines of rows: steps.c",
     ),

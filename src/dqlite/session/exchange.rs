@@ -213,12 +213,12 @@ impl DqliteSession {
         self.channel.receive(call)
     }
 
-    /// See [`Session::submit`](crate::pool::driver::Session::submit).
+    /// See [`Session::submit`](crate::pool::driver::Session::submit). Without a call, only the local replica is asked.
     pub(super) fn send_ahead(
         &mut self,
         sql: &Text<'_>,
         params: ParamsRef<'_>,
-        call: &Call<'_>,
+        call: Option<&Call<'_>>,
     ) -> Option<Submission> {
         self.channel.note_statement(sql, 1);
         // Only the call itself can go on with another connection, or say that it rests.
@@ -265,9 +265,9 @@ impl DqliteSession {
             ) {
                 return Ok(Some(Submission::Answered));
             }
-            if self.channel.stream.is_unheard_for(UNHEARD) {
+            let Some(call) = call.filter(|_| !self.channel.stream.is_unheard_for(UNHEARD)) else {
                 return Ok(None);
-            }
+            };
             let end =
                 self.queue_statement(&statement, &request, savepoint, self.terms_of(kind, call))?;
             self.park_if_brief(&request);

@@ -60,6 +60,10 @@ impl SingleWriter for DqliteSession {
         }
     }
 
+    fn answer_locally(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> bool {
+        self.local.is_some() && self.send_ahead(sql, params, None).is_some()
+    }
+
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         if self.transaction.is_open() && !self.transaction.is_blank() {
             return false;

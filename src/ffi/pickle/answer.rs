@@ -74,7 +74,7 @@ const NAMES: [(&str, &str); 9] = [
 const NUMERIC_ARRAY: u32 = 1231;
 
 /// The number of bytes reserved for the part after the rows.
-const END_SIZE: usize = 64;
+pub(super) const END_SIZE: usize = 64;
 /// The size in bytes of the smallest buffer that a caller may pass.
 const MIN_SIZE: usize = 256;
 
@@ -111,40 +111,14 @@ impl<'b> Pickle<'b> {
         self.out.put(PROTO);
         self.out.put([MARK]);
         let start = self.out.end;
-        self.out.put([BYTES[1], 0, 0, 0, 0]);
-        self.columns(columns);
-        let len = self.out.end - start - 5;
-        if let Some(place) = self.out.buffer.get_mut(start + 1..start + 5) {
-            // No message of a server has a text that is too long for this.
-            place.copy_from_slice(&(len as u32).to_le_bytes());
-        }
+        self.out.put([BYTES[1]]);
+        self.out.columns(columns);
         if self.out.end + END_SIZE > self.out.buffer.len() {
             self.needed = 2 * self.out.end + END_SIZE;
             self.out.end = start;
             self.out.put([BYTES[0], 0]);
         }
         self.out.put([EMPTY_LIST, MARK]);
-    }
-
-    fn columns(&mut self, columns: &Columns) {
-        self.out.put(PROTO);
-        self.out.put([EMPTY_LIST, MARK]);
-        for (index, name) in columns.names().enumerate() {
-            self.out.sized(TEXT, name.as_bytes());
-            let kind = quorate_type::of_column(columns.value_type(index)) as i32;
-            self.out.integer(kind.into());
-            let number = columns.base_type_number(index).unwrap_or_default();
-            self.out.integer(number.into());
-            self.out.put([TUPLE3]);
-        }
-        if columns.declared_type(0).is_some() {
-            self.out.put([MARK]);
-            for declared in (0..columns.len()).filter_map(|index| columns.declared_type(index)) {
-                self.out.sized(TEXT, declared.as_bytes());
-            }
-            self.out.put([TUPLE, MEMOIZE, POP]);
-        }
-        self.out.put([APPENDS, STOP]);
     }
 
     /// Writes a row. Returns false if it does not fit.
@@ -379,14 +353,46 @@ fn too_small(len: usize) -> Failure {
 }
 
 /// A buffer that is written while there is room. Bytes that do not fit are dropped, but counted.
-struct Output<'b> {
-    buffer: &'b mut [u8],
-    end: usize,
+pub(super) struct Output<'b> {
+    pub(super) buffer: &'b mut [u8],
+    pub(super) end: usize,
 }
 
 impl Output<'_> {
+    /// Writes the pickle of the columns, behind its length.
+    pub(super) fn columns(&mut self, columns: &Columns) {
+        let start = self.end;
+        self.put([0; 4]);
+        self.put(PROTO);
+        self.put([EMPTY_LIST, MARK]);
+        for (index, name) in columns.names().enumerate() {
+            self.sized(TEXT, name.as_bytes());
+            let kind = quorate_type::of_column(columns.value_type(index)) as i32;
+            self.integer(kind.into());
+            let number = columns.base_type_number(index).unwrap_or_default();
+            self.integer(number.into());
+            self.put([TUPLE3]);
+        }
+        if columns.declared_type(0).is_some() {
+            self.put([MARK]);
+            for declared in (0..columns.len()).filter_map(|index| columns.declared_type(index)) {
+                self.sized(TEXT, declared.as_bytes());
+            }
+            self.put([TUPLE, MEMOIZE, POP]);
+        }
+        self.put([APPENDS, STOP]);
+        // No message of a server has a text that is too long for this.
+        self.set_length(start, (self.end - start - 4) as u32);
+    }
+
+    pub(super) fn set_length(&mut self, at: usize, length: u32) {
+        if let Some(place) = self.buffer.get_mut(at..at + 4) {
+            place.copy_from_slice(&length.to_le_bytes());
+        }
+    }
+
     #[inline(always)]
-    fn put<const N: usize>(&mut self, bytes: [u8; N]) {
+    pub(super) fn put<const N: usize>(&mut self, bytes: [u8; N]) {
         let start = self.end;
         self.end = start.saturating_add(N);
         if let Some(room) = self.buffer.get_mut(start..self.end) {
@@ -428,6 +434,11 @@ impl Output<'_> {
             self.put([huge]);
             self.put((bytes.len() as u64).to_le_bytes());
         }
+        self.bytes(bytes);
+    }
+
+    #[inline(always)]
+    pub(super) fn bytes(&mut self, bytes: &[u8]) {
         let start = self.end;
         self.end = start.saturating_add(bytes.len());
         if let Some(room) = self.buffer.get_mut(start..self.end) {

@@ -174,7 +174,7 @@ impl KeptRows {
         self.row(self.next.checked_sub(1)?)
     }
 
-    fn row(&self, index: usize) -> Option<Row<'_>> {
+    pub(super) fn row(&self, index: usize) -> Option<Row<'_>> {
         let data = self.data.get(*self.starts.get(index)?..)?;
         let width = self.columns.len();
         let cells = self.cells.get(index * width..(index + 1) * width)?;

@@ -127,6 +127,11 @@ impl State {
         Ok(size)
     }
 
+    /// Reports whether a new call would first have to end rows or results, which may block.
+    pub(in crate::ffi) fn is_reading(&self) -> bool {
+        self.batch.is_some() || self.rows != 0 && !self.has_received_all()
+    }
+
     /// Reports whether the server has sent everything.
     pub(in crate::ffi) fn has_received_all(&self) -> bool {
         self.cursor.place == Place::End && self.rest.is_none()
@@ -322,10 +327,30 @@ impl State {
     pub(in crate::ffi) fn take_received(
         &mut self,
         columns: &Columns,
+        take: impl FnMut(&Row<'_>) -> bool,
+    ) -> FfiResult<()> {
+        self.kept.begin(columns);
+        self.take_more_received(take)
+    }
+
+    /// Repeats [`take_received`](State::take_received) after that has met a refusal. `take` has to accept the rows before it.
+    pub(in crate::ffi) fn take_received_again(
+        &mut self,
         mut take: impl FnMut(&Row<'_>) -> bool,
     ) -> FfiResult<()> {
+        for row in (0..).map_while(|index| self.kept.row(index)) {
+            assert!(take(&row), "BUG: a row that was taken is refused");
+        }
+        let row = self.connection.as_ref().ok_or_else(closed)?.row();
+        if !take(&row) {
+            return Ok(());
+        }
+        self.kept.push(&row);
+        self.take_more_received(take)
+    }
+
+    fn take_more_received(&mut self, mut take: impl FnMut(&Row<'_>) -> bool) -> FfiResult<()> {
         let connection = self.connection.as_mut().ok_or_else(closed)?;
-        self.kept.begin(columns);
         let cursor = &mut self.cursor;
         cursor.place = loop {
             match connection.next_received() {

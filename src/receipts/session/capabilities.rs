@@ -49,6 +49,11 @@ impl SingleWriter for ReceiptSession {
         self.writer()?.set_counters(counters, call)
     }
 
+    fn answer_locally(&mut self, _: &Text<'_>, _: ParamsRef<'_>) -> bool {
+        // A receipt may have to be read or written first.
+        false
+    }
+
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))
