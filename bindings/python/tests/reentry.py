@@ -24,11 +24,11 @@ PACKAGE = os.path.dirname(quorate.__file__)
 TABLE = f"reentry{os.getpid()}"
 INSERT = f"INSERT INTO {TABLE} VALUES (?)"
 # More rows than come with the answer.
-SERIES = "WITH RECURSIVE n (i) AS (SELECT {0} UNION ALL SELECT i + 1 FROM n WHERE i < {0} + 69) SELECT i FROM n"
+SERIES = "WITH RECURSIVE n (i) AS (SELECT {0} UNION ALL SELECT i + 1 FROM n WHERE i < {0} + 139) SELECT i FROM n"
 
 
 def series(first: int) -> list[tuple[int]]:
-    return list(zip(range(first, first + 70)))
+    return list(zip(range(first, first + 140)))
 
 
 class Run:

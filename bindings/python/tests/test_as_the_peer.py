@@ -44,11 +44,11 @@ def test_a_deserializer_gets_the_text_of_the_server(picodata):
     engine = sa.create_engine(f"quorate+{picodata}", json_deserializer=lambda text: f"<{text}>")
     typed = sa.literal_column("'[1.123456789012345678, 19.90]'::jsonb", sa.JSON)
     others = sa.text("'null'::json, NULL::json, ARRAY['1.10'::jsonb, NULL], ARRAY[1, 2], ARRAY['inf'::float8]")
-    query = sa.select(typed, others).select_from(sa.text("generate_series(1, 100)"))
+    query = sa.select(typed, others).select_from(sa.text("generate_series(1, 200)"))
     with engine.connect() as db:
         rows = list(map(tuple, db.execute(query)))
     engine.dispose()
-    assert rows == [("<[1.123456789012345678, 19.90]>", "<null>", None, ["<1.10>", None], [1, 2], [float("inf")])] * 100
+    assert rows == [("<[1.123456789012345678, 19.90]>", "<null>", None, ["<1.10>", None], [1, 2], [float("inf")])] * 200
 
 
 @pytest.mark.parametrize("module", [sqlite3, ours])
@@ -91,13 +91,34 @@ def test_the_methods_and_private_names_of_a_subclass_are_its_own(module):
     def unused(*_):
         raise AssertionError("the module has called a method of the subclass")
 
-    names = ["_autocommit", "_open", "_run", "_native", "_connection", "_fetch", "_level", "commit", "rollback", "__next__"]
+    names = ["_autocommit", "_open", "_run", "_native", "_connection", "_fetch", "_level", "__next__"]
     own = dict.fromkeys(names, property(unused, unused))
     with closing(module.connect(":memory:", factory=type("Connection", (module.Connection,), own))) as db:
         cursor = db.cursor(type("Cursor", (module.Cursor,), own))
         with db:
             cursor.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
         assert (cursor.execute("SELECT n FROM t").fetchone(), db.in_transaction) == ((1,), False)
+
+
+def test_a_block_ends_through_the_methods_of_a_subclass():
+    calls = []
+
+    class Audited(ours.Connection):
+        def commit(self):
+            with self:
+                calls.append("commit")
+
+        def rollback(self):
+            calls.append("rollback")
+            super().rollback()
+
+    with closing(ours.connect(":memory:", factory=Audited)) as db:
+        with db:
+            db.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
+        with pytest.raises(ours.OperationalError), db:
+            db.execute("INSERT INTO t VALUES (2)").execute("wrong")
+        db.isolation_level = None
+        assert (calls, db.execute("SELECT n FROM t").fetchall()) == (["commit", "rollback", "commit"], [(1,)])
 
 
 def test_a_blob_has_one_version_of_its_value(dqlite, monkeypatch):

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
+
 import pytest
 
 import programs
@@ -144,6 +147,28 @@ with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeou
         reader.rollback()
 """
     assert programs.run(PATCH + IMPORT + program, picodata) == "3000\n"
+
+
+@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+def test_local_reads_need_no_thread_and_still_let_others_run(tmp_path: Path) -> None:
+    program = """
+from quorate import _gevent
+db, other = (quorate.connect(sys.argv[1], autocommit=True) for _ in range(2))
+db.execute("CREATE TABLE t (n)")
+read = lambda: db.execute("SELECT n + ? FROM t", (1,)).fetchone()
+for _ in range(5):
+    read()
+gevent.spawn(other.execute, "INSERT INTO t VALUES (1)")
+while not read():
+    pass
+_gevent._SLICE = 600
+db.execute("UPDATE t SET n = 2")
+for _ in range(2000):
+    read()
+job = gevent.spawn(int)
+print({read() for _ in range(100)}, job.dead)
+"""
+    assert programs.run(PATCH + IMPORT + program, f"dqlite://{tmp_path}/app") == "{(3,)} False\n"
 
 
 def test_greenlets_are_one_thread_for_sqlite3(dqlite: str) -> None:

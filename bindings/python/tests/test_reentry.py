@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import pickle
 import sqlite3
 import subprocess
 import sys
 import threading
+from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
@@ -141,6 +143,58 @@ def test_no_rows_need_no_lock(module, kind, tmp_path):
         writer.execute("CREATE TABLE t (n)")
         writer.execute("INSERT INTO t VALUES (1)")
         assert (db.executemany("INSERT INTO t VALUES (?)", kind(())).rowcount, db.in_transaction) == (0, True)
+
+
+@pytest.mark.parametrize("kind", [list, iter, lambda rows: map(tuple, rows)])
+def test_the_statement_after_no_rows_takes_the_lock(kind, tmp_path):
+    with closing(ours.connect(tmp_path / "db")) as db, closing(ours.connect(tmp_path / "db", timeout=0)) as other, db:
+        db.execute("CREATE TABLE t (n)").executemany("INSERT INTO t VALUES (?)", kind(()))
+        count = db.execute("SELECT count(*) FROM t").fetchone()
+        with pytest.raises(ours.OperationalError, match="locked"):
+            other.execute("INSERT INTO t VALUES (1)")
+        db.execute("INSERT INTO t VALUES (?)", count)
+
+
+UNSEEN = [
+    "zip(numbers)",
+    "iter(rows)",
+    "islice(rows, 1, 5)",
+    "((n + 1,) for n in numbers)",
+    "((f'{n % 3}',) for n in range(9))",
+    "((12 // (3 - n),) for n in range(9))",
+    "((n,) for _, n in enumerate(numbers))",
+    "((n,) for _, n in dict(enumerate(numbers)).items())",
+    "((one['n'],) for one in [{'n': n} for n in numbers])",
+]
+SEEN = [
+    "(held := iter(rows))",
+    "zip(held)",
+    "islice(zip(held), 9)",
+    "((n,) for n in held)",
+    "((n,) for _, n in enumerate(held))",
+    "((n,) for one in [held] for n in one)",
+    "((one(),) for one in [held.__next__] * 6)",
+    "((next(held),) for _ in numbers)",
+    "((one[n],) for one, n in zip(repeat(made), numbers))",
+    "((one[0][n],) for one, n in zip(repeat({0: made}), numbers))",
+    "((last := n,) for n in numbers)",
+]
+
+
+@pytest.mark.parametrize("source", UNSEEN + SEEN)
+def test_an_iterator_is_read_ahead_only_if_nobody_can_tell(source, monkeypatch):
+    def outcome(module):
+        numbers = [1, 2, 3, 2, 4, 5]
+        names = dict(vars(itertools), numbers=numbers, rows=list(zip(numbers)), held=iter(numbers), made=defaultdict(int))
+        with closing(module.connect(":memory:")) as db, db:
+            names["db"] = db.execute("CREATE TABLE t (n UNIQUE)")
+            with pytest.raises((module.IntegrityError, ZeroDivisionError)):
+                exec(f"db.executemany('INSERT INTO t VALUES (?)', {source})", names)
+            return list(db.execute("SELECT * FROM t")), db.total_changes, list(names["held"]), names["made"], names.get("last")
+
+    if source in UNSEEN and (3, 11) <= sys.version_info < (3, 14):
+        monkeypatch.delattr("quorate.sqlite3._many.Many._run_iterator")
+    assert outcome(ours) == outcome(sqlite3)
 
 
 def test_a_failed_list_undoes_no_write_of_another_thread():

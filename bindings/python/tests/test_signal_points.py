@@ -20,7 +20,7 @@ from quorate import _decode, sqlite3
 # Small results are to take the way of large ones.
 _decode.Buffer.LARGEST = _decode.Buffer.USUAL
 db = sqlite3.connect(":memory:", isolation_level=None)
-db.executescript("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) SELECT i FROM n")
+db.executescript("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200) SELECT i FROM n")
 {setup}
 
 def work():

@@ -31,6 +31,8 @@ class Converters:
         """`spell` returns the text that a converter gets for a number or a string."""
         self.detect_types, self._spell = detect_types, spell
         self.text_factory: Callable[[bytes], Any] = str
+        self.are_idle = not detect_types
+        """Whether the program has asked for neither."""
         self.derived: DerivedTypes | None = None
         """Finds the declared types, if they are needed and the server of the last result has not sent them."""
 

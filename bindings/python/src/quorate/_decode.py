@@ -3,6 +3,7 @@
 The library returns rows as a pickle, which the interpreter's own compiled code converts to tuples: a value costs no
 call and no step of Python code. That is why the package needs no compiled part. The pickles are made in this process,
 and never come from a server. But they contain stored values, so decoding can reach only the constructors listed here.
+First rows that need none come in marshal's format, which can call nothing.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import datetime
 import decimal
 import io
 import json
+import marshal
 import pickle
 import re
 import uuid
@@ -29,6 +31,8 @@ from quorate._stored_time import stored_time
 UNFIT = (OverflowError, ValueError, RecursionError, decimal.InvalidOperation)
 """The exceptions for a value that Python cannot represent: a year after 9999, a document that is nested too deeply,
 …"""
+MARSHALLED = b")"
+"""The first byte of a result that is no pickle."""
 Row = tuple[Any, ...]
 Readers = dict[int, Callable[[Any], Any]]
 Run = Union[list[Row], Error]
@@ -109,6 +113,8 @@ class Buffer:
 
     def load(self, decoder: type[Decoder] | None = None) -> Any:
         """Return the items of the Answer in the buffer."""
+        if self.memory[0] == MARSHALLED:
+            return marshal.loads(self.memory)
         self._unread[None] = self.memory
         return (decoder or self.decoder)(self._file).load()
 

@@ -81,7 +81,8 @@ class End:
     def delay_thread(self) -> None:
         """Hold back a thread that continues after the exit handlers. Usually the process has ended before the thread could
         make another call, or report an error."""
-        if self.last_thread not in (None, threading.get_ident()):
+        # From step 2 on no other thread runs, and gevent has another number for this one.
+        if not sys.is_finalizing() and self.last_thread not in (None, threading.get_ident()):
             threading.Event().wait(_HELD_BACK)
 
     def revoke(self) -> None:

@@ -8,6 +8,8 @@ lock needs one more than those who wait for the lock.
 An exception that is thrown into the waiting greenlet, by `gevent.Timeout` or `kill`, cancels the call. It is raised
 after the call has returned, because the call uses the greenlet's memory and connection.
 
+A query that the local pages answer needs no thread.
+
 The program's callbacks run in greenlets, because a lock that gevent has patched may never be released to another thread.
 """
 
@@ -21,6 +23,7 @@ import sys
 from collections.abc import Callable
 from ctypes import POINTER, c_int32, c_void_p
 from functools import partial
+from time import monotonic
 from typing import Any, TypeVar
 
 from quorate import _declarations as c
@@ -34,11 +37,13 @@ T = TypeVar("T")
 # Of the functions that can fail, these never wait. Any other one is assumed to.
 _NEVER_WAITS = re.compile(
     r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
-    r"|quorate_(connection_(in_transaction|node|renew_timeout|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
+    r"|quorate_(connection_(in_transaction|node|query_local|renew_timeout|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
 )
 _MOST_THREADS = 100_000
 # In seconds. The pool may have counted on an idle thread that was just ending.
 _RECOUNT_AFTER = 1.0
+# For how many seconds local queries may keep the other greenlets waiting. One may be polling for what another will write.
+_SLICE = 0.005
 
 gevent: Any = None
 """The module, once calls cooperate with it."""
@@ -66,6 +71,17 @@ def install(cancel_connections: Callable[[], bool]) -> None:
     for name, (answer, arguments) in c.FUNCTIONS.items():
         if answer is c_int32 and arguments[-1:] == [POINTER(c_void_p)] and not _NEVER_WAITS.fullmatch(name):
             setattr(library, name, partial(_call, getattr(library, name), cancel_connections))
+    library.quorate_connection_query_plain = partial(_query, library.quorate_connection_query_plain)
+
+
+def _query(on_thread: Callable[..., int], connection: object, query: object, out_rows: object, out_error: object) -> int:
+    # A local query changes nothing, so after any failure the statement can take the usual way.
+    is_due = monotonic() > getattr(_local, "slice_end", 0)
+    if not is_due and not library.quorate_connection_query_local(connection, query, out_rows, None):
+        return 0
+    status = on_thread(connection, query, out_rows, out_error)
+    _local.slice_end = monotonic() + _SLICE
+    return status
 
 
 def _original(name: str) -> Any:

@@ -88,7 +88,7 @@ class Guests(UnreadRows):
                 # Rows that have ended are in nobody's way.
                 if error.kind not in ("misuse", "null_pointer"):
                     raise
-        before, beneath = self._standing(), (self._open, query.rows, query.are_rows_taken, self._undo_attempt)
+        before, beneath = self._standing(), (self._open, query.rows, query.taken, self._undo_attempt)
         undo, self._undo_attempt, self._open = self._undo_attempt, None, None
 
         def leave() -> None:
@@ -97,7 +97,7 @@ class Guests(UnreadRows):
                     self._keep_open_rows()
             finally:
                 if self._handle is not None:
-                    self._open, query.rows, query.are_rows_taken, self._undo_attempt = beneath
+                    self._open, query.rows, query.taken, self._undo_attempt = beneath
                     if ticket is self._ticket and self._standing() != before:
                         self._void_ticket()
 

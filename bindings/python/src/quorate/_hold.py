@@ -43,6 +43,11 @@ def releaser(owners: Owners, thread: int) -> Callable[[], object]:
     return map(_release, map(methodcaller("pop", thread, _NOT_HELD), repeat(owners))).__next__
 
 
+def quick_releaser(owners: Owners, thread: int, lock: Any) -> Callable[[], object]:
+    """Like `releaser`, for a thread that does hold the lock. Its calls are no deeper than those of `taker`."""
+    return map(type(lock).release, map(owners.pop, repeat(thread))).__next__
+
+
 def taker(owners: Owners, thread: int, lock: Any) -> Callable[[], object]:
     """Return a function that does what `acquire` does, without waiting."""
     entries: dict[bool, Owners] = {True: {thread: lock}, False: {}}

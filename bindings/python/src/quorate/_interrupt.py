@@ -27,7 +27,7 @@ from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from functools import partial
 from sys import _getframe
 from time import monotonic
-from types import FrameType, MethodType
+from types import FrameType, MethodType, SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from quorate import _declarations as c
@@ -47,6 +47,9 @@ _is_fired = PYFUNCTYPE(c_bool, c_void_p)(("quorate_cancel_is_fired", library))
 # How many seconds the end of the interpreter lets the calls of other threads go on, and how long it waits for cancelled ones.
 _END_GRACE = 0.25
 _END_TIMEOUT = 1.0
+# From Python 3.11 on, handlers run only where a function begins, a call ends or a loop repeats: never on the way into `finally`.
+_IS_FINALLY_SURE = sys.version_info >= (3, 11)
+_NO_ASKER = SimpleNamespace(gi_running=False)
 
 
 def _check_signals() -> Generator[bool, object, None]:
@@ -207,6 +210,10 @@ def raise_pending() -> None:
 def _take_raised() -> BaseException:
     raised = _raised.pop()
     _raised.clear()
+    # Its handler has fired the handle of some connection.
+    for reference in _locks.copy():
+        if (lock := reference()) is not None:
+            lock.ready = None
     return raised
 
 
@@ -287,7 +294,7 @@ class _Visit(NamedTuple):
 
 class ConnectionLock:
     """Lets one thread at a time use a connection, while others wait, and lets any thread end the call in progress.
-    The thread that is inside may enter again. It is only for the `with` statement, which cannot leave it held; see
+    The thread that is inside may enter again. It is taken by `run` or a `with` statement, which cannot leave it held; see
     `_hold`. Whatever else a call leaves behind is put right when the next one begins.
 
     A *guest* is a call that the program makes in the middle of another call of the same thread: from a signal handler, a
@@ -306,8 +313,10 @@ class ConnectionLock:
         self._wait_limit = weakref.WeakMethod(wait_limit)
         self._host: Callable[[], Host | None] = (lambda: None) if host is None else weakref.ref(host)
         self._grace = milliseconds(grace)
-        # The id of the frame that has taken the lock, or that of its innermost guest.
-        self._holder = 0
+        # The id of the frame that has taken the lock, or that of its innermost guest. For `run`, it is that of its code.
+        self._holder = _RUN
+        self.ready: tuple[int, Callable[[], object], Callable[[], object], Any] | None = None
+        """The thread for which `handle` is right and has not fired, how it takes and releases the lock, and its asker."""
         self.visits: dict[int, _Visit] = {}
         """The guests, by the ids of their frames."""
         self.afterwards: Callable[[], None] | None = None
@@ -335,7 +344,7 @@ class ConnectionLock:
         """Allow `post` and `ask_after`, from the next call on."""
         if self._errands is None and not _gevent.gevent:
             with self:
-                self._errands, self._handles = deque(), {}
+                self.ready, self._errands, self._handles = None, deque(), {}
 
     def post(self, errand: Callable[[], None]) -> None:
         """Have a function run by the thread that waits for the connection, now or next. Any thread may call this."""
@@ -369,6 +378,39 @@ class ConnectionLock:
         """Whether the call of the thread inside was cancelled."""
         return bool(_is_fired(self.handle))
 
+    def run(self, step: Callable[[Any, Any], object], first: object, second: object) -> bool:
+        """Call `step` as in a `with` block, if the lock is free and this thread's last call has left nothing to do. That takes
+        a quarter of the time. Otherwise return false."""
+        ready, owners = self.ready, self.owners
+        if ready is None or owners:
+            return False
+        thread, take_lock, release, asker = ready
+        if thread != get_ident() or asker.gi_running:
+            return False
+        try:
+            try:
+                take_lock()
+                if self.ready is not ready or not self._is_whole or thread not in owners:
+                    return False
+                self.began = monotonic()
+                try:
+                    step(first, second)
+                except BaseException as error:
+                    self._is_whole = False
+                    self._leave(release, type(error), error, None)
+                    raise
+                if self.ready is not ready or _raised:
+                    self._leave(release, None, None, None)
+                return True
+            finally:
+                if thread in owners:
+                    release()
+        except BaseException:
+            # A debugger may raise at any line.
+            if thread in owners:
+                release()
+            raise
+
     if TYPE_CHECKING:
 
         def __exit__(self, kind: object, error: object, trace: object) -> None: ...
@@ -400,19 +442,29 @@ class ConnectionLock:
         take_lock()
         if thread not in owners:
             self._wait(thread)
-        self.handle, self.began, self._holder = self._handle_of(thread), began, id(_getframe(1))
+        was_whole, self._is_whole, ready = self._is_whole, False, self.ready
+        self.began, self._holder = began, id(_getframe(1))
+        if ready is None or not was_whole or ready[0] != thread or ready[3].gi_running:
+            self._make_ready(thread, take_lock)
         if self._errands is not None:
             known = _inside.locks
             if len(known) != 1 or known[0]() is not self:
                 _inside.locks = [weakref.ref(one) for one in {*_held(known), self}]
             if self._errands:
                 self.ask_after(0)
-        was_whole, self._is_whole = self._is_whole, False
         if not was_whole and thread in owners:
             self.watch = None
             self.visits.clear()
             if (host := self._host()) is not None:
                 host._repair()
+
+    def _make_ready(self, thread: int, take_lock: Callable[[], object]) -> None:
+        self.ready, asker = None, _main.asker() if thread == _main.thread else None
+        if _IS_FINALLY_SURE and self._errands is None and not end.has_begun and asker in (None, _main.askers[0]):
+            release = _hold.quick_releaser(self.owners, thread, self.busy)
+            self.ready = thread, take_lock, release, asker.generator if asker else _NO_ASKER
+        # In this order, a `cancel` of another thread is either seen here, or takes that back.
+        self.handle = self._handle_of(thread)
 
     def _handle_of(self, thread: int) -> CancelHandle:
         asker = _main.asker() if thread == _main.thread else None
@@ -472,10 +524,10 @@ class ConnectionLock:
                 # See check_call.
                 del error
 
-    def _leave(self, release: Callable[[], None], kind: type[BaseException] | None, error: object, trace: object) -> None:
+    def _leave(self, release: Callable[[], object], kind: type[BaseException] | None, error: object, trace: object) -> None:
         thread, afterwards = get_ident(), None
         if thread in self.owners:
-            self._is_whole, self._holder = kind is None or issubclass(kind, Error), 0
+            self._is_whole, self._holder = kind is None or issubclass(kind, Error), _RUN
             afterwards, self.afterwards = self.afterwards, None
         release()
         try:
@@ -498,16 +550,23 @@ class ConnectionLock:
         """End the call of the thread inside. Return false if there is none."""
         if not self.owners:
             return False
-        for handle in (self.handle, self.rows_handle):
-            if handle is not None:
-                invoke(library.quorate_cancel_fire, handle)
+        try:
+            for handle in (self.handle, self.rows_handle):
+                if handle is not None:
+                    self.ready = None
+                    invoke(library.quorate_cancel_fire, handle)
+        finally:
+            self.ready = None
         return True
 
 
+_RUN = id(ConnectionLock.run.__code__)
+
+
 def _is_called_by(frame: FrameType | None, caller: int) -> bool:
-    """Return whether only code of this package lies between a frame and the one with the id `caller`."""
+    """Return whether only code of this package lies between a frame and the holder `caller`."""
     while frame is not None and frame.f_code.co_filename.startswith(_PACKAGE):
-        if id(frame) == caller:
+        if id(frame.f_code if caller == _RUN else frame) == caller:
             return True
         frame = frame.f_back
     return False
@@ -520,6 +579,8 @@ def _end_calls() -> None:
     """Get other threads out of all connections, which finalizers may need."""
     found = (reference() for reference in _locks.copy())
     locks = [lock for lock in found if lock is not None and lock._process == os.getpid()]
+    for lock in locks:
+        lock.ready = None
     began = monotonic()
     while (used := [lock for lock in locks if lock.owners.keys() - {get_ident()}]) and (
         waited := monotonic() - began
@@ -530,7 +591,7 @@ def _end_calls() -> None:
         time.sleep(0.005)
     for lock in locks:
         # Those of other threads are about to be revoked.
-        lock._handles = {}
+        lock.ready, lock._handles = None, {}
 
 
 end.end_calls = _end_calls

@@ -18,8 +18,8 @@ from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERS
 NAME = "libquorate.so"
 INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
 
-# Checking the arguments would take longer than these calls. They get only handles, `byref`, bytes and integers of 32 bits.
-_UNCHECKED = ("quorate_connection_query_marshal", "quorate_connection_in_transaction")
+# Checking the arguments would take longer than these calls. They get only handles and `byref`.
+_UNCHECKED = ("quorate_connection_query_plain", "quorate_connection_query_local", "quorate_connection_in_transaction")
 
 
 def _path() -> str:

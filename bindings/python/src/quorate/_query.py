@@ -9,18 +9,18 @@ from __future__ import annotations
 
 import weakref
 from ctypes import addressof, byref, c_void_p, sizeof
-from marshal import dumps
+from marshal import dumps, loads
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._decode import Buffer, Decoder, DocumentKeeper
+from quorate._decode import MARSHALLED, UNFIT, Buffer, Decoder, DocumentKeeper, Row, adapt
 from quorate._interrupt import check_call
 from quorate._library import library
 from quorate._owner import CancelHandle, RowsHandle
-from quorate._rows import Reader, Spare, whole_result
+from quorate._rows import Reader, Spare, whole_of
 
 # The maximum number of rows that are returned with a result.
-FIRST_ROWS = 64
+FIRST_ROWS = 128
 # ctypes would keep the former array of a member that is set to None.
 _NO_VALUES = (c.Value * 1)()
 
@@ -72,7 +72,7 @@ class _Call:
             self.buffer.resize(size)
         self.asked.buffer, self.asked.buffer_len = addressof(self.buffer.memory), size
         rest = RowsHandle()
-        self.places = rest, weakref.ref(rest), byref(self.asked), byref(rest), byref(self.error)
+        self.places = self.buffer.memory, rest, weakref.ref(rest), byref(self.asked), byref(rest), byref(self.error)
 
 
 class Query:
@@ -83,7 +83,8 @@ class Query:
         """How many statements were run."""
         self.rows: weakref.ref[RowsHandle] | None = None
         """The remaining rows of the last statement, from the moment at which the library returns them."""
-        self.are_rows_taken = False
+        self.taken: object = None
+        """The same, once they are left to their reader."""
         self._calls: list[_Call] = []
         self._spare: Spare = []
         self._decoder = Decoder
@@ -92,45 +93,65 @@ class Query:
         """Leave the JSON of later results unparsed."""
         self._decoder, self._calls, self._spare = DocumentKeeper, [], []
 
-    def run(self, connection: Any, operation: str, values: Any, timeout: int, cancel: CancelHandle | None) -> Reader:
-        """Run a statement. `values` is the result of `marshalled` or of `encode`."""
+    def run(
+        self, connection: Any, operation: str, values: Any, timeout: int, cancel: CancelHandle | None
+    ) -> tuple[Reader, list[Row], int, int]:
+        """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number
+        of affected rows and the last row id."""
+        calls = self._calls
         try:
-            call = self._calls.pop()
+            call = calls.pop()
         except IndexError:
             call = _Call(self._decoder)
-        asked = call.asked
         if cancel is not call.cancel or timeout != call.timeout:
-            asked.cancel = call.cancel = cancel
-            asked.timeout_ms = call.timeout = timeout
-        rest, self.rows, query, out_rows, out_error = call.places
-        self.are_rows_taken = False
+            call.asked.cancel = call.cancel = cancel
+            call.asked.timeout_ms = call.timeout = timeout
+        memory, rest, self.rows, query, out_rows, out_error = call.places
         self.count += 1
         if type(values) is bytes:
-            status = library.quorate_connection_query_marshal(connection, query, values, len(values), out_rows, out_error)
+            try:
+                memory.raw = values
+            except ValueError:
+                call.renew(len(values))
+                memory, rest, self.rows, query, out_rows, out_error = call.places
+                memory.raw = values
+                # A large buffer is not kept.
+                calls = calls if len(values) <= Buffer.USUAL else []
+            status = library.quorate_connection_query_plain(connection, query, out_rows, out_error)
         else:
-            text = operation.encode()
+            asked, text = call.asked, operation.encode()
             asked.sql, asked.sql_len, asked.params, asked.params_len = text, len(text), values or None, len(values)
-            status = library.quorate_connection_query_pickle(connection, query, out_rows, out_error)
-            asked.params = _NO_VALUES
+            status = library.quorate_connection_query_plain(connection, query, out_rows, out_error)
+            asked.sql, asked.params = None, _NO_VALUES
         if status:
             error = c_void_p(call.error.value)
             self.rows = None
-            self._calls.append(call)
+            calls.append(call)
             check_call(status, error)
-        if rest or (reader := whole_result(call.buffer)) is None:
-            reader = Reader(rest or None, call.buffer, connection, self._spare)
-            # The library keeps a copy of the first rows, so a larger one is left to a fetch.
-            call.renew(Buffer.USUAL)
-        else:
-            self.rows = None
-        self._calls.append(call)
-        return reader
+        if not rest:
+            try:
+                columns, rows, _, _, affected, rowid = loads(memory) if memory[0] == MARSHALLED else call.buffer.load()
+                if columns:
+                    whole = whole_of(columns)
+                    if whole.readers:
+                        rows = adapt(rows, whole.readers)
+                    self.rows = None
+                    calls.append(call)
+                    return whole, rows, affected, rowid
+            except UNFIT:
+                # The reader puts an error in the place of such a row.
+                pass
+        reader = Reader(rest or None, call.buffer, connection, self._spare)
+        # The library keeps a copy of the first rows, so a larger one is left to a fetch.
+        call.renew(Buffer.USUAL)
+        calls.append(call)
+        return reader, reader.first, reader.rows_affected, reader.last_insert_id
 
     def forget_last_rows(self) -> None:
         """Leave the rows of the last statement to their reader."""
-        self.are_rows_taken = True
+        self.taken = self.rows
 
     def free_last_rows(self) -> None:
         """Free the rows of the last statement, unless they were left to their reader."""
-        if not self.are_rows_taken and (rows := self.rows and self.rows()):
+        if self.taken is not self.rows and (rows := self.rows and self.rows()):
             rows.free()

@@ -6,7 +6,7 @@ import sys
 from collections import deque
 from contextlib import suppress
 from ctypes import byref, c_bool, c_void_p
-from typing import Any
+from functools import lru_cache
 
 from quorate import _declarations as c
 from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of, runs
@@ -45,6 +45,7 @@ class Reader:
     """Whether there is nothing left to fetch."""
     total: int | None = None
     """The number of rows, once the last one has arrived."""
+    rows_affected = last_insert_id = 0
     is_cancelled = False
     """Whether the reading was cancelled while no call was fetching rows. The next one ends it."""
     outcome = Outcome.UNKNOWN
@@ -104,7 +105,7 @@ class Reader:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the result has no rows."""
+        """Whether the result has no rows, given that none has come with the answer."""
         return self._handle is None and self._count == 0
 
     @property
@@ -343,24 +344,19 @@ class Reader:
             handle.free()
 
 
-def whole_result(buffer: Buffer) -> Reader | None:
-    """Return the reader of a result whose rows are all in the buffer, as those of most statements are. Return None if there
-    is more to do, which the constructor of Reader does."""
-    reader: Reader = _Whole()
-    try:
-        pickled, rows, _, _, reader.rows_affected, reader.last_insert_id = buffer.load()
-        if not pickled:
-            return None
-        reader._columns = columns = columns_of(pickled)
-        reader.first = adapt(rows, columns.readers) if columns.readers else rows
-    except UNFIT:
-        return None
-    reader.columns, reader.names = columns.count, columns.names
-    reader.total = reader._count = reader._first_count = len(rows)
-    reader.done = reader.is_whole = True
-    return reader
+class Whole(Reader):
+    """Stands for the results of some columns whose rows have all come with the answer, as those of most statements do. It has
+    no state, so that they can share it."""
+
+    def __init__(self, columns: Columns) -> None:
+        self._handle, self._columns, self.readers = None, columns, columns.readers
+        self.columns, self.names = columns.count, columns.names
+        self.done = self.is_whole = True
+
+    def close(self) -> None:
+        pass
 
 
-class _Whole(Reader):
-    __init__: Any = object.__init__
-    _handle = None
+@lru_cache(maxsize=512)
+def whole_of(pickled: bytes) -> Whole:
+    return Whole(columns_of(pickled))

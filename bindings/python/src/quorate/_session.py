@@ -39,6 +39,10 @@ _BUSY_SNAPSHOT = 517
 _GRACE = 0.1
 
 
+def _ask_transaction(connection: Session, found: list[bool]) -> None:
+    found.append(connection._has_transaction())
+
+
 class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
     """The base of Connection. Its names with an underscore are for the whole package, and hidden from programs."""
 
@@ -68,6 +72,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         # Whether the open transaction is that of an `executemany` in autocommit.
         self._is_loading = False
         self._open = None
+        self._notify_handlers = ()
         if transaction_mode is not None:
             number_of(transaction_mode)
         self.pool = pool
@@ -124,6 +129,9 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
     def in_transaction(self) -> bool:
         """Whether a transaction is open, or was lost and has yet to be rolled back."""
         self._check()
+        found: list[bool] = []
+        if self._turn.run(_ask_transaction, self, found):
+            return found[0]
         with self._turn:
             return self._has_transaction()
 
@@ -170,7 +178,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
             invoke_interruptible(begin, ticket, number, self._timeout(), self._turn.handle, byref(handle))
             self._is_deferred = number == c.TRANSACTION_MODE_DEFERRED
             if self._characteristics:
-                self._run(f"SET TRANSACTION {self._characteristics}").free()
+                self._run(f"SET TRANSACTION {self._characteristics}")
         except BaseException as error:
             if handle and isinstance(error, errors.Error):
                 errors.mark_not_applied(error)
@@ -382,9 +390,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         # On PostgreSQL a function may write as well. The server numbers a transaction when it first writes.
         question = "SELECT 1" if is_dqlite else "SELECT 1 WHERE txid_current_if_assigned() IS NOT NULL"
         try:
-            answer = self._run(question)
-            has_row = bool(answer.first or answer.fetch(1))
-            answer.close()
+            has_row = self._run(question)
         except errors.Error as error:
             if error.kind == "disconnected" and error.node is None:
                 # An earlier error has told the program that the transaction was lost.
@@ -506,10 +512,13 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
             error.__cause__, self._rows_error = self._rows_error, None
         self._written = self._written or not isinstance(error, errors.Error) or error.outcome == errors.Outcome.UNKNOWN
 
-    def _run(self, operation: str, values: Any = (), ticket: Ticket | None = None) -> Reader:
-        turn = self._turn
-        turn.rows_handle = turn.handle
-        return self._query.run(self._handle if ticket is None else ticket, operation, values, self._timeout(), turn.handle)
+    def _run(self, operation: str) -> bool:
+        """Run a statement of the driver's own, and return whether it has a row."""
+        cancel = self._turn.rows_handle = self._turn.handle
+        reader, rows, _, _ = self._query.run(self._handle, operation, (), self._timeout(), cancel)
+        has_row = bool(rows or reader.fetch(1))
+        reader.close()
+        return has_row
 
     def _exec(self, operation: str, ticket: Ticket | None = None) -> None:
         """Run a statement without rows. Unlike a query, it may be the ROLLBACK of a transaction that was lost."""

@@ -120,6 +120,7 @@ class Connection(SqliteMethods):
             return
         if self._refuses_guests():
             self._turn.afterwards, self._handle = partial(self._close_afterwards, self._handle), None
+            self._turn.ready = None
             self._void_ticket()
             return
         with nullcontext() if self.inherited else self._turn:

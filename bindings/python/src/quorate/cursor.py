@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from copy import copy
 from functools import partial
 from itertools import repeat
 from time import monotonic
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
+from quorate._declarations import TIMEOUT_DEFAULT
 from quorate._documents import Parser, Unparsed, parsed
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
 from quorate._guests import Ticket, is_overtaken, refusal
@@ -21,7 +23,7 @@ from quorate._many import BATCH as _BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
 from quorate._query import FIRST_ROWS, marshalled
-from quorate._rows import MAX_ROWS, Reader, is_of_row
+from quorate._rows import MAX_ROWS, Reader, Whole, is_of_row
 from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, adapted, encode
@@ -68,32 +70,32 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """The number of the last statement among those of the connection."""
     _declared: Sequence[str] = ()
     """The declared types of the columns, if converters need them."""
-    _trace: Callable[[Parameters], None] | None = None
-    """Is told the parameters of a statement that is about to be sent, after the adapters."""
-    _mode: str | None = None
-    """The mode of a transaction that was begun for the statement, and is begun again if another call has ended it."""
+    _row_factory: RowFactory = staticmethod(tuple_row)  # type: ignore[assignment]
     _is_alone = False
     """Whether the statement has begun a transaction of PostgreSQL."""
     _is_fetching = False
     _fetch_began = 0.0
     _operation = ""
     _lastrowid: int | None = None
+    _returned_id = 0
     _rowcount = -1
     """The number for a statement without rows."""
     _step = FIRST_ROWS
     _description: tuple[Description, ...] | None = None
 
     def __init__(self, connection: Connection, row_factory: RowFactory | None = None) -> None:
-        self.connection = connection
-        self._session = connection
-        self._row_factory: RowFactory = tuple_row
-        self._make: RowMaker | None = None
-        if (factory := row_factory or connection.row_factory) is not tuple_row or type(self) is not Cursor:
-            self.row_factory = factory
-        self._closed = False
+        self.connection = self._session = connection
+        self._make: RowMaker | None = tuple
+        if row_factory is not None or connection.row_factory is not tuple_row or type(self) is not Cursor:
+            self.row_factory = row_factory or connection.row_factory
+        self._closed = self._was_used = False
         self._reader: Reader | None = None
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
+        self._trace: Callable[[Parameters], None] | None = None
+        """Is told the parameters of a statement that is about to be sent, after the adapters."""
+        self._mode: str | None = None
+        """The mode of a transaction that was begun for the statement, and is begun again if another call has ended it."""
 
     @property
     def row_factory(self) -> RowFactory:
@@ -116,6 +118,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         reader, connection = self._reader, self._session
         if reader is None or not reader.columns or not read(self._operation, connection.pool._is_dqlite).writes:
             return self._rowcount
+        if reader.total is None and reader.is_whole:
+            return len(self._rows)
         if reader.total is None and not connection.closed:
             with connection._inside():
                 if (opened := connection._open) is not None and opened.reader is reader:
@@ -132,11 +136,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         reader = self._reader
         if reader is None or not reader.columns or not self._session.pool._is_dqlite or self.rowcount < 0:
             return self._lastrowid
-        return reader.last_insert_id or None
+        return reader.last_insert_id or self._returned_id or None
 
     @lastrowid.setter
     def lastrowid(self, value: int | None) -> None:
-        self._lastrowid = value
+        self._lastrowid, self._was_used = value, True
 
     @property
     def description(self) -> tuple[Description, ...] | None:
@@ -171,7 +175,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     self._session._renew_rows(monotonic())
                 rows = reader.peek(self._step)
         if self._session.pool._is_dqlite:
-            return repeat(STRING if reader.is_empty else None)
+            return repeat(STRING if not rows and reader.is_empty else None)
         columns: Iterable[tuple[Any, ...]] = zip(*rows) if rows else repeat((), reader.columns)
         found = ((type(one) for one in column if one is not None and type(one) is not Unparsed) for column in columns)
         types = (next(kinds, declared) for kinds, declared in zip(found, reader.declared))
@@ -191,7 +195,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         connection = self._session
         if self._closed or connection._handle is None:
             self._check()
-        self._forget()
+        if self._was_used:
+            self._forget()
+        self._was_used = True
         if connection._notify_handlers:
             connection._raise_missed()
         if connection._converters is not None or connection._parse_json is not None:
@@ -208,15 +214,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._is_dqlite)
         if self._trace is not None:
             self._trace(parameters)
-        self._is_alone = False
         try:
-            with connection._turn:
-                ticket = connection._ticket
-                try:
-                    self._start(ticket, operation, values)
-                except Error as error:
-                    if not is_overtaken(ticket, error):
-                        raise
+            if not connection._turn.run(self._run, operation, values):
+                with connection._turn:
                     connection._with_ticket(self._start, operation, values)
         except BaseException as error:
             connection._note_failure(error)
@@ -263,11 +263,11 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         elif self._mode is not None and connection._transaction is None:
             connection._begin_unless_open(ticket, self._mode)
         if converters is None or not converters.detect_types or self._is_plain:
-            self._run(ticket, operation, values)
+            self._run(operation, values, ticket)
             return
         ask = connection._plain_list
         found = None if converters.derived is None else converters.derived.of(operation, ask)
-        self._run(ticket, operation, values)
+        self._run(operation, values, ticket)
         if self._reader is not None and self._reader.columns:
             try:
                 self._declared = converters.declared(operation, self._reader.type_names, found, ask)
@@ -275,29 +275,49 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 self._forget()
                 raise
 
-    def _run(self, ticket: Ticket, operation: str, values: Any) -> None:
-        connection = self._session
-        self._number = connection._query.count + 1
-        reader = connection._run(operation, values, ticket)
-        if not reader.done and connection._transaction is None and not connection._has_transaction():
+    def _run(self, operation: str, values: Any, ticket: Ticket | None = None) -> None:
+        """Send a statement. Without a ticket, the call has just begun, and `_start` is left out unless it has work."""
+        connection, prepared = self._session, ticket
+        if ticket is None:
+            ticket, converters = connection._ticket, connection._converters
+            if (
+                connection._open is not None
+                or self._mode is not None
+                or (converters is not None and converters.detect_types)
+                or (not connection._autocommit and connection._begins_with(operation))
+            ):
+                connection._with_ticket(self._start, operation, values)
+                return
+        is_default = prepared is None and connection.timeout is None and connection._until is None
+        query, turn = connection._query, connection._turn
+        self._number, turn.rows_handle = query.count + 1, turn.handle
+        try:
+            reader, rows, affected, self._returned_id = query.run(
+                ticket, operation, values, TIMEOUT_DEFAULT if is_default else connection._timeout(), turn.handle
+            )
+        except Error as error:
+            if prepared is not None or not is_overtaken(ticket, error):
+                raise
+            connection._with_ticket(self._start, operation, values)
+            return
+        if not reader.done and reader.outcome == Outcome.UNKNOWN and not (connection._transaction or connection._has_transaction()):
             reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
         self._reader, self._operation = reader, operation
         if reader.columns:
-            self._next, self._rows = 0, reader.first
+            self._next, self._rows = 0, rows
             if not reader.done:
                 connection._reading(reader, self, operation, self._is_alone)
             is_watched = (connection._begun or connection._has_commands) and not connection._may_write
             if is_watched and not read(operation, connection.pool._is_dqlite).only_reads:
                 connection._may_write = True
             return
-        affected = reader.rows_affected
         # SQLite keeps the count of the previous statement if the current one cannot write rows. PostgreSQL also has a
         # count for MERGE, COPY and others.
         is_dqlite = connection.pool._is_dqlite
         statement = read(operation, is_dqlite)
         counts = statement.writes or (affected > 0 and not is_dqlite)
         self._rowcount = affected if counts else -1
-        self._lastrowid = reader.last_insert_id or None
+        self._lastrowid = self._returned_id or None
         connection._after(statement, affected)
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
@@ -505,6 +525,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             raise self._misuse("the last statement returned no rows, or no statement was run")
         if self._next or not reader.untouched:
             raise self._misuse("the rows were fetched already; run the statement again to read them as Arrow")
+        if type(reader) is Whole and reader.total is None:
+            # The export changes it.
+            self._reader = reader = copy(reader)
+            reader.total = reader._count = reader._first_count = len(self._rows)
         return reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
@@ -528,6 +552,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def _forget(self) -> None:
         self._description, self._step = None, FIRST_ROWS
+        self._was_used, self._is_alone = True, False
         self._make = tuple if self._row_factory is tuple_row else None
         self._rowcount, self._lastrowid = -1, None
         if self._reader is not None:
@@ -560,7 +585,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if not self._closed:
             self._closed = True
             reader = self._reader
-            if reader is not None and reader.total is not None:
+            if reader is not None and (reader.is_whole or reader.total is not None):
                 self._rowcount, self._lastrowid = self.rowcount, self.lastrowid
             if not self._session.closed:
                 self._drop()

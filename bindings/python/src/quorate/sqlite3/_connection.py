@@ -7,8 +7,10 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
+from functools import cached_property
+from sys import getrefcount
 from types import TracebackType
-from typing import Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 from urllib.parse import unquote
 
 import quorate
@@ -24,6 +26,7 @@ from quorate.sqlite3._callbacks import Callbacks
 from quorate.sqlite3._cursor import Cursor
 from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._functions import Functions
+from quorate.sqlite3._lookahead import ALONE
 from quorate.sqlite3._place import Database, place_of
 from quorate.sqlite3._progress import Progress
 from quorate.sqlite3._session import LEGACY_TRANSACTION_CONTROL as LEGACY_TRANSACTION_CONTROL
@@ -48,7 +51,7 @@ def _forwarded(name: str) -> Callable[..., Any]:
 class Connection(Functions):
     """A connection with the methods and the transactions of sqlite3; see `connect`."""
 
-    # Programs subclass it. So all state is under this name, and no method calls one that they may have replaced.
+    # Programs subclass it. So all state is under this name, and only `_finish` calls methods that they may have replaced.
     _quorate = Session()
 
     Warning = errors.Warning
@@ -117,7 +120,7 @@ class Connection(Functions):
         self._quorate._open()
         self._quorate._level = _checked_level(value)
         if value is None:
-            self._quorate._finish("COMMIT")
+            _finish(self, "commit")
 
     @property
     def autocommit(self) -> bool | int:
@@ -141,6 +144,7 @@ class Connection(Functions):
 
     @text_factory.setter
     def text_factory(self, value: Callable[[bytes], Any]) -> None:
+        self._quorate._converters.are_idle = False
         self._quorate._converters.text_factory = value
 
     @property
@@ -169,13 +173,19 @@ class Connection(Functions):
             cursor.row_factory = self.row_factory
         return cursor
 
-    def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
-        """Run one statement on a new cursor, and return the cursor."""
-        return Cursor._quorate_execute(self, sql, parameters)
+    if TYPE_CHECKING:
+
+        def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
+            """Run one statement on a new cursor, and return the cursor."""
+            ...
+
+    else:
+        execute = Cursor._quorate_execute
+        execute.__name__, execute.__qualname__ = "execute", "Connection.execute"
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run one statement with each set of parameters on a new cursor, and return the cursor."""
-        return Connection.cursor(self).executemany(sql, seq_of_parameters)
+        return Connection.cursor(self)._quorate_many(getrefcount(seq_of_parameters) == ALONE, sql, seq_of_parameters)
 
     def executescript(self, sql_script: str, /) -> Cursor:
         """Run several statements on a new cursor, and return the cursor."""
@@ -188,6 +198,12 @@ class Connection(Functions):
     def rollback(self) -> None:
         """Roll back the open transaction, unless `autocommit` is True."""
         self._quorate._finish("ROLLBACK")
+
+    # Programs of release 0.4 reach the driver's connection by these two names, which a subclass may use for itself.
+    def _open(self) -> quorate.Connection:
+        return self._quorate._open()
+
+    _native = cached_property(lambda self: self._quorate._native)
 
     def _quorate_callbacks(self) -> tuple[quorate.Connection, Callbacks]:
         return self._quorate._open(), self._quorate._callbacks
@@ -261,13 +277,27 @@ class Connection(Functions):
         is_committed = False
         try:
             if kind is None:
-                self._quorate._finish("COMMIT")
+                _finish(self, "commit")
                 is_committed = True
         finally:
             if not is_committed:
                 # The original exception is raised, not one from the rollback.
                 with suppress(errors.Error):
-                    self._quorate._finish("ROLLBACK")
+                    _finish(self, "rollback")
+
+
+def _finish(connection: Connection, method: str) -> None:
+    """Call `commit` or `rollback`. Unlike in sqlite3 that may be a subclass's, on which programs of release 0.4 rely. It is not
+    called again if it has a `with` block itself."""
+    finishing, thread = connection._quorate._finishing, threading.get_ident()
+    if thread in finishing:
+        connection._quorate._finish(method.upper())
+        return
+    try:
+        finishing.add(thread)
+        getattr(connection, method)()
+    finally:
+        finishing.discard(thread)
 
 
 def _total_changes(native: quorate.Connection) -> int:

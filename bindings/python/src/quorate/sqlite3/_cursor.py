@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
+from sys import getrefcount
 from typing import TYPE_CHECKING, Any
 
 import quorate
@@ -14,9 +15,10 @@ from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
 from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._exceptions import ProgrammingError, translated
+from quorate.sqlite3._lookahead import ALONE
 from quorate.sqlite3._many import Many
 from quorate.sqlite3._session import Session
-from quorate.sqlite3._text import Text, checked_text, known_text
+from quorate.sqlite3._text import checked_text, known_text
 
 if TYPE_CHECKING:
     # Only the type of the public attribute `connection`. What a cursor needs of its connection is in Session.
@@ -72,32 +74,38 @@ class Cursor:
             raise ProgrammingError("Cannot operate on a closed cursor.")
         return native
 
-    def __prepare(self, native: quorate.Cursor, sql: str) -> Text:
-        text = known_text(sql) if type(sql) is str else checked_text(sql)
-        native._trace = self.__connection._quorate._trace and partial(self.__connection._quorate._tell, sql)
-        self.__column_names, self.__maker = (), _NO_MAKER
-        return text
-
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
         native = self.__open()
-        return self.__run_text(native, self.__prepare(native, sql), sql, parameters)
+        native._trace = native._mode = None
+        self.__maker = _NO_MAKER
+        return self.__run(self.__connection._quorate, native, sql, parameters)
 
     @staticmethod
-    def _quorate_execute(connection: Connection, sql: str, parameters: Parameters) -> Cursor:
-        """Do the same as `connection.cursor().execute`, with one check of the connection instead of three."""
-        cursor = _new(Cursor)
-        cursor.__native = native = quorate.Cursor(connection._quorate._open())
+    def _quorate_execute(connection: Connection, sql: str, parameters: Parameters = (), /) -> Cursor:
+        """Run one statement on a new cursor, and return the cursor."""
+        cursor, session = _new(Cursor), connection._quorate
+        cursor.__native = native = quorate.Cursor(session._open())
         cursor.__connection, cursor.row_factory = connection, connection.row_factory
-        return cursor.__run_text(native, cursor.__prepare(native, sql), sql, parameters)
+        return cursor.__run(session, native, sql, parameters)
 
-    def __run_text(self, native: quorate.Cursor, text: Text, sql: str, parameters: Parameters) -> Cursor:
-        connection = self.__connection._quorate
+    def __run(self, session: Session, native: quorate.Cursor, sql: str, parameters: Parameters) -> Cursor:
+        text = known_text(sql) if type(sql) is str else checked_text(sql)
+        self.__column_names, rowid = (), None
         try:
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
-                connection._run(native, native.execute, text, values, True)
-                rowid = connection._note_rowid(native, sql) if text.inserts else None
+                is_watched = session._trace or session._progress or session._callbacks.are_defined
+                if text.is_query and not (is_watched or session._owes_begin or session._is_promised):
+                    try:
+                        native.execute(text.sql, values)
+                    except Error as error:
+                        session._follow_rollback(error, sql)
+                        raise
+                else:
+                    native._trace = session._trace and partial(session._tell, sql)
+                    session._run(native, native.execute, text, values, True)
+                    rowid = session._note_rowid(native, sql) if text.inserts else None
             except Error:
                 # Around the statement, the block would cost two calls each time.
                 with translated:
@@ -105,17 +113,23 @@ class Cursor:
         except ProgrammingError as error:
             explain(error, sql, parameters)
             raise
-        self.__lastrowid, self.__column_names = connection._last_rowid if rowid is None else rowid, native._names()
+        reader, self.__lastrowid = native._reader, session._last_rowid if rowid is None else rowid
+        self.__column_names = native._names() if reader is None or session._converters.detect_types else reader.names
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run an INSERT, UPDATE, DELETE or REPLACE with each set of parameters, and return the cursor."""
-        native = self.__open()
-        text = self.__prepare(native, sql)
+        return self._quorate_many(getrefcount(seq_of_parameters) == ALONE, sql, seq_of_parameters)
+
+    def _quorate_many(self, is_alone: bool, sql: str, sets: Iterable[Parameters]) -> Cursor:
+        native, session = self.__open(), self.__connection._quorate
+        text = known_text(sql) if type(sql) is str else checked_text(sql)
+        native._trace = session._trace and partial(session._tell, sql)
+        self.__column_names, self.__maker = (), _NO_MAKER
         if not text.writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
         with translated:
-            Many(native, self.__connection._quorate, text, _checked_set).run(seq_of_parameters)
+            Many(native, session, text, _checked_set).run(sets, is_alone)
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:
@@ -160,15 +174,19 @@ class Cursor:
         return self
 
     def __next__(self) -> Any:
-        native = self.__open()
+        native = self.__native
+        if native is None or native._closed:
+            native = self.__open()
+        session = self.__connection._quorate
+        session._open()
         if not self.__column_names:
             raise StopIteration
         rows, at = native._rows, native._next
         if at >= len(rows):
             if native._reader is not None and native._reader.is_whole:
                 raise StopIteration
-            row = self.__connection._quorate._receive(native._operation, native.__next__)
-        elif (native._make or native._maker()) is tuple:
+            row = session._receive(native._operation, native.__next__)
+        elif (native._make is None and session._converters.are_idle) or (native._make or native._maker()) is tuple:
             row, native._next = rows[at], at + 1
         else:
             with translated:

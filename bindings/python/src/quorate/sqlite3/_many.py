@@ -1,7 +1,7 @@
 """The `executemany` of sqlite3, which keeps the rows before an error and runs none after it.
 
 An iterator is asked for a row only when the one before has run, and while the connection is free. The program can see how far
-it has got, and its code may use the connection.
+it has got, and its code may use the connection. Where `_lookahead` rules out both, it counts as a list.
 
 The rows of a list are sent many at once, and the server goes on after one that fails. So such a part is undone, and its rows
 are run one by one. So are all rows that may call a function of the program, which must not be called twice, and all
@@ -14,7 +14,6 @@ interrupted one, so these are run again.
 from __future__ import annotations
 
 import time
-from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
@@ -26,6 +25,7 @@ from quorate._errors import Error, mark_unknown
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
+from quorate.sqlite3._lookahead import BUILT_IN, COLLECTIONS, is_unseen
 from quorate.sqlite3._session import Session
 from quorate.sqlite3._text import Text
 
@@ -38,9 +38,6 @@ _SCHEMA_ROLLS_BACK = " OR ".join(
     f"EXISTS (SELECT 1 FROM {table} WHERE instr(lower(sql), 'rollback') AND lower(sql) GLOB '*[^a-z0-9_]rollback[^a-z0-9_]*')"
     for table in ("sqlite_master", "sqlite_temp_master")
 )
-_BUILT_IN = frozenset((type(None), bool, int, float, str, bytes))
-# Reading these ahead runs no code of the program, and uses nothing up.
-_COLLECTIONS = frozenset((list, tuple, set, frozenset, deque, dict, type({}.keys()), type({}.values()), type({}.items())))
 
 
 class Many:
@@ -53,15 +50,17 @@ class Many:
         # Whether the current part has only tuples of built-in values.
         self._are_plain = False
 
-    def run(self, sets: Iterable[Parameters]) -> None:
-        """Run the statements, and give the cursor the number of all their rows."""
+    def run(self, sets: Iterable[Parameters], is_alone: bool) -> None:
+        """Run the statements, and give the cursor the number of all their rows. With `is_alone`, only the call has `sets`."""
         self._cursor._forget()
         self._cursor._mode = None
         if self._session._progress is not None:
             self._session._progress.restart()
         try:
-            if type(sets) in _COLLECTIONS and sets:
+            if type(sets) in COLLECTIONS or (is_alone and is_unseen(sets)):
                 self._run_collection(sets)
+                if not self._has_run:
+                    self._session._promise_transaction()
             else:
                 self._run_iterator(sets)
         except BaseException as error:
@@ -75,35 +74,40 @@ class Many:
     def _run_iterator(self, sets: Iterable[Parameters]) -> None:
         session, rest = self._session, map(self._check, sets)
         has_begun = session._promise_transaction()
-        try:
-            for one in rest:
-                try:
-                    session._send(self._run_one, self._text, one)
-                except Error as error:
-                    if has_begun and not self._has_run:
-                        session._take_back_begin(error)
-                    raise
-        finally:
-            if has_begun:
-                session._keep_promise()
+        for one in rest:
+            try:
+                session._send(self._run_one, self._text, one)
+            except Error as error:
+                if has_begun and not self._has_run:
+                    session._take_back_begin(error)
+                raise
 
     def _run_collection(self, sets: Iterable[Parameters]) -> None:
-        session, cursor, sql, rest = self._session, self._cursor, self._text.sql, iter(sets)
+        session, cursor, rest = self._session, self._cursor, iter(sets)
         least = size = _PART if session._implicit_mode() or cursor.connection.in_transaction else _SMALL_PART
-        while part := _many.take(rest, size, []):
-            self._are_plain = _many.are_plain(part) and not any(kind in _BUILT_IN for kind, _ in adapters)
-            if not self._are_plain:
-                given, part = part, []
+        while True:
+            part: list[Parameters] = []
+            try:
                 try:
-                    part.extend(constant_set(cursor._adapted(self._check(one), sql), sql, True) for one in given)
-                except Exception:
-                    if part:
-                        session._run(cursor, self._run_part, self._text, part)
-                    raise
+                    _many.take(rest, size, part)
+                finally:
+                    self._adapt(part)
+            except Exception:
+                session._run(cursor, self._run_part, self._text, part) if part else session._promise_transaction()
+                raise
+            if not part:
+                return
             began = time.monotonic()
             session._run(cursor, self._run_part, self._text, part)
             fitting = len(part) * _PART_TIME / max(time.monotonic() - began, 1e-6)
             size = max(least, min(_PART, int(fitting)))
+
+    def _adapt(self, part: list[Parameters]) -> None:
+        """Replace each set with what is sent for it. After an error, only those before it are left."""
+        self._are_plain = _many.are_plain(part) and not any(kind in BUILT_IN for kind, _ in adapters)
+        if not self._are_plain:
+            sql, given, part[:] = self._text.sql, part[:], []
+            part.extend(constant_set(self._cursor._adapted(self._check(one), sql), sql, True) for one in given)
 
     def _keep_interrupted(self) -> None:
         """Write the rows that an interrupt has undone. It needs a call of its own, which is not cancelled."""

@@ -39,10 +39,6 @@ class Session:
 
     # It is in autocommit: this class begins the transactions.
     _native: quorate.Connection | None = None
-    # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
-    _owes_begin = False
-    # Whether an `executemany` is waiting for its first row. Its transaction begins with the next statement.
-    _is_promised = False
     _callbacks: Callbacks
     _converters: Converters
     _level: str | None
@@ -53,6 +49,12 @@ class Session:
     _last_rowid: int
 
     def __init__(self) -> None:
+        # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
+        self._owes_begin = False
+        # Whether an `executemany` has had no row yet. Its transaction begins with the next statement.
+        self._is_promised = False
+        # The threads on which the module is calling the connection's `commit` or `rollback`.
+        self._finishing: set[int] = set()
         self._blobs: WeakSet[Any] = WeakSet()
         # Counts the calls that may have changed the value of an open blob.
         self._epoch = 0
@@ -97,7 +99,7 @@ class Session:
                 self._keep_open()
 
     def _end(self, word: str) -> None:
-        native, self._owes_begin, self._is_promised = self._open(), False, False
+        native, was_promised, self._owes_begin, self._is_promised = self._open(), self._is_promised, False, False
         if native.in_transaction:
             self._epoch += word == "ROLLBACK"
             self._tell(word)
@@ -106,6 +108,8 @@ class Session:
         else:
             # A signal handler may have closed the connection, which commits nothing.
             self._open()
+            if was_promised:
+                self._tell(word)
 
     def _keep_open(self) -> None:
         if self._autocommit is False and not self._open().in_transaction:
@@ -168,18 +172,14 @@ class Session:
         self._is_promised = self._level in ("", "DEFERRED")
         return self._is_promised or self._begin_for_write()
 
-    def _keep_promise(self) -> None:
-        if self._is_promised and self._native is not None and not self._native.closed:
-            self._is_promised = False
-            self._begin("deferred")
-
     def _begin_owed(self, sql: str) -> None:
         if self._owes_begin:
             self._begin_deferred()
         if self._is_promised:
             try:
                 self._callbacks.restore(self._open(), sql)
-                self._begin_for_write()
+                # With the lock, what the transaction reads first is still current when it writes.
+                self._begin("deferred") if read(sql, True).rules_transaction else self._begin_for_write()
             finally:
                 self._is_promised = False
 

@@ -16,7 +16,7 @@ _SETS_JOURNAL = re.compile(r"""\s*(PRAGMA\s+(?:main\.)?journal_mode)\s*[=(]\s*['
 class Text:
     """One statement, as it is sent."""
 
-    __slots__ = ("changes_session", "inserts", "may_change", "sql", "writes")
+    __slots__ = ("changes_session", "inserts", "is_query", "may_change", "sql", "writes")
 
     def __init__(self, sql: str) -> None:
         statement, journal = read(sql, True), _SETS_JOURNAL.fullmatch(sql)
@@ -25,6 +25,7 @@ class Text:
         self.may_change = not statement.only_reads or statement.command == "ROLLBACK"
         self.inserts = statement.command in ("INSERT", "REPLACE")
         self.changes_session = changes_session(self.sql, True)
+        self.is_query = statement.command == "SELECT" and not (self.may_change or self.changes_session)
 
 
 def checked_text(sql: object) -> Text:

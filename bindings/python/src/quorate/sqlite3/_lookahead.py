@@ -1,0 +1,58 @@
+"""Which rows of an `executemany` can be read ahead, because no program can notice it."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections import deque
+from itertools import chain, count, islice, repeat
+from types import CodeType, FunctionType, GeneratorType
+from typing import Any
+
+BUILT_IN = frozenset((type(None), bool, int, float, str, bytes))
+_SAMPLES: tuple[Any, ...] = ([], (), set(), frozenset(), deque(), {}, {}.keys(), {}.values(), {}.items())
+COLLECTIONS = frozenset(map(type, _SAMPLES))
+"""Reading these runs no code of the program, and uses nothing up."""
+_OVER_DATA = frozenset((*(type(iter(one)) for one in (*_SAMPLES, range(0))), count, repeat))
+_OVER_ITERATORS = (zip, enumerate, islice)
+
+ALONE = 2 if sys.version_info < (3, 14) else 0
+"""What `getrefcount` returns for a variable that is the only reference. From Python 3.14 on, variables are not all counted."""
+
+
+def is_unseen(iterator: Any) -> bool:
+    """Return whether an iterator, to which the program has no reference, neither runs its code nor advances one of its own."""
+    sources, computes = [iterator], False
+    data: list[Any] = []
+    while sources:
+        one = sources.pop()
+        if one is not iterator and sys.getrefcount(one) != ALONE + 1:
+            return False
+        if type(one) in _OVER_DATA:
+            data += gc.get_referents(one)
+        elif type(one) is zip:
+            sources += one.__reduce__()[1]
+        elif type(one) in _OVER_ITERATORS:
+            # `enumerate` also keeps a number and a pair.
+            sources += [part for part in gc.get_referents(one) if type(part) not in (type, int, tuple)]
+        elif type(one) is GeneratorType and _only_computes(one.gi_code):
+            # Apart from its function and its names, one that has not begun refers only to its source.
+            parts = [part for part in gc.get_referents(one) if type(part) not in (CodeType, FunctionType, str)]
+            sources, computes, parts = sources + parts, True, []
+        else:
+            return False
+    return not computes or _are_plain([one for one in data if type(one) is not type])
+
+
+def _only_computes(code: CodeType) -> bool:
+    """Return whether this is a generator expression that reaches nothing but constants and the items of its source."""
+    return code.co_name == "<genexpr>" and not (code.co_names or code.co_freevars or CodeType in map(type, code.co_consts))
+
+
+def _are_plain(values: list[Any], depth: int = 3) -> bool:
+    """Return whether no operator on these values, or on their items, is one of the program."""
+    kinds = set(map(type, values)) - BUILT_IN
+    if not kinds or not depth or not kinds <= {list, tuple, set, frozenset, deque, dict}:
+        return not kinds
+    nested = [one for one in values if type(one) in kinds]
+    return _are_plain([*chain(*nested), *chain(*(one.values() for one in nested if type(one) is dict))], depth - 1)
