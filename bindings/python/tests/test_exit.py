@@ -198,6 +198,34 @@ def test_an_object_is_finalized_before_those_that_it_holds(dqlite: str) -> None:
     assert programs.run(program, dqlite, timeout=300).split() == ["first", "second", "last"]
 
 
+def test_generators_and_finalizers_without_a_connection_get_their_turn(dqlite: str) -> None:
+    program = """
+def session(db):
+    try:
+        yield
+    finally:
+        db.execute("INSERT INTO saved VALUES ('generator')").connection.commit()
+class Job:
+    def __del__(self):
+        lines.append(("job",))
+class Journal:
+    def __del__(self):
+        kept.db.executemany("INSERT INTO saved VALUES (?)", lines)
+kept, lines = store("kept"), []
+job, journal, waiting = Job(), Journal(), session(kept.db)
+next(waiting)
+sys.excepthook = lambda *_: None
+"""
+    assert programs.run(STORE + program, dqlite, timeout=300) == ""
+    assert saved(dqlite) == ["generator", "job", "kept"]
+
+
+def test_a_finalizer_commits_although_a_thread_keeps_its_module(dqlite: str) -> None:
+    program = "import threading; threading.Thread(target=lambda: threading.Event().wait(), daemon=True).start()"
+    assert programs.run(f"{STORE}{program}; kept = store('kept')", dqlite, timeout=300) == ""
+    assert saved(dqlite) == ["kept"]
+
+
 def test_a_finalizer_gets_the_connection_from_a_daemon_thread(tmp_path: Path) -> None:
     program = """
         import os, sys, threading

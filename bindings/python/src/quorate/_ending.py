@@ -95,12 +95,12 @@ class End:
     def after_exit_handlers(self) -> None:
         """Do step 1. Objects are closed in reverse order of opening: connections, their pool, its node."""
         self.last_thread = threading.get_ident()
-        self._trigger = _finalizers.run_before_modules_are_emptied()
         try:
             self.end_calls()
             for _, one in sorted(self._open.get().items()):
                 self._prepare(one)
         finally:
+            self._trigger = _finalizers.run_before_modules_are_emptied()
             library.quorate_callbacks_revoke(self.destroy_nothing, _RETURN_TIMEOUT, None)
             self.revoke()
 

@@ -5,6 +5,9 @@ At its end, Python first collects the objects of the modules that nothing refers
 modules and the built-ins were emptied, when no driver in Python can work. So just before that, the finalizers that may use a
 connection are run, and Python runs none twice. The order is Python's: an object comes before those that it holds, and within a
 cycle the garbage collector's list decides.
+
+Python's own turn cannot serve instead. It never comes for the module of a daemon thread, and it finds the names of a kept
+module set to None. Programs of release 0.4 write in both cases.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from ctypes import PYFUNCTYPE, py_object, pythonapi
-from types import FrameType, FunctionType, ModuleType
+from types import FrameType, FunctionType, GeneratorType, ModuleType
 from typing import cast
 
 from quorate._owner import Owner
@@ -23,12 +26,23 @@ _finalize = PYFUNCTYPE(None, py_object)(("PyObject_CallFinalizer", pythonapi))
 _NOT_OF_THE_PROGRAM = {*getattr(sys, "stdlib_module_names", ()), "quorate"}
 
 
+def _is_program(module: object) -> bool:
+    return str(module).partition(".")[0] not in _NOT_OF_THE_PROGRAM
+
+
 def _is_of_program(function: object) -> bool:
-    return type(function) is FunctionType and str(function.__module__).partition(".")[0] not in _NOT_OF_THE_PROGRAM
+    return type(function) is FunctionType and _is_program(function.__module__)
 
 
 def _finalizer_of(kind: type) -> object:
     return next((vars(base)["__del__"] for base in kind.__mro__ if "__del__" in vars(base)), None)
+
+
+def _names_of(one: object) -> dict[str, object]:
+    """Return the global names of the code that finalizes an object."""
+    if type(one) is GeneratorType:
+        return one.gi_frame.f_globals if one.gi_frame else {}
+    return cast(FunctionType, _finalizer_of(type(one))).__globals__
 
 
 def _used_by(one: object) -> Iterator[object]:
@@ -39,6 +53,8 @@ def _used_by(one: object) -> Iterator[object]:
             names = one.__code__.co_names
             for value in map(one.__globals__.get, names):
                 yield from map(vars(value).get, names) if type(value) is ModuleType else (value,)
+    elif type(one) is GeneratorType and one.gi_frame:
+        yield from (*gc.get_referents(one), *one.gi_frame.f_locals.values())
     elif issubclass(type(one), type):
         yield from (value for base in cast(type, one).__mro__ for value in vars(base).values())
     elif not issubclass(type(one), (ModuleType, FrameType)):
@@ -94,8 +110,11 @@ class _Graph:
         return sorted(self._roots, key=lambda one: ranks[id(one)])
 
 
-def run() -> None:
-    """Run the finalizers of the objects that can reach a connection or a pool, and then the package's."""
+def run(is_alone: bool) -> None:
+    """Run the finalizers of the objects that can reach a connection or a pool, and then the package's.
+
+    With `is_alone`, no other thread keeps an object from Python. Then these are run too, since they may hand on what is
+    written: the other finalizers of their modules. So are those of generators."""
     objects = gc.get_objects()
     kinds = {id(kind): kind for kind in map(type, objects)}
     own = {key for key, kind in kinds.items() if issubclass(kind, Owner)}
@@ -103,8 +122,14 @@ def run() -> None:
         return
     chosen = {key for key, kind in kinds.items() if _is_of_program(_finalizer_of(kind))}
     owners = [one for one in objects if id(type(one)) in own]
-    uses = _Graph([one for one in objects if id(type(one)) in chosen], _used_by)
+    generators = (one for one in objects if is_alone and type(one) is GeneratorType)
+    waiting = {id(one) for one in generators if _is_program(_names_of(one).get("__name__", "quorate"))}
+    roots = [one for one in objects if id(type(one)) in chosen or id(one) in waiting]
+    uses = _Graph(roots, _used_by)
     users = uses.leading_to(owners)
+    if is_alone:
+        modules = {id(_names_of(one)) for one in roots if id(one) in users}
+        users |= {id(one) for one in roots if id(_names_of(one)) in modules}
     # Names can make a cycle of objects of which only one holds the other.
     holds = _Graph([one for one in uses.holders_first() if id(one) in users], _held_by)
     for one in (*holds.holders_first(), *owners):
@@ -112,8 +137,11 @@ def run() -> None:
 
 
 class _Trigger:
+    def __init__(self) -> None:
+        self._is_alone = len(sys._current_frames()) == 1
+
     def __del__(self) -> None:
-        run()
+        run(self._is_alone)
 
 
 def run_before_modules_are_emptied() -> ModuleType:
