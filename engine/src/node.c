@@ -3,6 +3,7 @@
 #include "node.h"
 #include "raft/raft.h"
 #include "readers/readers.h"
+#include "requests/blobs.h"
 #include "requests/requests.h"
 #include "requests/threads.h"
 #include "storage/storage.h"
@@ -188,6 +189,13 @@ static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **
 	sqlite3_result_text(context, sqlite3_user_data(context), -1, SQLITE_TRANSIENT);
 }
 
+/* For a client that has undone some INSERTs, since a rollback leaves last_insert_rowid() as it is. */
+static void set_row_id(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	(void)count;
+	sqlite3_set_last_insert_rowid(sqlite3_context_db_handle(context), sqlite3_value_int64(arguments[0]));
+}
+
 bool quorate_has_clients(const struct raft *raft)
 {
 	return raft->patches != NULL && raft->patches->client_count > 0;
@@ -235,6 +243,8 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	patches->client_count++;
 	client->has_exact_values = patches->has_exact_values;
 	quorate_callbacks_begin(client, leader->conn);
+	quorate_blobs_begin(leader->conn);
+	sqlite3_create_function(leader->conn, "quorate_set_rowid", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL, NULL);
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,
 				dqlite_version, NULL, NULL);

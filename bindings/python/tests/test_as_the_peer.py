@@ -119,18 +119,3 @@ def test_a_block_ends_through_the_methods_of_a_subclass():
             db.execute("INSERT INTO t VALUES (2)").execute("wrong")
         db.isolation_level = None
         assert (calls, db.execute("SELECT n FROM t").fetchall()) == (["commit", "rollback", "commit"], [(1,)])
-
-
-def test_a_blob_has_one_version_of_its_value(dqlite, monkeypatch):
-    monkeypatch.setattr("quorate.sqlite3._blob._PART", 4)
-    with closing(ours.connect(dqlite, autocommit=True)) as db, closing(ours.connect(dqlite, autocommit=True)) as other:
-        db.executescript("CREATE TABLE part (at); INSERT INTO part VALUES (CAST('oldoldold' AS BLOB))")
-        reader, writer = db.blobopen("part", "at", 1, readonly=True), db.blobopen("part", "at", 1)
-        writer.write(b"O")
-        assert reader.read(3) == b"Old"
-        other.execute("UPDATE part SET at = ?", (b"NEWNEWNEW",))
-        assert reader.read(3) == b"old"
-        db.execute("UPDATE part SET at = ?", (b"ownownown",))
-        for access in (reader.read, reader.read, lambda: writer.write(b"L")):
-            with pytest.raises(ours.OperationalError, match="aborted"):
-                access()

@@ -136,6 +136,17 @@ def test_rows_after_an_error_are_not_counted(module, level):
         assert db.total_changes == 2
 
 
+@needs_engine
+@with_both
+@pytest.mark.parametrize("level", ["", None])
+def test_rows_after_an_error_leave_no_row_id(module, level):
+    with closing(module.connect(":memory:", isolation_level=level)) as db, db:
+        db.execute("CREATE TABLE t (n UNIQUE)").execute("INSERT INTO t VALUES (1)")
+        with pytest.raises(module.IntegrityError):
+            db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (3,)])
+        assert db.execute("SELECT last_insert_rowid(), changes()").fetchone() == (1, 0)
+
+
 @with_both
 @pytest.mark.parametrize("kind", [list, iter])
 def test_no_rows_need_no_lock(module, kind, tmp_path):

@@ -153,15 +153,6 @@ def test_mistakes_have_the_same_words() -> None:
     assert list(told(ours)) == list(told(sqlite3))
 
 
-def test_a_blob_fires_no_trigger() -> None:
-    with closing(ours.connect(":memory:")) as db:
-        db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (x'01')")
-        db.execute("CREATE TRIGGER gone AFTER UPDATE ON t BEGIN DELETE FROM t; END")
-        with pytest.raises(ours.NotSupportedError, match="triggers"):
-            db.blobopen("t", "v", 1)
-        assert db.blobopen("t", "v", 1, readonly=True).read() == b"\1"
-
-
 class Computed(dict[str, Any]):
     """Like Datasette's parameters, which come from the request."""
 

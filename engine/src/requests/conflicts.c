@@ -210,7 +210,7 @@ int quorate_survey(struct survey *survey, int action, const char *first, const c
 		survey->savepoint = quorate_savepoint_depth(survey->db, second);
 	}
 	survey->is_recursive |= action == SQLITE_RECURSIVE;
-	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types rtreecheck", second);
+	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types quorate_blob_read rtreecheck", second);
 	/* A pragma takes effect when it is prepared. */
 	return action == SQLITE_PRAGMA ? SQLITE_DENY : SQLITE_OK;
 }

@@ -43,7 +43,8 @@ class Attempt:
 
     def _try(self, write: Callable[[Ticket], object], obstacle: str) -> bool:
         connection, ticket, is_ending = self._connection, self._ticket, False
-        [(self._changes, is_hindered)] = connection._plain_list(f"SELECT total_changes() AS a, {obstacle} AS b", ())
+        question = f"SELECT last_insert_rowid() AS a, total_changes() AS b, {obstacle} AS c"
+        [(self._rowid, self._changes, is_hindered)] = connection._plain_list(question, ())
         if is_hindered:
             return False
         try:
@@ -88,6 +89,7 @@ class Attempt:
         try:
             try:
                 [(changes,)] = connection._plain_list("SELECT total_changes()", ())
+                self._restore_rowid()
             finally:
                 self._roll_back()
         except Error as error:
@@ -98,6 +100,14 @@ class Attempt:
             raise
         connection._uncounted_changes += changes - self._changes
         return True
+
+    def _restore_rowid(self) -> None:
+        try:
+            self._connection._exec(f"SELECT quorate_set_rowid({self._rowid})", self._ticket)
+        except Error as error:
+            # Other servers lack it.
+            if "no such function" not in str(error):
+                raise
 
     def _roll_back(self) -> None:
         connection, transaction = self._connection, self._connection._transaction

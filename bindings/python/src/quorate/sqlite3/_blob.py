@@ -1,7 +1,10 @@
 """Access to parts of a value, as with sqlite3's `blobopen`.
 
-The node has no handles for blobs. So a blob reads its value once, which gives it one version, and each write is an UPDATE. A
-table on which that would have other effects is refused.
+A blob is an open result whose rows are the parts of its value. So it has one version, and holds no lock. The parts are
+received when they are needed, and kept. The engine reads and writes them through SQLite's own blobs: see its `blobs.c`.
+
+Other servers, and values that SQLite does not open, need `substr` and an UPDATE of the whole value. A table on which that would
+have other effects is refused.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ import sys
 from collections.abc import Iterable
 from typing import Any, NoReturn, SupportsIndex, overload
 
+from quorate._errors import Error
 from quorate._statements import quoted
 from quorate.sqlite3._exceptions import NotSupportedError, OperationalError, ProgrammingError, translated
 from quorate.sqlite3._session import Session
@@ -20,8 +24,9 @@ from quorate.sqlite3._session import Session
 # SQLite's codes, and the largest offset, which is a C int.
 _ERROR, _ABORT, _READONLY = 1, 4, 8
 _LARGEST = 2**31 - 1
-# In bytes: the parts in which a value is received, and how far around its start a write checks that it is unchanged.
-_PART, _CHECKED = 1 << 24, 1 << 16
+# In bytes: the parts in which a value is received, those of `substr`, which loads all of it each time, and how far around its
+# start a write checks that it is unchanged.
+_PART, _SUBSTRING, _CHECKED = 1 << 16, 1 << 24, 1 << 16
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
@@ -52,7 +57,14 @@ class Blob:
     _table: str
     _column: str
     _row: int
+    _names: tuple[str, str, str, int]
     _value: bytearray
+    """As much of it as was received."""
+    _rest: Any = None
+    """The cursor of the other parts."""
+    _is_native = _writes_in_place = True
+    _obstacle: str | None = None
+    """Why an UPDATE cannot stand for a write."""
     _epoch: int
     _is_in_doubt = False
     """Whether the connection has written since the whole value was last seen."""
@@ -71,51 +83,128 @@ class Blob:
         length = f"length({self._column if self._type == 'blob' else whole})"
         return f"WHERE _rowid_ = {self._row} AND typeof({self._column}) = '{self._type}' AND {length} = {self._length}"
 
-    def _stored(self) -> tuple[str | None, bytearray]:
-        """Return the type and the bytes of the value, from one statement. The type is None if there is no such row."""
-        whole, row = f"CAST(one.{self._column} AS BLOB)", f"{self._table} AS one WHERE one._rowid_ = {self._row}"
-        length = f"iif(typeof(one.{self._column}) = 'blob', length(one.{self._column}), length({whole}))"
+    def _select(self) -> tuple[str | None, int, bytearray]:
+        """Begin to read the stored value. Return its type, which is None without a row, its length and its first part."""
+        column, row = f"one.{self._column}", f"{self._table} AS one WHERE one._rowid_ = {self._row}"
+        size, length, part = _PART, f"octet_length({column})", f"quorate_blob_read(?, ?, ?, ?, part.at, {_PART})"
+        if not self._is_native:
+            size, whole = _SUBSTRING, f"CAST({column} AS BLOB)"
+            length = f"iif(typeof({column}) = 'blob', length({column}), length({whole}))"
+            part = f"substr({whole}, part.at + 1, {size})"
         sql = (
-            f"WITH RECURSIVE part (at, size) AS (SELECT 1, {length} FROM {row} "
-            f"UNION ALL SELECT at + {_PART}, size FROM part WHERE at + {_PART} <= size) "
-            f"SELECT typeof(one.{self._column}) AS a, substr({whole}, part.at, {_PART}) AS b FROM part CROSS JOIN {row}"
+            f"WITH RECURSIVE part (at, size) AS (SELECT 0, {length} FROM {row} "
+            f"UNION ALL SELECT at + {size}, size FROM part WHERE at + {size} < size) "
+            f"SELECT typeof({column}) AS a, part.size AS b, part.at AS c, {part} AS d FROM part CROSS JOIN {row}"
         )
-        parts = _ask(self._session, sql)
-        return parts[0][0] if parts else None, bytearray().join(part or b"" for _, part in parts)
+        try:
+            self._rest = _run(self._session, sql, *self._names * self._is_native)
+        except Error as error:
+            if error.code != _ERROR or not self._is_native:
+                raise
+            self._is_native = False
+            return self._select()
+        with translated:
+            kind, total, _, first = self._rest.fetchone() or (None, 0, 0, None)
+        return kind, total, bytearray(first or b"")
+
+    def _receive(self, value: bytearray, end: int) -> bool:
+        """Add parts to a value until it has `end` bytes. Return false if the result lacks one."""
+        with translated:
+            while len(value) < end:
+                row = self._rest and self._rest.fetchone()
+                if not row or row[2] != len(value):
+                    return False
+                value += row[3]
+            if len(value) == self._length and self._rest:
+                self._rest.close()
+                self._rest = None
+        return True
+
+    def _load(self, end: int) -> None:
+        try:
+            if self._receive(self._value, end):
+                return
+        except Error as error:
+            # A result does not outlive its node, nor its limit.
+            if error.kind in ("cancelled", "timeout"):
+                raise
+        self._reload(end)
+
+    def _reload(self, end: int) -> None:
+        """Go on with the stored value, if that has all bytes that were received so far."""
+        self._is_in_doubt = True
+        kind, length, value = self._select()
+        has_size = (kind, length) == (self._type, self._length) and self._receive(value, max(end, len(self._value)))
+        if not has_size or not value.startswith(self._value):
+            self._rest = None
+            raise _failure("query aborted", _ABORT)
+        self._value, self._is_in_doubt = value, False
 
     def _read(self, start: int, count: int) -> bytes:
         if count <= 0:
             return b""
-        data, is_same = bytes(memoryview(self._value)[start : start + count]), True
-        if self._epoch != self._session._epoch:
+        has_written = self._epoch != self._session._epoch
+        if self._is_in_doubt and not has_written:
+            self._reload(start + count)
+        self._load(self._length if has_written else start + count)
+        data = bytes(memoryview(self._value)[start : start + count])
+        if has_written:
             # A program that writes between all its reads does not receive the whole value each time.
             self._epoch, self._is_in_doubt = self._session._epoch, True
-            sql = f"SELECT substr(CAST({self._column} AS BLOB), ?, ?) AS part FROM {self._table} {self._where()}"
-            is_same = _ask(self._session, sql, start + 1, count) == [(data,)]
-        elif self._is_in_doubt:
-            is_same = self._stored() == (self._type, self._value)
-            self._is_in_doubt = not is_same
-        if not is_same:
-            raise _failure("query aborted", _ABORT)
+            if self._stored_part(start, count) != [(data,)]:
+                raise _failure("query aborted", _ABORT)
         return data
+
+    def _stored_part(self, start: int, count: int) -> list[tuple[Any, ...]]:
+        rest = f"AS part FROM {self._table} {self._where()}"
+        try:
+            if self._is_native:
+                return _ask(self._session, f"SELECT quorate_blob_read(?, ?, ?, ?, ?, ?) {rest}", *self._names, start, count)
+        except Error as error:
+            if error.code != _ERROR:
+                raise
+        return _ask(self._session, f"SELECT substr(CAST({self._column} AS BLOB), ?, ?) {rest}", start + 1, count)
 
     def _write(self, start: int, data: bytes) -> None:
         if self._is_read_only:
             raise _failure("attempt to write a readonly database", _READONLY)
         if not data:
             return
+        blobs = [blob for blob in list(self._session._blobs) if blob._place() == self._place()]
+        for blob in blobs:
+            blob._load(self._length)
+        low = max(0, start - _CHECKED)
+        old = bytes(self._value[low : start + _CHECKED])
+        if not (self._is_native and self._writes_in_place and self._overwrite(low, old, start, data)):
+            self._update(low, old, start, data)
+        for blob in blobs:
+            blob._value[start : start + len(data)] = data
+
+    def _overwrite(self, *arguments: object) -> bool:
+        """Return false if SQLite does not open the value."""
+        # The function returns NULL, so the UPDATE finds no row. It is there for its lock and its commit.
+        call = "SELECT quorate_blob_write(?, ?, ?, ?, ?, ?, ?, ?, ?)"
+        sql = f"UPDATE {self._table} SET {self._column} = {self._column} WHERE _rowid_ = ({call})"
+        try:
+            _run(self._session, sql, *self._names, self._length, *arguments)
+        except Error as error:
+            if error.code != _ERROR:
+                raise
+            if re.match("no such rowid|cannot open value", error._code_message or ""):
+                raise _failure("query aborted", _ABORT) from None
+            return False
+        return True
+
+    def _update(self, low: int, old: bytes, start: int, data: bytes) -> None:
+        if self._obstacle:
+            raise NotSupportedError(self._obstacle)
         whole = f"CAST({self._column} AS BLOB)"
         value = f"CAST(substr({whole}, 1, ?) || ? || substr({whole}, ?) AS {self._type})"
         # ABORT overrides a conflict clause of the table, which could delete other rows.
         sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()} AND substr({whole}, ?, ?) = ?"
-        low, end = max(0, start - _CHECKED), start + len(data)
-        old = bytes(self._value[low : start + _CHECKED])
-        if not _run(self._session, sql, start, data, end + 1, low + 1, len(old), old).rowcount:
+        if not _run(self._session, sql, start, data, start + len(data) + 1, low + 1, len(old), old).rowcount:
             raise _failure("query aborted", _ABORT)
         self._session._open()._uncounted_changes += 1
-        for blob in list(self._session._blobs):
-            if blob._place() == self._place():
-                blob._value[start:end] = data
 
     def _place(self) -> tuple[bytes, bytes, int, int]:
         # SQLite ignores the case of ASCII letters.
@@ -161,6 +250,9 @@ class Blob:
         self._session._open()
         self._is_closed, self._value = True, bytearray()
         self._session._blobs.discard(self)
+        if self._rest:
+            with translated:
+                self._rest.close()
 
     def __len__(self) -> int:
         self._check()
@@ -230,18 +322,22 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
             raise TypeError(f"the name of a database, table or column must be a str, not {type(name).__name__}")
     row = operator.index(row)
     _check_column(session, schema, table, column)
-    if not is_read_only:
-        _check_writable(session, schema, table, column)
     blob = object.__new__(Blob)
+    if not is_read_only:
+        blob._obstacle = _check_writable(session, schema, table, column)
+        blob._writes_in_place = bool(blob._obstacle) or not _has_conditions(session, schema, table)
     blob._table, blob._column, blob._row = f"{quoted(schema)}.{quoted(table)}", quoted(column), row
     blob._session, blob._is_closed, blob._is_read_only, blob._position = session, False, is_read_only, 0
-    blob._epoch = session._epoch
-    kind, blob._value = blob._stored()
+    blob._epoch, blob._names = session._epoch, (schema, table, column, row)
+    kind, blob._length, blob._value = blob._select()
     if kind is None:
         raise _failure(f"no such rowid: {row}")
     if kind not in ("blob", "text"):
         raise _failure(f"cannot open value of type {kind}")
-    blob._type, blob._length = kind, len(blob._value)
+    if blob._obstacle and not blob._is_native:
+        raise NotSupportedError(blob._obstacle)
+    blob._type = kind
+    blob._load(0 if blob._is_native else blob._length)
     session._blobs.add(blob)
     return blob
 
@@ -263,7 +359,14 @@ def _check_column(session: Session, schema: str, table: str, column: str) -> Non
         raise NotSupportedError(f"blobopen cannot find the rows of {table}, which has a column _rowid_: use substr")
 
 
-def _check_writable(session: Session, schema: str, table: str, column: str) -> None:
+def _has_conditions(session: Session, schema: str, table: str) -> bool:
+    """Return whether a table may have a CHECK or a partial index, which an UPDATE follows, and SQLite's blobs do not."""
+    sql = f"SELECT sql FROM {quoted(schema)}.sqlite_master WHERE type != 'trigger' AND tbl_name = ? COLLATE NOCASE"
+    return any(re.search(r"\b(check|where)\b", text or "", re.IGNORECASE) for (text,) in _ask(session, sql, table))
+
+
+def _check_writable(session: Session, schema: str, table: str, column: str) -> str | None:
+    """Raise if SQLite refuses to write to the column. Return why an UPDATE cannot stand for that, or None."""
     # An index on an expression, whose column is -2, may use any column.
     sql = (
         "SELECT 1 FROM pragma_index_list(?1, ?2) AS one, pragma_index_info(one.name, ?2) AS part "
@@ -274,11 +377,10 @@ def _check_writable(session: Session, schema: str, table: str, column: str) -> N
     sql = "SELECT sql FROM {}.sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE"
     triggers = [text for place in {quoted(schema), "temp"} for (text,) in _ask(session, sql.format(place), table)]
     if any(re.search(r"\bUPDATE\s+O[NF]\b|\bUPDATE\s*(--|/\*)", text, re.IGNORECASE) for text in triggers):
-        raise NotSupportedError(
-            f"a write would fire the UPDATE triggers of {table}: pass readonly=True, or use UPDATE"
-        )
+        return f"a write would fire the UPDATE triggers of {table}: pass readonly=True, or use UPDATE"
     if _ask(session, "PRAGMA encoding") != [("UTF-8",)]:
-        raise NotSupportedError("blobopen writes only to a database in UTF-8: pass readonly=True, or use UPDATE")
+        return "this blob can be written only in a database in UTF-8: pass readonly=True, or use UPDATE"
+    return None
 
 
 def _run(session: Session, sql: str, *parameters: object) -> Any:

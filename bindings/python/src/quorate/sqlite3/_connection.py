@@ -248,7 +248,7 @@ class Connection(Functions):
             native.backup(target._quorate._open(in_any_thread=True) if isinstance(target, Connection) else target, **options)
 
     def blobopen(self, table: str, column: str, row: int, /, *, readonly: bool = False, name: str = "main") -> Blob:
-        """Open a BLOB or TEXT value of the row with the rowid `row`. Each write to it stores the whole value again."""
+        """Open a BLOB or TEXT value of the row with the rowid `row`."""
         return open_blob(self._quorate, name, table, column, row, bool(readonly))
 
     serialize = _forwarded("serialize")

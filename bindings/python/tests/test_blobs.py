@@ -1,0 +1,105 @@
+"""`blobopen` on SQLite's own blobs, and on the SQL that stands for them."""
+
+from __future__ import annotations
+
+import os
+import random
+import tracemalloc
+from contextlib import closing
+
+import pytest
+from quorate import sqlite3 as ours
+
+needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+LARGE = random.Random(0).randbytes(12_000_001)
+
+
+@pytest.fixture
+def db(tmp_path):
+    with closing(ours.connect(tmp_path / "db", autocommit=True)) as db:
+        yield db
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+def test_a_blob_has_one_version_of_its_value(dqlite, is_native, monkeypatch):
+    monkeypatch.setattr("quorate.sqlite3._blob._PART", 4)
+    monkeypatch.setattr("quorate.sqlite3._blob._SUBSTRING", 4)
+    monkeypatch.setattr(ours.Blob, "_is_native", is_native)
+    with closing(ours.connect(dqlite, autocommit=True)) as db, closing(ours.connect(dqlite, autocommit=True)) as other:
+        db.executescript("CREATE TABLE part (at); INSERT INTO part VALUES (CAST('oldoldold' AS BLOB))")
+        reader, writer = db.blobopen("part", "at", 1, readonly=True), db.blobopen("part", "at", 1)
+        writer.write(b"O")
+        assert reader.read(3) == b"Old"
+        other.execute("UPDATE part SET at = ?", (b"NEWNEWNEW",))
+        assert reader.read(3) == b"old"
+        db.execute("UPDATE part SET at = ?", (b"ownownown",))
+        for access in (reader.read, reader.read, lambda: writer.write(b"L")):
+            with pytest.raises(ours.OperationalError, match="aborted"):
+                access()
+
+
+@needs_engine
+@pytest.mark.parametrize("own", ["SELECT 1", "SELECT count(*) FROM t"])
+def test_a_large_blob_is_received_as_it_is_read(db, tmp_path, own):
+    db.execute("CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
+    tracemalloc.start()
+    try:
+        blob = db.blobopen("t", "v", 1, readonly=True)
+        assert (len(blob), blob.read(9)) == (len(LARGE), LARGE[:9])
+        assert tracemalloc.get_traced_memory()[1] < len(LARGE) / 4
+    finally:
+        tracemalloc.stop()
+    with closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
+        other.blobopen("t", "v", 1)[-3:] = b"new"
+    db.execute(own).fetchall()
+    assert (blob[-3:], blob.read() == LARGE[9:]) == (LARGE[-3:], True)
+
+
+@needs_engine
+@pytest.mark.parametrize("own", ["DROP TABLE u", "VACUUM", "BEGIN; INSERT INTO t VALUES (1); ROLLBACK", "ALTER TABLE t ADD w"])
+def test_a_blob_is_in_the_way_of_no_statement(db, own):
+    db.executescript("CREATE TABLE u (v); CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
+    with db.blobopen("t", "v", 1) as blob:
+        db.executescript(own)
+        assert hash(blob.read()) == hash(LARGE)
+
+
+@needs_engine
+@pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le"])
+def test_a_write_fires_no_trigger_and_follows_its_transaction(db, encoding):
+    db.executescript(f"PRAGMA encoding = '{encoding}'; CREATE TABLE t (v); INSERT INTO t VALUES (x'010203')")
+    db.execute("CREATE TRIGGER gone AFTER UPDATE ON t BEGIN DELETE FROM t; END")
+    db.blobopen("t", "v", 1).write(b"a")
+    db.execute("BEGIN")
+    db.blobopen("t", "v", 1).write(b"bc")
+    assert [db.execute("SELECT v FROM t").fetchall() for _ in range(3)] == [[(b"bc\3",)]] * 3
+    db.execute("ROLLBACK")
+    assert (db.execute("SELECT v FROM t").fetchall(), db.total_changes) == ([(b"a\2\3",)], 1)
+
+
+def test_a_write_follows_checks_and_generated_columns(db):
+    db.executescript("CREATE TABLE t (v CHECK (v < x'70')); CREATE TABLE u (v, w AS (hex(v)) STORED)")
+    db.executescript("INSERT INTO t VALUES (x'01'); INSERT INTO u VALUES (x'01')")
+    with pytest.raises(ours.IntegrityError):
+        db.blobopen("t", "v", 1).write(b"z")
+    db.blobopen("u", "v", 1).write(b"z")
+    assert db.execute("SELECT w FROM u").fetchall() == [("7A",)]
+    db.execute("CREATE TRIGGER gone AFTER UPDATE ON u BEGIN DELETE FROM u; END")
+    with pytest.raises(ours.NotSupportedError, match="triggers"):
+        db.blobopen("u", "v", 1)
+
+
+@needs_engine
+def test_the_functions_of_the_node_check_their_arguments(db):
+    db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (x'01'), (x'02'); BEGIN IMMEDIATE")
+    read = "SELECT quorate_blob_read('main', 't', 'v', rowid, ?, ?) FROM t"
+    write = "quorate_blob_write('main', 't', 'v', 1, 1, {})"
+    assert db.execute(read, (0, 2**40)).fetchall() == [(b"\1",), (b"\2",)]
+    for bounds in ((-(2**63), 1), (2**32, 1), (0, -1)):
+        assert db.execute(read, bounds).fetchall() == [(b"",)] * 2
+    for rest in ("0, x'01', 4294967296, x'07'", "0, x'01', -1, x'07'", "0, NULL, 0, x'07'", "0, x'01', 0, x'0707'"):
+        with pytest.raises(ours.OperationalError, match="aborted"):
+            db.execute(f"DELETE FROM t WHERE {write.format(rest)}")
+    with pytest.raises(ours.OperationalError, match="only a statement that writes"):
+        db.execute("SELECT " + write.format("0, x'01', 0, x'07'"))
+    db.execute("COMMIT")
