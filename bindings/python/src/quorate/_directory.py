@@ -6,9 +6,9 @@ import threading
 from typing import Any
 from weakref import WeakSet
 
+from quorate._blocking import run_in_thread
 from quorate._ending import LastCall
 from quorate._errors import OperationalError, invoke
-from quorate._interrupt import run_in_thread
 from quorate._library import library, milliseconds
 from quorate._owner import ConnectionHandle, Owner, PoolHandle
 from quorate.pool import Pool

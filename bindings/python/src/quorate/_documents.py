@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from itertools import repeat
 from typing import Any
 
 Parser = Callable[[str], Any]
@@ -24,7 +25,12 @@ class Unparsed:
         self.text = text
 
 
-def parsed(value: Any, number: int, parse: Parser) -> Any:
+def parsing(make: Callable[[Any], Any], numbers: Sequence[int], parse: Parser) -> Callable[[Any], Any]:
+    """Return the function that parses the documents of a row, and passes it to `make`."""
+    return lambda row: make(tuple(map(_parsed, row, numbers, repeat(parse))) if Unparsed in map(type, row) else row)
+
+
+def _parsed(value: Any, number: int, parse: Parser) -> Any:
     """Return a value of a column whose type has this number."""
     if type(value) is not Unparsed:
         return value

@@ -24,11 +24,10 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
-from functools import partial
 from sys import _getframe
 from time import monotonic
 from types import FrameType, MethodType, SimpleNamespace
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from quorate import _declarations as c
 from quorate import _gevent, _hold
@@ -38,7 +37,6 @@ from quorate._gevent import thrown
 from quorate._library import library, milliseconds
 from quorate._owner import CancelHandle
 
-T = TypeVar("T")
 _raised: list[BaseException] = []
 get_ident: Callable[[], int] = threading.get_ident
 """Returns the number of this thread, or under gevent of this greenlet."""
@@ -47,7 +45,7 @@ _is_fired = PYFUNCTYPE(c_bool, c_void_p)(("quorate_cancel_is_fired", library))
 # How many seconds the end of the interpreter lets the calls of other threads go on, and how long it waits for cancelled ones.
 _END_GRACE = 0.25
 _END_TIMEOUT = 1.0
-# From Python 3.11 on, handlers run only where a function begins, a call ends or a loop repeats: never on the way into `finally`.
+# From Python 3.11 on, handlers run only where a function begins, a call ends or a loop repeats: not on the way into `finally`.
 _IS_FINALLY_SURE = sys.version_info >= (3, 11)
 _NO_ASKER = SimpleNamespace(gi_running=False)
 
@@ -215,61 +213,6 @@ def _take_raised() -> BaseException:
         if (lock := reference()) is not None:
             lock.ready = None
     return raised
-
-
-def run_in_thread(work: Callable[[], T]) -> T:
-    """Do work that may block and accepts no cancel handle. An exception from a signal handler ends the wait of the
-    main thread, and the work continues without it."""
-    cooperate()
-    if threading.get_ident() != _main.thread or end.has_begun:
-        return work()
-    answers: list[T] = []
-    failures: list[BaseException] = []
-    done = threading.Event()
-
-    def run() -> None:
-        try:
-            _record(work, answers, failures)
-        finally:
-            done.set()
-
-    try:
-        threading.Thread(target=run, name="quorate", daemon=True).start()
-    except RuntimeError:
-        # Python 3.12 and later start no threads for exit handlers.
-        return work()
-    done.wait()
-    if failures:
-        raise failures.pop()
-    return answers.pop()
-
-
-def run_to_end(work: Callable[[], T]) -> T:
-    """Do work in which another library makes calls that wait."""
-    if not _gevent.gevent:
-        return work()
-    # gevent would print an exception that leaves the helper thread.
-    answers: list[T] = []
-    failures: list[BaseException] = []
-    result, raised = _gevent.wait_for(partial(_record, work, answers, failures), _cancel_own_calls)
-    try:
-        if raised is not None:
-            raise raised
-        result()
-        if failures:
-            raise failures.pop()
-        return answers.pop()
-    finally:
-        # See check_call.
-        del raised
-        failures.clear()
-
-
-def _record(work: Callable[[], T], answers: list[T], failures: list[BaseException]) -> None:
-    try:
-        answers.append(work())
-    except BaseException as error:
-        failures.append(error)
 
 
 class Host(Protocol):

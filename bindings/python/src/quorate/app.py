@@ -10,13 +10,14 @@ from ctypes import byref, c_void_p
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from quorate._blocking import run_in_thread
 from quorate._callbacks import DialFunction, LogFunction, give, guarded, set_dial, set_log
 from quorate._closing import Closing
 from quorate._config import OwnUrl, set_option
 from quorate._declarations import RolesFn
 from quorate._ending import LastCall, end
 from quorate._errors import Error, invoke
-from quorate._interrupt import cancel_handle, invoke_interruptible, run_in_thread
+from quorate._interrupt import cancel_handle, invoke_interruptible
 from quorate._keywords import CheckoutArguments, ClusterArguments, PoolArguments
 from quorate._library import library, milliseconds
 from quorate._options import AppOptions

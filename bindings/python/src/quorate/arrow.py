@@ -14,8 +14,9 @@ from types import SimpleNamespace
 from typing import Any
 
 from quorate import _declarations as c
+from quorate._blocking import run_to_end
 from quorate._errors import Error, ProgrammingError, after_run, invoke
-from quorate._interrupt import invoke_interruptible, run_to_end
+from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._owner import RowsHandle
 from quorate._rows import Reader

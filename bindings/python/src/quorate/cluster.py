@@ -9,12 +9,13 @@ from ctypes import byref, c_int32, c_size_t, c_uint64, c_void_p, string_at
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorate import _declarations as c
+from quorate._blocking import run_in_thread
 from quorate._callbacks import DialFunction, LogFunction
 from quorate._closing import Closing
 from quorate._config import configured, runs_here
 from quorate._ending import LastCall, end
 from quorate._errors import DataError, InterfaceError, ProgrammingError, invoke
-from quorate._interrupt import cancel_handle, cooperate, invoke_interruptible, run_in_thread
+from quorate._interrupt import cancel_handle, cooperate, invoke_interruptible
 from quorate._library import library, milliseconds, shown, text_at
 from quorate._options import PoolOptions
 from quorate._owner import BufferHandle, ClusterHandle, DumpHandle, NodesHandle, Owner

@@ -15,7 +15,7 @@ from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
 from quorate._declarations import TIMEOUT_DEFAULT
-from quorate._documents import Parser, Unparsed, parsed
+from quorate._documents import Unparsed, parsing
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
 from quorate._guests import Ticket, is_overtaken, refusal
 from quorate._library import shown
@@ -70,7 +70,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """The number of the last statement among those of the connection."""
     _declared: Sequence[str] = ()
     """The declared types of the columns, if converters need them."""
-    _row_factory: RowFactory = staticmethod(tuple_row)  # type: ignore[assignment]
+    _row_factory: RowFactory = staticmethod(tuple_row)
     _is_alone = False
     """Whether the statement has begun a transaction of PostgreSQL."""
     _is_fetching = False
@@ -300,7 +300,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 raise
             connection._with_ticket(self._start, operation, values)
             return
-        if not reader.done and reader.outcome == Outcome.UNKNOWN and not (connection._transaction or connection._has_transaction()):
+        if not reader.done and reader.outcome == Outcome.UNKNOWN and not connection._has_transaction():
             reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
         self._reader, self._operation = reader, operation
         if reader.columns:
@@ -428,7 +428,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             assert self._reader is not None
             make = converters.before(make, self._reader.names, self._declared)
         if self._session._parse_json is not None and self._reader is not None:
-            make = _parsing(make, self._reader.type_numbers, self._session._parse_json)
+            make = parsing(make, self._reader.type_numbers, self._session._parse_json)
         self._make = make
         return make
 
@@ -595,7 +595,3 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def setoutputsize(self, size: int, column: int | None = None) -> None:
         """Do nothing, as PEP 249 allows."""
-
-
-def _parsing(make: RowMaker, numbers: Sequence[int], parse: Parser) -> RowMaker:
-    return lambda row: make(tuple(map(parsed, row, numbers, repeat(parse))) if Unparsed in map(type, row) else row)

@@ -8,12 +8,12 @@ from ctypes import byref, c_size_t, c_uint64, c_void_p
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from quorate._blocking import run_in_thread
 from quorate._callbacks import DialFunction, set_dial
 from quorate._closing import Closing
 from quorate._config import set_option
 from quorate._ending import LastCall, end
 from quorate._errors import invoke
-from quorate._interrupt import run_in_thread
 from quorate._library import library, text_at
 from quorate._options import NodeOptions
 from quorate._owner import Handle, NodesHandle, Owner

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
 from quorate._batch import Batch
+from quorate._blocking import run_in_thread
 from quorate._callbacks import (
     BalanceFunction,
     DialFunction,
@@ -27,7 +28,7 @@ from quorate._decode import Buffer
 from quorate._ending import LastCall, end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._hook import set_reporting
-from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending, run_in_thread
+from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending
 from quorate._library import library, milliseconds, shown
 from quorate._options import PoolOptions
 from quorate._own_types import ADAPTERS
