@@ -253,7 +253,7 @@ impl DqliteSession {
             || kind.facts.effect == Effect::End;
         // The call itself must find that a connection is closed, because it knows of the transaction that is lost.
         let now = Moment::recent();
-        if asks_first || self.was_closed(now) {
+        if asks_first || call.is_some() && self.was_closed(now) {
             return None;
         }
         let sent = statement.bind(params, |params| {

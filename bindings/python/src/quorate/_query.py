@@ -21,6 +21,8 @@ from quorate._rows import Reader, Spare, whole_of
 
 # The maximum number of rows that are returned with a result.
 FIRST_ROWS = 128
+# The same for a text whose last result the program has dropped among those.
+_FEW_ROWS = 32
 # ctypes would keep the former array of a member that is set to None.
 _NO_VALUES = (c.Value * 1)()
 
@@ -85,6 +87,8 @@ class Query:
         """The remaining rows of the last statement, from the moment at which the library returns them."""
         self.taken: object = None
         """The same, once they are left to their reader."""
+        self.dropped: str | None = None
+        """The text of the last result that was dropped among its first rows."""
         self._calls: list[_Call] = []
         self._spare: Spare = []
         self._decoder = Decoder
@@ -106,6 +110,8 @@ class Query:
         if cancel is not call.cancel or timeout != call.timeout:
             call.asked.cancel = call.cancel = cancel
             call.asked.timeout_ms = call.timeout = timeout
+        if self.dropped is not None:
+            call.asked.max_rows = _FEW_ROWS if operation == self.dropped else FIRST_ROWS
         memory, rest, self.rows, query, out_rows, out_error = call.places
         self.count += 1
         if type(values) is bytes:

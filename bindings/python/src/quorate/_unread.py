@@ -67,6 +67,8 @@ class UnreadRows:
             self._discard(opened, lambda: invoke_interruptible(library.quorate_connection_finish_query, self._handle))
             return
         if opened.cursor() is None:
+            if reader.is_native and reader.untouched and reader.has_rest:
+                self._query.dropped = opened.operation
             # With another server, the library may give up a connection with much left to read, and lose the transaction.
             self._discard(opened, reader.close if reader.is_native or not self._has_transaction() else reader.drop)
             return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from sys import getrefcount
@@ -14,6 +15,7 @@ from quorate._library import shown
 from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
 from quorate.sqlite3._bindings import explain, with_prefixes
+from quorate.sqlite3._callbacks import serving
 from quorate.sqlite3._exceptions import ProgrammingError, translated
 from quorate.sqlite3._lookahead import ALONE
 from quorate.sqlite3._many import Many
@@ -178,7 +180,9 @@ class Cursor:
         if native is None or native._closed:
             native = self.__open()
         session = self.__connection._quorate
-        session._open()
+        # What `_open` checks, without a call for each row.
+        if (session._thread and session._thread[0] != threading.get_ident()) or native._session._handle is None or serving():
+            session._open()
         if not self.__column_names:
             raise StopIteration
         rows, at = native._rows, native._next
@@ -186,7 +190,7 @@ class Cursor:
             if native._reader is not None and native._reader.is_whole:
                 raise StopIteration
             row = session._receive(native._operation, native.__next__)
-        elif (native._make is None and session._converters.are_idle) or (native._make or native._maker()) is tuple:
+        elif session._converters.are_idle or (native._make or native._maker()) is tuple:
             row, native._next = rows[at], at + 1
         else:
             with translated:
