@@ -23,7 +23,7 @@ from functools import cached_property
 from mmap import PAGESIZE
 from pathlib import Path
 from statistics import geometric_mean, median
-from time import perf_counter
+from time import perf_counter, process_time
 from typing import Any, Literal, Protocol
 from urllib.parse import quote
 
@@ -236,9 +236,16 @@ def migration(side: Side, n: int) -> object:
 
 def load(side: Side, n: int) -> object:
     with transaction(db := side.shop):
-        rows = ((k, f"message {k}") for k in range(20_000))
-        count = db.executemany("INSERT INTO log (n, message) VALUES (?, ?)", rows).rowcount
+        insert = "INSERT INTO log (n, message) VALUES (?, ?)"
+        count = db.executemany(insert, ((k, f"message {k}") for k in range(20_000))).rowcount
     return count, db.execute("SELECT n, message FROM log ORDER BY id DESC LIMIT 1").fetchone()
+
+
+def load_one_by_one(side: Side, n: int) -> object:
+    """Load from an iterator whose position the program could look at."""
+    rows = ((k, f"message {k}") for k in range(2000))
+    with transaction(db := side.shop):
+        return db.executemany("INSERT INTO log (n, message) VALUES (?, ?)", rows).rowcount
 
 
 @dataclass(frozen=True)
@@ -249,6 +256,7 @@ class Workload:
     per_round: int
     rounds: int = 7
     has_native: bool = True
+    clock: Callable[[], float] = perf_counter
 
 
 WORKLOADS = (
@@ -274,6 +282,9 @@ WORKLOADS = (
     Workload("cold-open-small", request("small", options="?node_linger=0"), 1, rounds=5, has_native=False),
     Workload("cold-open-100-mb", request("large", 100, "?node_linger=0"), 1, rounds=3, has_native=False),
 )
+# These two are no part of the mean.
+ONE_BY_ONE = Workload("executemany-2000-from-a-kept-iterator", load_one_by_one, 1, rounds=5, has_native=False)
+UNDER_GEVENT = Workload("point-read-under-gevent-cpu", point_read, 3000, clock=process_time)
 
 
 def report(name: str, ours: Sequence[float], peer: Sequence[float]) -> float:
@@ -290,9 +301,9 @@ def measure(workload: Workload, sides: list[Side]) -> float:
         numbers, first = range(turn * workload.per_round, (turn + 1) * workload.per_round), turn % len(sides)
         results = []
         for side in sides[first:] + sides[:first]:
-            began = perf_counter()
+            began = workload.clock()
             results.append([workload.operation(side, n) for n in numbers])
-            times[side.driver].append((perf_counter() - began) / len(numbers) * 1e6)
+            times[side.driver].append((workload.clock() - began) / len(numbers) * 1e6)
         if any(result != results[0] for result in results):
             sys.exit(f"{workload.name}: the results differ")
     ratio = report(workload.name, times["module"][1:], times["peer"][1:])
@@ -345,9 +356,16 @@ def main(wanted: Sequence[str]) -> None:
         sides = [Side(driver, Path(top, driver), cleanup) for driver in drivers]
         for side in sides:
             side.folder.mkdir()
+        if "gevent.monkey" in sys.modules:
+            measure(UNDER_GEVENT, sides)
+            return
         ratios = [measure(workload, sides) for workload in WORKLOADS if is_wanted(workload.name)]
         if not wanted:
-            print(f"{'geometric-mean':<68}{geometric_mean(ratios):>10.2f}")
+            print(f"{'geometric-mean':<68}{geometric_mean(ratios):>10.2f}", flush=True)
+        if is_wanted(ONE_BY_ONE.name):
+            measure(ONE_BY_ONE, sides)
+        if is_wanted(UNDER_GEVENT.name):
+            subprocess.run([sys.executable, "-m", "gevent.monkey", __file__], check=True)
         if is_wanted("one-row"):
             ours, peer = (footprint(module, Path(top, module).resolve()) for module in ("quorate.sqlite3", "sqlite3"))
             for name in ours:

@@ -66,6 +66,8 @@ WORKLOADS = {
     "cold-open-small": "first open, small",
     "cold-open-100-mb": "first open, 100 MB",
     "geometric-mean": "**geometric mean**",
+    "executemany-2000-from-a-kept-iterator": "`executemany` of 2,000 rows from an iterator that the program keeps",
+    "point-read-under-gevent-cpu": "point read under gevent, processor time",
 }
 
 
@@ -109,7 +111,7 @@ def beside_sqlite(_: Path, quick: bool) -> str:
 
 def whole_programs(_: Path, __: bool) -> str:
     cells = []
-    for line in output(sys.executable, "benches/workloads.py").splitlines():
+    for line in output(program("python")[0], "benches/workloads.py").splitlines():
         print(line, flush=True)
         name, *microseconds, ratio = line.split()
         if name.endswith("/native"):

@@ -34,6 +34,9 @@ PROGRAMS = [
     Program("sqlitedict", "sqlitedict", "2.1.0", ("tests",), begins_with_file=True),
     # The tests of its data layer.
     Program("coverage.py", "coverage", "7.18.1", ("tests/test_data.py", "tests/test_sqlitedb.py")),
+    # The tests of its database and its library.
+    Program("beets", "beets", "2.14.1", ("test/dbcore", "test/library", "test/test_library.py")),
+    Program("langgraph's checkpointer", "langgraph-checkpoint-sqlite", "3.2.0", ("tests", "-p", "no:flaky")),
 ]
 
 # By the name of a test and the text of its failure. The first match counts.
