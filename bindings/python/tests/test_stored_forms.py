@@ -1,6 +1,7 @@
 """UUIDs and times on dqlite, beside the forms in which other programs store them."""
 
 from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 from itertools import product
 from uuid import UUID
 
@@ -146,3 +147,103 @@ def test_a_foreign_key_takes_the_form_of_its_parent(db, key, stored):
     db.execute("INSERT INTO child VALUES (?, ?)", [1, DAY])
     assert db.execute("SELECT n FROM parent NATURAL JOIN child").fetchall() == [(1,)]
     assert db.execute("SELECT n FROM parent WHERE (n, at) IN (VALUES (?, ?))", [1, DAY]).fetchall() == [(1,)]
+
+
+COLUMNS = [
+    "?1 BETWEEN at AND end",
+    't.at = ?1 /* a "comment" */',
+    "at IS NOT DISTINCT FROM ?1",
+    '?1 <= t."end"',
+    "CASE WHEN ?1 BETWEEN at AND end THEN end END",
+    "(at, 1) = (?1, 1)",
+    "at > ?1 IS NULL",
+    "(SELECT max(at >= ?1) FROM t)",
+    "at < ?1 OR window",
+    "at < ?1 AND end NOT LIKE '2'",
+]
+
+
+@pytest.mark.parametrize(
+    "frame",
+    [
+        "SELECT {0} FROM t",
+        "SELECT DISTINCT {0}, 1, {0}\nFROM t UNION SELECT 1, {0}, 3 FROM t",
+        "SELECT * FROM (SELECT {0} FROM t)",
+        "WITH w AS (SELECT ALL {0} FROM t) SELECT * FROM w",
+        "UPDATE t SET window = 1 RETURNING at, {0};",
+    ],
+)
+def test_a_result_column_has_the_name_that_it_has_with_a_string(db, frame):
+    db.execute("CREATE TABLE t (at DATE, end DATE, window)")
+    db.execute("INSERT INTO t VALUES (?1, ?1, 0)", SHORT[:1])
+    for column, alias, value in product(COLUMNS, ["", " AS a", " a", " 'a'", " end", ' "a"'], [DAY, Decimal("1.5")]):
+        sql = frame.format(column + alias)
+        wanted, found = ([name for name, *_ in db.execute(sql, [one]).description] for one in ("text", value))
+        assert found == wanted, sql
+
+
+@pytest.mark.parametrize("key", ["", "UNIQUE"])
+@pytest.mark.parametrize("odd", ["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.00", "2024-03-01T00:00Z", "2024-03-01 00:00:00Z"])
+def test_a_time_that_was_read_in_an_odd_form_finds_that_or_else_another(db, odd, key):
+    db.execute(f"CREATE TABLE t (at DATETIME {key})")
+    (read,) = db.execute("INSERT INTO t VALUES (?) RETURNING at", [odd]).fetchone()
+    tests = ["at = ?1", "NOT at <> ?1", "at IS ?1", "at IN (?1, 0)", f"at IN (?1{', ?1' * 9})", "(at, 1) = (?1, 1)"]
+    for forms in ([odd], SHORT[:1], ["2024-03-01 00:00:00+00:00"], [odd, *SHORT[:2]]):
+        db.execute("DELETE FROM t")
+        db.executemany("INSERT INTO t VALUES (?)", zip([*forms, LATER[0]]))
+        for test in tests:
+            assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [read]).fetchone() == (1,), (forms, test)
+
+
+def test_pages_by_times_in_odd_forms_have_each_row_once(db):
+    db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
+    db.executemany("INSERT INTO t (at) VALUES (?)", zip(["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.000Z"] * 2))
+    pages = [("", 0)]
+    for _ in range(5):
+        pages += db.execute("SELECT at, n FROM t WHERE at > ?1 OR at = ?1 AND n > ?2 ORDER BY at, n LIMIT 1", pages[-1])
+    assert [n for _, n in pages] == [0, 2, 4, 1, 3]
+
+
+@pytest.mark.parametrize("key", ["(at)", "(room, at)", "(at, room)", "(room, at) WHERE t.id > 0 -- where", "(at) WHERE id > 0"])
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO t VALUES (3, 7, ?)",
+        "UPDATE t SET at = ? WHERE id = 2",
+        "UPDATE t AS a SET at = ?, room = 7 WHERE a.id = 2",
+        "UPDATE main.t SET at = (?) WHERE room = 7 AND at IS NULL",
+    ],
+)
+def test_equal_times_are_one_key(db, key, sql):
+    db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, room, at DATE)")
+    db.execute(f"CREATE UNIQUE INDEX i ON t {key}")
+    (read,) = db.execute("INSERT INTO t VALUES (1, 7, ?) RETURNING at", SHORT[:1]).fetchone()
+    for first, second in ((DAY, read), (read, DAY)):
+        db.execute("DELETE FROM t")
+        db.execute("INSERT INTO t VALUES (1, 7, ?), (2, 7, NULL)", [first])
+        with pytest.raises(quorate.IntegrityError):
+            db.execute(sql, [second])
+    # A program can still give a row the driver's form.
+    assert db.execute("UPDATE t SET at = ? WHERE id = 1 RETURNING +at", [DAY]).fetchall() == [(str(DAY),)]
+
+
+@pytest.mark.parametrize("other", [SHORT[0], "2024-03-01T00:00:00Z", 1709251200])
+@pytest.mark.parametrize(("key", "k"), [("at, k", "lower('B')"), ("at, lower(k)", "'b'")])
+def test_a_row_with_another_key_does_not_choose_the_form(db, other, key, k):
+    db.executescript(f"CREATE TABLE t (id INTEGER PRIMARY KEY, at DATE, k); CREATE UNIQUE INDEX i ON t ({key})")
+    (read,) = db.execute("INSERT INTO t VALUES (1, ?, 'a') RETURNING at", [other]).fetchone()
+    db.execute(f"INSERT INTO t VALUES (2, ?, {k})", [DAY])
+    db.execute("INSERT OR IGNORE INTO t VALUES (3, ?, lower('A'))", [read])
+    db.execute("UPDATE t SET at = ? WHERE id = 1", [read])
+    assert db.execute("SELECT +at FROM t ORDER BY id").fetchall() == [(other,), (str(DAY),)]
+
+
+def test_the_form_of_a_row_counts_before_that_of_its_parent(db):
+    db.execute("PRAGMA foreign_keys = 0")
+    db.execute("CREATE TABLE parent (at DATE PRIMARY KEY)")
+    db.execute("CREATE TABLE t (at DATE PRIMARY KEY REFERENCES parent, until DATE, CHECK (until >= at))")
+    db.execute("INSERT INTO t VALUES (?1, ?1)", [DAY])
+    (read,) = db.execute("INSERT INTO parent VALUES (?) RETURNING at", SHORT[:1]).fetchone()
+    for time in (DAY, read):
+        db.execute("REPLACE INTO t VALUES (?1, ?1)", [time])
+        assert db.execute("SELECT +at, +until FROM t").fetchall() == [(str(DAY), str(DAY))]

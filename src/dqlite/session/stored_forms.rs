@@ -12,13 +12,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::{Lookup, Role, has_forms};
+use crate::dqlite::session::form_lookup::{Lookup, Role, has_forms, quoted};
 use crate::dqlite::session::operands::as_other_side;
 use crate::dqlite::session::operands::edits::Edits;
 use crate::dqlite::session::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
+use crate::sql::{Fate, Keyword, Target, Wrapping};
 use crate::value::params::{ParamsRef, at};
 use crate::value::time::{from_unix, parse_timestamp};
 use crate::value::{Value, ValueRef};
@@ -43,7 +44,7 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
     let mut hasher = DefaultHasher::new();
     sql.hash(&mut hasher);
     for (index, value) in values.iter().enumerate().filter(|(_, one)| has_forms(one)) {
-        let is_compared_as_text = matches!(value, ValueRef::Typed(..)) && Time::of(value).is_none();
+        let is_compared_as_text = Time::of_any(value).is_some_and(|time| time.is_odd());
         (index, std::mem::discriminant(value), is_compared_as_text).hash(&mut hasher);
     }
     hasher.finish()
@@ -141,6 +142,10 @@ impl DqliteSession {
                         self.tables.clear();
                         return Err(one.refusal(index, lookup));
                     };
+                    if !lookup.decides(&one.values[index]) {
+                        continue;
+                    }
+                    let is_stored = !forms.is_empty() && !lookup.has_ties;
                     if has_chosen && forms.is_empty() && lookup.role == Role::Stored {
                         // Equal keys of one call get the form of the first.
                         let row = format!("{:?}", lookup.row(position, &one.values));
@@ -151,6 +156,11 @@ impl DqliteSession {
                     if !forms.is_empty() {
                         let (_, flows) = found.entry(one.item).or_insert((one, Found::new()));
                         let (highest, all) = flows.entry(flow).or_insert((lookup, Vec::new()));
+                        // Without enforced foreign keys, a row may have another form than its parent.
+                        if is_stored && lookup.role == Role::Stored && lookup.table != highest.table
+                        {
+                            all.clear();
+                        }
                         *highest = std::cmp::max_by_key(*highest, lookup, |one| one.role);
                         if all.is_empty() || lookup.role != Role::Stored {
                             all.append(&mut forms);
@@ -173,6 +183,11 @@ impl DqliteSession {
     fn in_stored_forms(&self, one: &Unchecked<'_>, found: &Found<'_>) -> Result<Option<String>> {
         let scanned = self.texts.get(one.sql);
         let mut edits = Edits::new(one.sql, scanned.flows());
+        let updates = !matches!(
+            self.texts.facts_of(one.sql).verb,
+            Keyword::Insert | Keyword::Replace
+        );
+        let mut lengthened = HashMap::new();
         for (flow, (lookup, forms)) in found {
             let flow = &scanned.flows()[*flow];
             let (Some(time), Some(first)) = (one.time(flow.index), forms.first()) else {
@@ -180,9 +195,30 @@ impl DqliteSession {
             };
             let (sent, own) = (Value::Text(time.sent()), Value::Text(time.own()));
             let as_form = |form| time.as_form(form, &edits.name(flow));
-            let misses_some = lookup.role == Role::Equal && forms.iter().any(|form| form != first);
+            // An odd time means the rows that it was read from, if the column has them.
+            let misses_some = lookup.role == Role::Equal
+                && !time.is_odd()
+                && forms.iter().any(|form| form != first);
             let text = match misses_some.then(|| as_other_side(&time, flow, &edits)) {
                 None if forms.contains(&sent) => continue,
+                None if updates && lookup.role == Role::Stored && time.chosen.is_none() => {
+                    // That is how a program gives the driver's form to a row which has the instant.
+                    let (Some(table), [(_, Target::Named(column))], true) = (
+                        &lookup.updated,
+                        &*flow.path.columns,
+                        flow.path.wrapping <= Wrapping::Parentheses,
+                    ) else {
+                        continue;
+                    };
+                    let (name, old) = (
+                        edits.name(flow),
+                        format!("{}.{}", quoted(table), quoted(column)),
+                    );
+                    format!(
+                        "CASE WHEN julianday({old})=julianday({name}) OR {old}=strftime('%s',{name})+0 THEN {name} ELSE {} END",
+                        as_form(first)
+                    )
+                }
                 None => as_form(first),
                 Some(Some(text)) => text,
                 // No release has refused these.
@@ -193,7 +229,19 @@ impl DqliteSession {
                 }
                 Some(None) => return Err(one.refusal(flow.index, lookup)),
             };
+            if lookup.role == Role::Stored && *first == own {
+                lengthened.insert(flow.index, text.clone());
+            }
             edits.replace(flow, text);
+        }
+        // A CHECK may compare two columns that get the same parameter.
+        for (at, flow) in scanned.flows().iter().enumerate() {
+            if let Some(text) = lengthened
+                .get(&flow.index)
+                .filter(|_| flow.path.fate == Fate::Stored && !found.contains_key(&at))
+            {
+                edits.replace(flow, text.clone());
+            }
         }
         Ok(edits.apply())
     }
@@ -220,13 +268,22 @@ impl DqliteSession {
             Some(true) => MANY,
             _ => FEW,
         };
+        // The new row may lie outside of a partial index, so its form has to sort with the driver's.
+        let is_guess = lookup.has_ties || lookup.condition.is_some();
         for part in sought.chunks_mut(most) {
             let count = [1, FEW, MANY]
                 .into_iter()
                 .find(|count| *count >= part.len())
                 .unwrap_or(part.len());
-            let rows =
-                (part.iter()).flat_map(|(one, position, _)| lookup.row(*position, &one.values));
+            let rows = (part.iter()).flat_map(|(one, position, _)| {
+                let exact = one
+                    .time(lookup.parameters[*position].0)
+                    .map(|time| time.sent());
+                lookup
+                    .row(*position, &one.values)
+                    .into_iter()
+                    .chain([exact.into()])
+            });
             let owned: Vec<_> = rows.collect();
             let mut values: Vec<_> = owned.iter().map(Value::as_ref).collect();
             values.resize(count * lookup.width(), ValueRef::Null);
@@ -237,11 +294,10 @@ impl DqliteSession {
                     continue;
                 };
                 let is_same = |given: Time<'_>| match &stored {
-                    Value::Text(text) if lookup.has_ties && text.contains('T') => false,
+                    Value::Text(text) if given.chosen == Some(text) => true,
+                    Value::Text(text) if is_guess && text.contains('T') => false,
                     Value::Text(text) => parse_timestamp(text) == Some(given.time),
-                    Value::Int(seconds) if !lookup.has_ties => {
-                        from_unix(*seconds) == Some(given.time)
-                    }
+                    Value::Int(seconds) if !is_guess => from_unix(*seconds) == Some(given.time),
                     _ => false,
                 };
                 if one.time(lookup.parameters[*position].0).is_none_or(is_same) {

@@ -91,6 +91,11 @@ impl<'a> Time<'a> {
         }
     }
 
+    /// Reports whether it is such a text.
+    pub(crate) fn is_odd(&self) -> bool {
+        (self.chosen).is_some_and(|text| Time::of(&ValueRef::Typed(TIMESTAMPTZ, text)).is_none())
+    }
+
     /// Returns the text that is sent.
     pub(crate) fn sent(&self) -> String {
         self.chosen.map_or_else(|| self.own(), str::to_owned)
