@@ -28,8 +28,6 @@ WRAPPED(uv_loop_init);
 /* thread-pool.change */
 void quorate_count_loop(int is_open);
 
-atomic_bool quorate_is_used;
-
 /* libuv leaves the user's field of a loop as it finds it, and dqlite does not clear a new node. */
 int __wrap_uv_loop_init(uv_loop_t *loop)
 {
@@ -58,11 +56,6 @@ int __wrap_uv_loop_close(uv_loop_t *loop)
 	return code;
 }
 
-struct client *quorate_client_of(struct gateway *gateway)
-{
-	return gateway->leader == NULL ? NULL : sqlite3_get_clientdata(gateway->leader->conn, CLIENT_DATA);
-}
-
 static raft_time time_with_lead(struct raft_io *io)
 {
 	struct patches *patches = io->raft->patches;
@@ -77,7 +70,6 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 		return NULL;
 	}
 	OWNS(patches);
-	quorate_is_used = true;
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
@@ -88,7 +80,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	node->raft_io.time = time_with_lead;
 	node->config.heartbeat_timeout = ENDS_STATEMENTS;
 	node->loop.data = node->raft.patches = node->config.vfs.patches = patches;
-	quorate_threads_begin(patches);
+	quorate_threads_begin(patches, &quorate_job_steps);
 	quorate_lease_begin(patches);
 	return patches;
 }
@@ -204,13 +196,14 @@ bool quorate_has_clients(const struct raft *raft)
 static void free_client(void *argument)
 {
 	struct client *client = argument;
+	PRE(!quorate_has_job(client));
 	if (client->patches != NULL) {
 		client->patches->client_count--;
 	}
 	quorate_parking_end(client);
 	quorate_callbacks_end(client);
 	quorate_memory_end(client);
-	free(client->report.message);
+	free(client->request.error.long_message);
 	free(client);
 }
 
@@ -238,10 +231,11 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 		sqlite3_close(leader->conn);
 		return DQLITE_NOMEM;
 	}
+	leader->client = client;
+	client->loop = pthread_self();
 	client->db = leader->conn;
 	client->patches = patches;
 	patches->client_count++;
-	client->has_exact_values = patches->has_exact_values;
 	quorate_callbacks_begin(client, leader->conn);
 	quorate_blobs_begin(leader->conn);
 	sqlite3_create_function(leader->conn, "quorate_set_rowid", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL, NULL);
