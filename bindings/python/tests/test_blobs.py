@@ -51,6 +51,8 @@ def test_a_large_blob_is_received_as_it_is_read(db, tmp_path, own):
         tracemalloc.stop()
     with closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
         other.blobopen("t", "v", 1)[-3:] = b"new"
+    db.interrupt()
+    assert blob[70_000] == LARGE[70_000]
     db.execute(own).fetchall()
     assert (blob[-3:], blob.read() == LARGE[9:]) == (LARGE[-3:], True)
 
@@ -75,6 +77,19 @@ def test_a_write_fires_no_trigger_and_follows_its_transaction(db, encoding):
     assert [db.execute("SELECT v FROM t").fetchall() for _ in range(3)] == [[(b"bc\3",)]] * 3
     db.execute("ROLLBACK")
     assert (db.execute("SELECT v FROM t").fetchall(), db.total_changes) == ([(b"a\2\3",)], 1)
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+def test_connections_write_their_own_parts_but_mix_no_values(db, tmp_path, is_native, monkeypatch):
+    monkeypatch.setattr(ours.Blob, "_is_native", is_native)
+    db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(4))")
+    with closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
+        first, second = db.blobopen("t", "v", 1), other.blobopen("t", "v", 1)
+        first[0], second[2], first[1], second[3] = b"acbd"
+        assert db.execute("SELECT v FROM t").fetchall() == [(b"abcd",)]
+        other.execute("UPDATE t SET v = ?", (b"wxyz",))
+        with pytest.raises(ours.OperationalError, match="aborted"):
+            first[2] = 1
 
 
 def test_a_write_follows_checks_and_generated_columns(db):

@@ -19,6 +19,7 @@ INTERFACES = {
         from quorate import sqlite3
         def open_(name):
             db = sqlite3.connect(url, check_same_thread=False)
+            db.row_factory = sqlite3.Row
             db.execute("CREATE TABLE IF NOT EXISTS saved (name TEXT)")
             if is_embedded:
                 db.create_function("same", 1, lambda value: value)

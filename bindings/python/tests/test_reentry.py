@@ -154,6 +154,11 @@ def test_no_rows_need_no_lock(module, kind, tmp_path):
         writer.execute("CREATE TABLE t (n)")
         writer.execute("INSERT INTO t VALUES (1)")
         assert (db.executemany("INSERT INTO t VALUES (?)", kind(())).rowcount, db.in_transaction) == (0, True)
+        assert db.execute("SELECT n FROM t").fetchall() == []
+        db.rollback()
+        with pytest.raises(module.OperationalError, match="locked"):
+            db.executemany("INSERT INTO t VALUES (?)", kind(())).execute("CREATE TABLE u (n)")
+        assert db.in_transaction
 
 
 @pytest.mark.parametrize("kind", [list, iter, lambda rows: map(tuple, rows)])
@@ -169,7 +174,6 @@ def test_the_statement_after_no_rows_takes_the_lock(kind, tmp_path):
 UNSEEN = [
     "zip(numbers)",
     "iter(rows)",
-    "islice(rows, 1, 5)",
     "((n + 1,) for n in numbers)",
     "((f'{n % 3}',) for n in range(9))",
     "((12 // (3 - n),) for n in range(9))",
@@ -180,6 +184,7 @@ UNSEEN = [
 SEEN = [
     "(held := iter(rows))",
     "zip(held)",
+    "(row for row, all_ in [([0], numbers)] for row[0] in all_)",
     "islice(zip(held), 9)",
     "((n,) for n in held)",
     "((n,) for _, n in enumerate(held))",
@@ -206,6 +211,14 @@ def test_an_iterator_is_read_ahead_only_if_nobody_can_tell(source, monkeypatch):
     if source in UNSEEN and (3, 11) <= sys.version_info < (3, 14):
         monkeypatch.delattr("quorate.sqlite3._many.Many._run_iterator")
     assert outcome(ours) == outcome(sqlite3)
+
+
+@with_both
+def test_a_cursor_cannot_load_its_own_rows(module):
+    with closing(module.connect(":memory:")) as db, db:
+        cursor = db.execute("CREATE TABLE t (n)")
+        with pytest.raises(module.ProgrammingError, match="Recursive"):
+            cursor.executemany("INSERT INTO t VALUES (?)", cursor.execute("SELECT 1"))
 
 
 def test_a_failed_list_undoes_no_write_of_another_thread():

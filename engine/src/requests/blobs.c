@@ -81,13 +81,16 @@ static bool is_in_write(sqlite3 *db)
 
 static bool is_within(sqlite3_blob *blob, sqlite3_value *offset, sqlite3_value *bytes)
 {
-	return sqlite3_value_type(bytes) == SQLITE_BLOB && sqlite3_value_blob(bytes) != NULL && sqlite3_value_int64(offset) >= 0 &&
-	       sqlite3_value_int64(offset) <= sqlite3_blob_bytes(blob) - sqlite3_value_bytes(bytes);
+	return sqlite3_value_type(bytes) == SQLITE_BLOB && (sqlite3_value_blob(bytes) != NULL || sqlite3_value_bytes(bytes) == 0) &&
+	       sqlite3_value_int64(offset) >= 0 && sqlite3_value_int64(offset) <= sqlite3_blob_bytes(blob) - sqlite3_value_bytes(bytes);
 }
 
 static int compare(sqlite3_blob *blob, sqlite3_value *offset, sqlite3_value *expected)
 {
 	int size = sqlite3_value_bytes(expected);
+	if (size == 0) {
+		return SQLITE_OK;
+	}
 	void *bytes = sqlite3_malloc(size);
 	int code = bytes == NULL ? SQLITE_NOMEM : sqlite3_blob_read(blob, bytes, size, sqlite3_value_int(offset));
 	code = code == SQLITE_OK && memcmp(bytes, sqlite3_value_blob(expected), (size_t)size) != 0 ? SQLITE_ABORT : code;
@@ -111,7 +114,7 @@ static void write_part(sqlite3_context *context, int count, sqlite3_value **argu
 	bool fits = sqlite3_blob_bytes(blob) == sqlite3_value_int64(arguments[4]) && is_within(blob, arguments[5], arguments[6]) &&
 		    is_within(blob, offset, bytes);
 	int code = fits ? compare(blob, arguments[5], arguments[6]) : SQLITE_ABORT;
-	if (code == SQLITE_OK) {
+	if (code == SQLITE_OK && sqlite3_value_bytes(bytes) > 0) {
 		code = sqlite3_blob_write(blob, sqlite3_value_blob(bytes), sqlite3_value_bytes(bytes), sqlite3_value_int(offset));
 	}
 	int closed = sqlite3_blob_close(blob);

@@ -129,7 +129,7 @@ def run(is_alone: bool) -> None:
     users = uses.leading_to(owners)
     if is_alone:
         modules = {id(_names_of(one)) for one in roots if id(one) in users}
-        users |= {id(one) for one in roots if id(_names_of(one)) in modules}
+        users |= uses.leading_to(one for one in roots if id(_names_of(one)) in modules)
     # Names can make a cycle of objects of which only one holds the other.
     holds = _Graph([one for one in uses.holders_first() if id(one) in users], _held_by)
     for one in (*holds.holders_first(), *owners):

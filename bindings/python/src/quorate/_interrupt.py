@@ -388,7 +388,7 @@ class ConnectionLock:
         was_whole, self._is_whole, ready = self._is_whole, False, self.ready
         self.began, self._holder = began, id(_getframe(1))
         if ready is None or not was_whole or ready[0] != thread or ready[3].gi_running:
-            self._make_ready(thread, take_lock)
+            self._make_ready(thread)
         if self._errands is not None:
             known = _inside.locks
             if len(known) != 1 or known[0]() is not self:
@@ -401,9 +401,11 @@ class ConnectionLock:
             if (host := self._host()) is not None:
                 host._repair()
 
-    def _make_ready(self, thread: int, take_lock: Callable[[], object]) -> None:
+    def _make_ready(self, thread: int) -> None:
         self.ready, asker = None, _main.asker() if thread == _main.thread else None
         if _IS_FINALLY_SURE and self._errands is None and not end.has_begun and asker in (None, _main.askers[0]):
+            # Both have the same object for the thread. Comparing two would take a level of recursion.
+            take_lock = _hold.taker(self.owners, thread, self.busy)
             release = _hold.quick_releaser(self.owners, thread, self.busy)
             self.ready = thread, take_lock, release, asker.generator if asker else _NO_ASKER
         # In this order, a `cancel` of another thread is either seen here, or takes that back.

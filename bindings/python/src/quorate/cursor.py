@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
 # How many statements of executemany are sent to the server at once.
 BATCH = _BATCH
+_REPLACED = "the cursor was closed or has run another statement while its rows were being fetched"
 
 # polars would take the class alone for a number without decimals, or for a time without a time zone.
 _OF_SEVERAL: dict[type, TypeObject] = {decimal.Decimal: NUMBER, datetime.datetime: DATETIME}
@@ -418,7 +419,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     def _check_reader(self, reader: Reader | None) -> None:
         """Keep a part of the rows from passing for all, or for those of another statement."""
         if reader is not self._reader:
-            raise self._misuse("the cursor was closed or has run another statement while its rows were being fetched")
+            raise self._misuse(_REPLACED)
 
     def _maker(self) -> RowMaker:
         """Choose the function that makes the rows of this result, at the first of them."""
@@ -473,15 +474,15 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return self._fetch(None)
 
     def _fetch(self, wanted: int | None) -> list[Any]:
-        reader = self._reader
+        number, reader = self._number, self._reader
         if reader is None or not reader.columns:
             self._fetch_more(0)
         if wanted is None and reader is not None and reader.is_whole and self._stream is None:
             rows, self._next = self._rows[self._next :], len(self._rows)
         else:
             rows = self._collect(wanted)
-        if reader is not self._reader:
-            self._check_reader(reader)
+        if reader is not self._reader or number != self._number:
+            raise self._misuse(_REPLACED)
         maker = self._make or self._maker()
         return rows if maker is tuple else list(map(maker, rows))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import inspect
 import re
 import sys
@@ -62,6 +63,17 @@ _OF_PSYCOPG: dict[str, Callable[[Sequence[str]], RowMaker]] = {
     "scalar_row": lambda columns: lambda values: values[0],
 }
 _takes_cursor: weakref.WeakKeyDictionary[Any, bool] = weakref.WeakKeyDictionary()
+_modules: dict[str, Any] = {}
+
+
+def _sqlite() -> Any:
+    """Return the extension of sqlite3, if it is imported. Finalizers at exit find `sys.modules` empty."""
+    if (found := sys.modules.get("_sqlite3")) is not None:
+        _modules["_sqlite3"] = found
+    return _modules.get("_sqlite3")
+
+
+atexit.register(_sqlite)
 
 
 def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor: bool = False) -> RowMaker:
@@ -69,7 +81,7 @@ def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor:
     kind whatever its signature."""
     if factory is None:
         return tuple
-    if isinstance(factory, type) and "_sqlite3" in sys.modules and issubclass(factory, sys.modules["_sqlite3"].Row):
+    if isinstance(factory, type) and _sqlite() and issubclass(factory, _sqlite().Row):
         if (direct := _row_maker(factory, tuple(columns))) is not None:
             return direct
         takes_cursor = True
@@ -92,7 +104,7 @@ def _row_maker(kind: Any, columns: tuple[str, ...]) -> RowMaker | None:
     if not hasattr(kind, "_quorate_new"):
         return partial(kind, _sqlite_cursor(columns))
     is_plain = kind.__new__ is kind._quorate_new and kind.__init__ is object.__init__
-    return partial(sys.modules["_sqlite3"].Row.__new__, kind, _sqlite_cursor(columns)) if is_plain else None
+    return partial(_sqlite().Row.__new__, kind, _sqlite_cursor(columns)) if is_plain else None
 
 
 def _is_of_sqlite3(factory: Any) -> bool:
@@ -112,7 +124,7 @@ def _is_of_sqlite3(factory: Any) -> bool:
 @lru_cache(maxsize=128)
 def _sqlite_cursor(columns: tuple[str, ...]) -> Any:
     """Return a cursor of sqlite3 with these columns, from which a `sqlite3.Row` takes their names."""
-    with closing(sys.modules["_sqlite3"].connect(":memory:")) as connection:
+    with closing(_sqlite().connect(":memory:")) as connection:
         if not columns:
             return connection.cursor()
         return connection.execute("SELECT " + ", ".join(f"NULL AS {quoted(name)}" for name in columns) + " WHERE 0")

@@ -24,8 +24,8 @@ from quorate.sqlite3._session import Session
 # SQLite's codes, and the largest offset, which is a C int.
 _ERROR, _ABORT, _READONLY = 1, 4, 8
 _LARGEST = 2**31 - 1
-# In bytes: the parts in which a value is received, those of `substr`, which loads all of it each time, and how far around its
-# start a write checks that it is unchanged.
+# In bytes: the parts in which a value is received, those of `substr`, which loads all of it each time, and how much
+# of it a write compares.
 _PART, _SUBSTRING, _CHECKED = 1 << 16, 1 << 24, 1 << 16
 
 
@@ -63,6 +63,7 @@ class Blob:
     _rest: Any = None
     """The cursor of the other parts."""
     _is_native = _writes_in_place = True
+    _last_write = range(0)
     _obstacle: str | None = None
     """Why an UPDATE cannot stand for a write."""
     _epoch: int
@@ -109,6 +110,9 @@ class Blob:
 
     def _receive(self, value: bytearray, end: int) -> bool:
         """Add parts to a value until it has `end` bytes. Return false if the result lacks one."""
+        if self._rest and self._rest._reader:
+            # An earlier `interrupt` has found no call to stop.
+            self._rest._reader.is_cancelled = False
         with translated:
             while len(value) < end:
                 row = self._rest and self._rest.fetchone()
@@ -173,10 +177,15 @@ class Blob:
         blobs = [blob for blob in list(self._session._blobs) if blob._place() == self._place()]
         for blob in blobs:
             blob._load(self._length)
-        low = max(0, start - _CHECKED)
-        old = bytes(self._value[low : start + _CHECKED])
+        # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
+        written, checked = range(start, start + len(data)), self._last_write
+        if not checked or start in checked or checked.start in written:
+            checked = written if self._is_in_doubt or self._epoch != self._session._epoch else range(0)
+        low = checked.start
+        old = bytes(self._value[low : low + min(len(checked), _CHECKED)])
         if not (self._is_native and self._writes_in_place and self._overwrite(low, old, start, data)):
             self._update(low, old, start, data)
+        self._last_write = written
         for blob in blobs:
             blob._value[start : start + len(data)] = data
 
@@ -325,7 +334,7 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
     blob = object.__new__(Blob)
     if not is_read_only:
         blob._obstacle = _check_writable(session, schema, table, column)
-        blob._writes_in_place = bool(blob._obstacle) or not _has_conditions(session, schema, table)
+        blob._writes_in_place = not _has_conditions(session, schema, table)
     blob._table, blob._column, blob._row = f"{quoted(schema)}.{quoted(table)}", quoted(column), row
     blob._session, blob._is_closed, blob._is_read_only, blob._position = session, False, is_read_only, 0
     blob._epoch, blob._names = session._epoch, (schema, table, column, row)
@@ -334,7 +343,7 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         raise _failure(f"no such rowid: {row}")
     if kind not in ("blob", "text"):
         raise _failure(f"cannot open value of type {kind}")
-    if blob._obstacle and not blob._is_native:
+    if blob._obstacle and not (blob._is_native and blob._writes_in_place):
         raise NotSupportedError(blob._obstacle)
     blob._type = kind
     blob._load(0 if blob._is_native else blob._length)

@@ -126,6 +126,8 @@ class Cursor:
     def _quorate_many(self, is_alone: bool, sql: str, sets: Iterable[Parameters]) -> Cursor:
         native, session = self.__open(), self.__connection._quorate
         text = known_text(sql) if type(sql) is str else checked_text(sql)
+        if sets is self and self.__column_names and native._rows:
+            raise ProgrammingError("Recursive use of cursors not allowed.")
         native._trace = session._trace and partial(session._tell, sql)
         self.__column_names, self.__maker = (), _NO_MAKER
         if not text.writes:

@@ -57,7 +57,7 @@ class Many:
         if self._session._progress is not None:
             self._session._progress.restart()
         try:
-            if type(sets) in COLLECTIONS or (is_alone and is_unseen(sets)):
+            if type(sets) in COLLECTIONS or (is_alone and not self._session._callbacks.are_defined and is_unseen(sets)):
                 self._run_collection(sets)
                 if not self._has_run:
                     self._session._promise_transaction()
@@ -79,6 +79,7 @@ class Many:
                 session._send(self._run_one, self._text, one)
             except Error as error:
                 if has_begun and not self._has_run:
+                    session._is_promised = False
                     session._take_back_begin(error)
                 raise
 

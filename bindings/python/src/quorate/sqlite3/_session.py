@@ -180,8 +180,11 @@ class Session:
                 self._callbacks.restore(self._open(), sql)
                 # With the lock, what the transaction reads first is still current when it writes.
                 self._begin("deferred") if read(sql, True).rules_transaction else self._begin_for_write()
-            finally:
-                self._is_promised = False
+            except errors.Error as error:
+                if error.kind != "busy" or not read(sql, True).only_reads:
+                    raise
+                self._begin("deferred")
+            self._is_promised = False
 
     def _send(self, execute: Execute, text: Text, parameters: object) -> None:
         sql = text.sql
