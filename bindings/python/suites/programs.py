@@ -50,6 +50,8 @@ CAUSES = {
     ),
     "a connection with functions has a thread": r"::test_dead_thread_dbs_are_reaped\n(?s:.*)active_count",
     "`load_extension`": r"load_extension is not supported",
+    # Its authors mark these as flaky.
+    "it races with the clock": r"test_ttl::\w+\nfailure: (assert|AssertionError)",
     "`set_authorizer`": r"set_authorizer is not supported",
     "ATTACH of another database": r"not authorized: ATTACH",
     "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",

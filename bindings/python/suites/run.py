@@ -51,7 +51,8 @@ def results(program: Program, is_ours: bool) -> dict[str, str | None]:
 def faults_in(report: Path) -> dict[str, str | None]:
     found: dict[str, str | None] = {}
     for case in ElementTree.parse(report).iter("testcase"):
-        name = f"{case.get('classname')}::{case.get('name')}"
+        # Two tests of beets have the current time in their names.
+        name = re.sub(r"(?<=d'-')[-\dT:]{19}(?=')", "now", f"{case.get('classname')}::{case.get('name')}")
         faults = (f"{one.tag}: {one.get('message')}\n{one.text}" for one in case if one.tag in ("failure", "error", "skipped"))
         found[name] = found.get(name) or "\n".join(faults) or None
     return found

@@ -126,8 +126,8 @@ def test_a_transaction_that_a_deadline_has_ended_is_not_lost_in_silence(dqlite: 
 def test_declared_types_need_no_other_statement(dqlite: str, module: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(module.connect(dqlite, detect_types=quorate.PARSE_DECLTYPES, isolation_level=None)) as db:
         db.executescript(SETUP)
-        sent, run = [], quorate.Connection._run
-        monkeypatch.setattr(quorate.Connection, "_run", lambda self, sql, *rest: sent.append(sql) or run(self, sql, *rest))
+        sent, run = [], quorate._query.Query.run
+        monkeypatch.setattr(quorate._query.Query, "run", lambda *given: sent.append(given[2]) or run(*given))
         statements = ["INSERT INTO t VALUES (7) RETURNING n, n + 1", "SELECT n, n + 1 FROM t"]
         assert [db.execute(sql).fetchall() for sql in statements] == [[([b"7"], 8)]] * 2
         assert sent == statements
