@@ -117,6 +117,8 @@ def campaign(options: argparse.Namespace) -> None:
                 sums.update({path: hashlib.sha256(path.read_bytes()).digest() for path in new})
                 with causes.injected():
                     site.suffer(how, machines, chance.uniform(0.2, 1.2))
+                    # A fault lasts until the nodes have started again, and have elected a leader.
+                    site.leader()
         finally:
             ends.set()
         for writer in writers:
