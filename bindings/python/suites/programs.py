@@ -34,6 +34,9 @@ PROGRAMS = [
     Program("sqlitedict", "sqlitedict", "2.1.0", ("tests",), begins_with_file=True),
     # The tests of its data layer.
     Program("coverage.py", "coverage", "7.18.1", ("tests/test_data.py", "tests/test_sqlitedb.py")),
+    # The tests of its database and its library.
+    Program("beets", "beets", "2.14.1", ("test/dbcore", "test/library", "test/test_library.py")),
+    Program("langgraph's checkpointer", "langgraph-checkpoint-sqlite", "3.2.0", ("tests", "-p", "no:flaky")),
 ]
 
 # By the name of a test and the text of its failure. The first match counts.
@@ -47,6 +50,8 @@ CAUSES = {
     ),
     "a connection with functions has a thread": r"::test_dead_thread_dbs_are_reaped\n(?s:.*)active_count",
     "`load_extension`": r"load_extension is not supported",
+    # Its authors mark these as flaky.
+    "it races with the clock": r"test_ttl::\w+\nfailure: (assert|AssertionError)",
     "`set_authorizer`": r"set_authorizer is not supported",
     "ATTACH of another database": r"not authorized: ATTACH",
     "the journal mode is always WAL": r"test_wal::|::test_(enable|disable)_wal",

@@ -20,7 +20,7 @@ from quorate import _decode, sqlite3
 # Small results are to take the way of large ones.
 _decode.Buffer.LARGEST = _decode.Buffer.USUAL
 db = sqlite3.connect(":memory:", isolation_level=None)
-db.executescript("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100) SELECT i FROM n")
+db.executescript("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200) SELECT i FROM n")
 {setup}
 
 def work():
@@ -75,7 +75,7 @@ print(count)
 FUNCTION = "db.create_function('same', 1, lambda value: value)"
 COLLATION = "db.create_collation('c', str.__gt__)"
 WORKS = {
-    "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone()"),
+    "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone(), db.in_transaction"),
     "loop": ("", "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))"),
     "large": ("", "db.execute('SELECT zeroblob(300000)').fetchall()"),
     "transaction": ("", "[db.execute(sql).fetchall() for sql in ('BEGIN', 'SELECT 1', 'UPDATE t SET i = i', 'COMMIT')]"),

@@ -81,7 +81,8 @@ class End:
     def delay_thread(self) -> None:
         """Hold back a thread that continues after the exit handlers. Usually the process has ended before the thread could
         make another call, or report an error."""
-        if self.last_thread not in (None, threading.get_ident()):
+        # From step 2 on no other thread runs, and gevent has another number for this one.
+        if not sys.is_finalizing() and self.last_thread not in (None, threading.get_ident()):
             threading.Event().wait(_HELD_BACK)
 
     def revoke(self) -> None:
@@ -94,12 +95,12 @@ class End:
     def after_exit_handlers(self) -> None:
         """Do step 1. Objects are closed in reverse order of opening: connections, their pool, its node."""
         self.last_thread = threading.get_ident()
-        self._trigger = _finalizers.run_before_modules_are_emptied()
         try:
             self.end_calls()
             for _, one in sorted(self._open.get().items()):
                 self._prepare(one)
         finally:
+            self._trigger = _finalizers.run_before_modules_are_emptied()
             library.quorate_callbacks_revoke(self.destroy_nothing, _RETURN_TIMEOUT, None)
             self.revoke()
 
