@@ -60,14 +60,12 @@ impl PostgresSession {
         self.greeting.in_hot_standby.is_some() && !known.kind.facts.is_own
     }
 
-    /// Forgets the statement of a text if it has not run since the last reason for doubt. For requests that bind
-    /// many times.
+    /// Forgets the statement of a text if it was prepared under other settings. For requests that bind many times.
     pub(super) fn forget_if_doubted(&mut self, sql: &str) {
-        let (level, style) = (self.level(), self.channel.settings.time_style);
+        let (naming, style) = (self.naming(), self.channel.settings.time_style);
         let known = self.statements.get(sql);
         let old = known.filter(|known| {
-            known.trust.load(Ordering::Relaxed) < level
-                || known.time_style.is_some_and(|own| own != style)
+            known.naming != naming || known.time_style.is_some_and(|own| own != style)
         });
         if old.cloned().is_some_and(|old| self.checks(&old)) {
             self.statements.remove(sql);
