@@ -300,6 +300,8 @@ static void depose(void *nothing)
 		.entries = copy_of(&barrier, sizeof barrier),
 		.n_entries = 1,
 	};
+	/* raft fails its open entries before it reports the loss. */
+	faults.of_leader += raft->state == RAFT_LEADER;
 	is_deposing = true;
 	deliver(&message);
 	is_deposing = false;
