@@ -45,9 +45,8 @@ def measure(url: str, wide: str, megabytes: int, processes: dict[str, int]) -> N
 
     count = megabytes * 10**6 // ROW
     with quorate.connect(url, autocommit=True, timeout=600) as db:
-        db.execute(
-            f"CREATE TABLE t AS WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT {count}) SELECT n FROM c"
-        )
+        numbers = f"SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < {count}"
+        db.execute(f"CREATE TABLE t AS WITH RECURSIVE c (n) AS ({numbers}) SELECT n FROM c")
         before = {name: usage(process)[0] for name, process in processes.items()}
         rows, began = db.execute(f"SELECT n, {wide} FROM t"), time.monotonic()
         db.execute("DROP TABLE t")
