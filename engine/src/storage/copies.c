@@ -237,8 +237,11 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 
 static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *request)
 {
+	if (gateway->leader == NULL) {
+		return gateway->raft->state == RAFT_LEADER ? CONNECT_AGAIN : SQLITE_IOERR_NOT_LEADER;
+	}
 	struct moment moment = { 0 };
-	int code = gateway->leader == NULL ? SQLITE_IOERR_NOT_LEADER : quorate_hold(&moment, gateway->leader->db);
+	int code = quorate_hold(&moment, gateway->leader->db);
 	uint64_t before = moment.snapshot.page_count;
 	quorate_release(&moment);
 	return code != SQLITE_OK ? code : quorate_load(gateway, before, count, request);
@@ -295,6 +298,20 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	}
 }
 
+static const char *message_of(int code)
+{
+	switch (code) {
+	case SQLITE_IOERR_NOT_LEADER:
+		return "not leader";
+	case CONNECT_AGAIN:
+		return "no database opened";
+	case SQLITE_ABORT:
+		return "the node has dropped the copy";
+	default:
+		return sqlite3_errstr(code);
+	}
+}
+
 bool quorate_copies_handle(const struct request_call *call)
 {
 	struct gateway *gateway = call->gateway;
@@ -310,8 +327,7 @@ bool quorate_copies_handle(const struct request_call *call)
 		call->answer(request, code, REQUEST_COPY, 0);
 	} else {
 		answer->offset = start;
-		const char *message = code == SQLITE_IOERR_NOT_LEADER ? "not leader" : sqlite3_errstr(code);
-		quorate_answer_failure(call, code, code == SQLITE_ABORT ? "the node has dropped the copy" : message);
+		quorate_answer_failure(call, code, message_of(code));
 	}
 	return true;
 }

@@ -112,7 +112,7 @@ bool quorate_databases_refuse(const struct request_call *call)
 	/* Earlier releases have made databases that a new one could not be, which stay. */
 	if (fault == NULL && registry__get(gateway->registry, open.filename) == NULL &&
 	    (fault = fault_of_new(gateway->registry, open.filename)) != NULL && !knows_all_databases(gateway->raft)) {
-		quorate_answer_failure(call, SQLITE_IOERR_NOT_LEADER, "not leader");
+		quorate_answer_failure(call, CONNECT_AGAIN, "the leader has yet to apply its log, which may have this database: connect again");
 		return true;
 	}
 	if (fault != NULL) {

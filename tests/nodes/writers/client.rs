@@ -13,7 +13,7 @@ const LONG_WAIT: u16 = LIMITS_WAIT | 0x2000 | 500;
 const HAS_ROW_ID: u16 = 32;
 const HAS_SHARED_COMMIT: u16 = 64;
 
-const PARK: u8 = 101;
+pub(super) const PARK: u8 = 101;
 const DROP_ROWS: u8 = 103;
 
 pub(super) const BUSY: u64 = 5;
@@ -91,6 +91,11 @@ impl Client {
     pub(super) fn exec(&mut self, sql: &str) {
         let answer = self.run(sql);
         assert!(matches!(answer, Answer::Changes(_)), "{sql}: {answer:?}");
+    }
+
+    pub(super) fn send_request(&mut self, kind: u8, extra: u16, words: &[u64]) {
+        let body: Vec<_> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
+        self.write(&request(kind, extra, &body));
     }
 
     pub(super) fn interrupt(&mut self) {

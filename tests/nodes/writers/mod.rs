@@ -1,5 +1,6 @@
 //! The node's queue of writers and their shared commits: engine/src/requests/WRITERS.md.
 
+mod admission;
 mod client;
 mod generated;
 mod invariants;
