@@ -25,6 +25,8 @@ EXPORTED int quorate_engine_pages(struct patches *patches);
 WRAPPED(uv_loop_close);
 WRAPPED(uv_loop_init);
 
+/* For old_readers.inc. */
+bool quorate_waits_for_reader(int attempts);
 /* thread-pool.change */
 void quorate_count_loop(int is_open);
 
@@ -212,6 +214,13 @@ static int wait_for_recovery(void *argument, int attempts)
 {
 	(void)argument;
 	return attempts < RECOVERY_WAIT && quorate_may_wait() && !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
+}
+
+/* For the owner of the queue's lock. SQLite calls no busy handler for a transaction that has read, since it takes whoever has the WAL's write
+ * lock for a writer. Here that is a reader, which looks at the header of the index again. */
+bool quorate_waits_for_reader(int attempts)
+{
+	return quorate_running != NULL && sqlite3_txn_state(quorate_running->db, "main") == SQLITE_TXN_READ && wait_for_recovery(NULL, attempts);
 }
 
 /* Opens the database of a client. */

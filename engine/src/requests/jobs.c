@@ -104,6 +104,7 @@ static void run_on_loop(struct client *client)
 		return conclude(client);
 	}
 	sqlite3_reset(client->statement);
+	client->gateway->req->buffer->offset = client->gateway->req->body_offset;
 	client->gateway->leader->exec->status = RAFT_OK;
 	quorate_threads_run(client);
 }

@@ -68,10 +68,13 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
+	struct exec *exec = work->data;
 	if (!client->is_native) {
+		if (quorate_trusts_schema(exec->stmt)) {
+			quorate_follow_schema(client->db);
+		}
 		return attempt(client, work);
 	}
-	struct exec *exec = work->data;
 	struct request *request = &client->request;
 	sqlite3 *db = client->db;
 	bool is_query = quorate_is_query(client->gateway->req->type);

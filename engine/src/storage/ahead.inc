@@ -33,7 +33,7 @@ volatile void *quorate_index_header(sqlite3_file *base, volatile void *shared)
 	return ahead->has_head && (ahead->writer == file || ahead->holder == file) ? ahead->head : shared;
 }
 
-/* A reader that finds the two copies different tries again. */
+/* A reader that finds the two copies different takes the write lock for a moment, and looks again. */
 static void publish_header(struct vfsDatabase *database, const uint32_t *headers)
 {
 	ssize_t written = pwrite(database->shm.fd, headers, HEADERS_SIZE, 0);

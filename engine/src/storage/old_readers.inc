@@ -213,7 +213,7 @@ static void end_forced_checkpoint(struct vfsMainFile *file)
 	pthread_rwlock_unlock(&database->gate);
 }
 
-static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
+static int try_behind_gate(sqlite3_file *base, int first, int count, int flags)
 {
 	struct vfsMainFile *file = (struct vfsMainFile *)base;
 	PASS_GATE(file->home);
@@ -223,6 +223,19 @@ static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
 	int code = vfsMainFileShmLock(base, first, count, flags);
 	note_version(file, flags, code);
 	return_if_unlocked(file);
+	return code;
+}
+
+/* node.c */
+bool quorate_waits_for_reader(int attempts);
+
+static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
+{
+	struct vfsMainFile *file = (struct vfsMainFile *)base;
+	int code, attempts = 0;
+	while ((code = try_behind_gate(base, first, count, flags)) == SQLITE_BUSY && first == VFS__WAL_WRITE_LOCK &&
+	       file->home->ahead.writer == file && quorate_waits_for_reader(attempts++)) {
+	}
 	return code;
 }
 
