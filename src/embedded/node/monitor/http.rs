@@ -106,7 +106,9 @@ impl Connection {
         let mut buffer = [0; HEAD_LIMIT];
         match &mut self.stage {
             Stage::Receiving(received) => {
-                let count = self.stream.read(&mut buffer[received.len()..])?;
+                let count = self
+                    .stream
+                    .read(&mut buffer[..HEAD_LIMIT - received.len()])?;
                 received.extend(&buffer[..count]);
                 if let Some(bytes) = respond(received, answer) {
                     self.stage = Stage::Sending(bytes);
@@ -229,6 +231,26 @@ mod tests {
     fn status(request: &[u8]) -> Option<String> {
         let answer = respond(request, &|path| Answer::new(OK, path))?;
         Some(String::from_utf8(answer[9..12].to_vec()).unwrap())
+    }
+
+    #[test]
+    fn a_request_may_be_cut_at_each_byte() {
+        let whole = b"GET /livez HTTP/1.1\r\nHost: a\r\n\r\n";
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        for cut in 1..whole.len() {
+            let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            let mut connection = Connection {
+                stream: listener.accept().unwrap().0,
+                until: Instant::now(),
+                stage: Stage::Receiving(Vec::new()),
+            };
+            for part in [&whole[..cut], &whole[cut..], b""] {
+                client.write_all(part).unwrap();
+                assert!(connection.advance(&|path| Answer::new(OK, path)).unwrap());
+            }
+            let answer = io::read_to_string(client).unwrap();
+            assert!(answer.ends_with("\r\n/livez\n"), "{cut}: {answer}");
+        }
     }
 
     #[test]
