@@ -54,6 +54,8 @@
  * a database open: its id, its state, the milliseconds of that state, of its transaction and of its write lock, the client, the
  * database, and the first SESSION_TEXT bytes of its current or last statement. */
 #define COPY_SESSIONS 6
+/* If this is its second number, the answer may begin with it in place of the zero. Each session then ends with the name of its certificate. */
+#define WITH_CERTIFICATES 1
 /* Ends the session whose id is the first number. The answer lists it as it was, or nothing if there is none. */
 #define COPY_END_SESSION 7
 /* Stops the requests of the native session whose id is the first number, up to its next INTERRUPT, also those that have not arrived. It
@@ -89,8 +91,20 @@
 #define SESSION_HAS_NONE 0xffffffffffffffff
 #define SESSION_TEXT 1024
 /* If the node's own process connects for another client, its abstract socket has a name that begins so, and ends with a slash and that
- * client (src/embedded/node/transport/origin.rs). */
+ * client (src/embedded/node/transport/origin.rs). If it has a TCP socket for the client, its descriptor, a dot and its inode follow. */
 #define RELAYED_CLIENT "quorate-client/"
+/* "CERT". Such a connection may begin with a word that has this in its upper half, a role in the next 16 bits, and a size. So many bytes
+ * follow: the name of the client's certificate and its databases, each with a NUL. Any other server closes the connection. */
+#define INTRODUCES 0x43455254
+#define NO_ROLE 0
+#define ROLE_READ 1
+#define ROLE_WRITE 2
+#define ROLE_BACKUP 3
+/* No client opens a database with one of the last descriptors: so many, or a fraction of a small limit (descriptors.c). */
+#define RESERVED_DESCRIPTORS 32
+#define RESERVED_FRACTION 8
+/* In place of a size for quorate_engine_set_quota: the limit follows from the memory. */
+#define AUTOMATIC_QUOTA 0xffffffffffffffff
 
 /* The native protocol (requests/PROTOCOL.md). A client asks for it with this value of `extra` in OPEN, which other servers ignore. */
 #define OPENS_NATIVE 0x4e31
@@ -160,6 +174,9 @@
 #define IS_BUSY 0x2000000000000000
 /* It goes on saying IS_BUSY while the questions of the lease reach it on a second connection. */
 #define TAKES_SIDE_CHANNEL 0x1000000000000000
+/* These bits are the bytes of data that it can hold. With the next, it has the option quota (quota.c). */
+#define DATA_LIMIT_MASK 0x00fffffffffff000
+#define HAS_QUOTA 0x0800000000000000
 
 /* "PEERNAME". In CONNECT, it may follow the caller's address, with a number that tells the caller's starts apart, its term, and the id
  * and the address of the node that it means (peers.c). Other servers ignore these. The engine answers with VERDICT_SIZE bytes: this word,

@@ -66,6 +66,27 @@ int quorate_receive_request(struct gateway *gateway, struct handle *request, int
 			    void (*answer)(struct handle *, int, uint8_t, uint8_t));
 void quorate_before_close(struct gateway *gateway);
 
+/* What is known of the other end of a connection. */
+#define PROBE_OPTIONS 5
+struct origin {
+	/* What follows INTRODUCES, or NULL; and the role there. */
+	char *certificate;
+	unsigned role;
+	int (*read_version)(struct conn *);
+	/* refusals.c: why its request is being skipped. */
+	const char *refusal;
+	/* descriptors.c */
+	bool is_guest;
+	/* silence.c: since when it is probed, or 0, and the options that its socket had before. */
+	uint64_t probed_since;
+	int usual[PROBE_OPTIONS];
+};
+
+/* origins.c. For a connection that is accepted, for its first word, and for its end. The second reports whether that word was no version. */
+void quorate_welcome(struct conn *connection);
+bool quorate_read_introduction(struct conn *connection, int (*read_version)(struct conn *));
+void quorate_forget_origin(struct conn *connection);
+
 /* jobs.c. For raft_io's async_work, with the work of the gateway. */
 int quorate_submit(struct gateway *gateway, void (*done)(struct raft_io_async_work *, int));
 
@@ -172,6 +193,8 @@ bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const str
  * statement has made it; without memory, its base is NULL. The third reports whether a commit can be applied now, and may replace its
  * pages. */
 bool quorate_may_commit(unsigned count, unsigned page_size);
+/* For the last frame of a commit, with which the database has so many pages. */
+bool quorate_may_end_commit(uint32_t pages, uint64_t changed_bytes);
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
 /* Undoes a commit that dqlite has not replicated. */

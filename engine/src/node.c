@@ -84,6 +84,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	node->loop.data = node->raft.patches = node->config.vfs.patches = patches;
 	quorate_threads_begin(patches, &quorate_job_steps);
 	quorate_lease_begin(patches);
+	quorate_quota_begin(patches);
 	return patches;
 }
 
@@ -94,6 +95,7 @@ void quorate_engine_detach(struct patches *patches)
 	quorate_threads_end(patches);
 	quorate_lease_end(patches);
 	quorate_watch_end(patches);
+	quorate_quota_end(patches);
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = patches->node->raft.patches = patches->node->config.vfs.patches = NULL;
 	quorate_copies_end(patches);

@@ -2,6 +2,7 @@
 #ifndef QUORATE_NODE_H
 #define QUORATE_NODE_H
 
+#include "limits/limits.h"
 #include "raft/raft.h"
 #include "requests/threads.h"
 #include "requests/writers.h"
@@ -28,6 +29,8 @@ struct patches {
 	struct watch watch;
 	struct peers peers;
 	struct promotions promotions;
+	struct limits limits;
+	struct quota quota;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */

@@ -29,6 +29,7 @@ struct observation {
 	struct session_totals sessions;
 	struct page_totals pages;
 	uint64_t commits, commit_entries, lost_commits;
+	uint64_t data_limit;
 };
 
 struct watch_calls {
@@ -141,6 +142,7 @@ static void report(struct watch *watch, struct raft *raft, bool with_totals)
 		.commits = raft->patches->commit_totals.commits,
 		.commit_entries = raft->patches->commit_totals.entries,
 		.lost_commits = raft->patches->commit_totals.lost,
+		.data_limit = raft->patches->quota.limit,
 	};
 	if (with_totals) {
 		count_sessions(raft->patches->node, &watch->sessions);

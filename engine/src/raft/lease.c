@@ -397,6 +397,7 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 	quorate_take_advance(raft->patches);
 	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
 		quorate_promotions_hear(raft->patches, message->server_id);
+		quorate_quota_hear(raft->patches, message->server_id, message->append_entries_result.features);
 	}
 	/* An earlier error is not the cause if raft gives up now. */
 	raft->errmsg[0] = '\0';
@@ -437,6 +438,8 @@ void quorate_after_tick(struct raft *raft)
 		quorate_promotions_tick(raft->patches);
 		release(&raft->patches->lease, raft, true);
 		quorate_tidy_up(raft->patches);
+		quorate_quota_tick(raft->patches);
+		quorate_watch_silence(raft->patches);
 		quorate_watch_tick(raft);
 	}
 }

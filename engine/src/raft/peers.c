@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "src/lib/serialize.h"
+#include "src/protocol.h"
 #include "src/raft/configuration.h"
 #include "src/raft/uv.h"
 
@@ -78,6 +79,12 @@ bool quorate_refuse_caller(struct conn *connection, uint64_t id, const char *add
 	struct greeting meant;
 	if (raft->patches == NULL) {
 		return false;
+	}
+	if (!quorate_role_sends(&connection->gateway, DQLITE_REQUEST_CONNECT)) {
+		char message[REFUSAL_SIZE];
+		quorate_refuse_role(&connection->gateway, "connect as a node", message);
+		conn__stop(connection);
+		return true;
 	}
 	raft->patches->peers.caller = (struct caller){ 0 };
 	if (uint64__decode(rest, &meant.mark) != 0 || meant.mark != NAMES_PEER || uint64__decode(rest, &meant.start) != 0 ||

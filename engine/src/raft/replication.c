@@ -114,7 +114,8 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 
 uint64_t quorate_features(const struct raft *raft)
 {
-	return TAKES_PARTS | TAKES_SIDE_CHANNEL | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
+	uint64_t quota = raft->patches == NULL ? 0 : quorate_quota_features(raft->patches);
+	return TAKES_PARTS | TAKES_SIDE_CHANNEL | quota | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
 }
 
 bool quorate_trim_part(struct raft *raft, struct raft_append_entries *part)

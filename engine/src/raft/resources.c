@@ -6,34 +6,17 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "src/raft/configuration.h"
 #include "src/raft/convert.h"
 #include "src/raft/uv.h"
 
-/* The descriptors that connections leave for the log, for snapshots and for calls to other nodes. */
-#define RESERVE 32
-/* The milliseconds for which a leader may have none, and those between two warnings. */
+/* The milliseconds for which a leader may have no descriptor, and those between two warnings. */
 #define PATIENCE 5000
 #define WARNING_PAUSE 60000
 
 EXPORTED void quorate_engine_on_warning(void (*tell)(const char *));
-WRAPPED(uv_accept);
-
-/* The kernel gives out the lowest number that is free. dqlite closes a connection for which this fails. */
-int __wrap_uv_accept(uv_stream_t *listener, uv_stream_t *connection)
-{
-	int code = __real_uv_accept(listener, connection);
-	struct rlimit limit;
-	uv_os_fd_t socket;
-	if (code != 0 || listener->type != UV_TCP || getrlimit(RLIMIT_NOFILE, &limit) != 0 || uv_fileno((uv_handle_t *)connection, &socket) != 0) {
-		return code;
-	}
-	rlim_t reserve = limit.rlim_cur / 8 < RESERVE ? limit.rlim_cur / 8 : RESERVE;
-	return (rlim_t)socket + reserve >= limit.rlim_cur ? UV_EMFILE : 0;
-}
 
 void quorate_give_up(struct raft_io *io, const char *cause)
 {

@@ -77,7 +77,10 @@ static bool add_chunk(struct arena *arena)
 {
 	unsigned chunk = arena->chunk_count;
 	uint32_t count = first_block_of(chunk + 1);
-	struct block *blocks = chunk == MOST_CHUNKS ? NULL : realloc(arena->blocks, count * sizeof *blocks);
+	/* A chunk takes its addresses at once, and keeps them. The heap needs most of those that a limit leaves. */
+	struct rlimit addresses;
+	bool is_too_large = chunk == MOST_CHUNKS || (getrlimit(RLIMIT_AS, &addresses) == 0 && size_of_chunk(chunk) > addresses.rlim_cur / 8);
+	struct block *blocks = is_too_large ? NULL : realloc(arena->blocks, count * sizeof *blocks);
 	if (blocks == NULL) {
 		return false;
 	}

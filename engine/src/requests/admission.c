@@ -1,4 +1,5 @@
 /* Begins a request, and decides whether it may run. The loop and the thread of a pipeline both ask here. */
+#include "limits/limits.h"
 #include "raft/raft.h"
 #include "requests/requests.h"
 
@@ -25,17 +26,17 @@ void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waite
 	}
 }
 
-/* Only the loop can end a stop, renew the lease, or tell the age of a snapshot. */
-static bool needs_loop(const struct client *client)
+/* Only the loop can end a stop, renew the lease, tell the age of a snapshot, or refuse a role. */
+static bool needs_loop(const struct client *client, int type)
 {
 	return client->shared.is_asked_to_stop || (quorate_may_begin_reading(client->db) && !quorate_lease_is_fresh(client)) ||
-	       quorate_may_have_missed_commit(client);
+	       quorate_may_have_missed_commit(client) || !quorate_role_sends(client->gateway, type);
 }
 
 bool quorate_admit(struct client *client, const struct message *header, uint64_t waited)
 {
 	quorate_begin_request(client, header->extra, waited);
-	if (!quorate_is_on_loop(client) && needs_loop(client)) {
+	if (!quorate_is_on_loop(client) && needs_loop(client, header->type)) {
 		return false;
 	}
 	/* Such a request waits for neither the lock nor a thread. Nor is it prepared, which is when many pragmas take effect. */

@@ -1,4 +1,5 @@
 /* Takes a request from the loop through the lease and the admission, to dqlite or to the file that answers it. */
+#include "limits/limits.h"
 #include "raft/raft.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
@@ -27,8 +28,9 @@ static bool intercept(struct request_call *call, uint64_t waited)
 			return true;
 		}
 	}
-	return quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call) ||
-	       quorate_dumps_handle(call) || (client == NULL ? quorate_parked_handle_closed(call) : quorate_parked_handle(client, call));
+	return quorate_roles_refuse(call) || quorate_descriptors_refuse(call) || quorate_copies_handle(call) ||
+	       quorate_databases_refuse(call) || quorate_requests_refuse(call) || quorate_dumps_handle(call) ||
+	       (client == NULL ? quorate_parked_handle_closed(call) : quorate_parked_handle(client, call));
 }
 
 int quorate_handle_request(const struct request_call *call, uint64_t waited)

@@ -35,6 +35,8 @@ struct memory {
 	int64_t before_statement, database_size;
 	/* The most that the connection has held since memory was last given back. */
 	int64_t peak;
+	/* Up to how much it may hold without asking headroom.c, and its claim there. */
+	int64_t cleared, claim;
 	/* Where the statement's part of the stack begins. */
 	uintptr_t stack;
 };
@@ -45,6 +47,8 @@ struct transaction {
 	bool is_whole;
 	/* Whether it has had PRAGMA delete_database, and whether a collation has failed in one of its writes. */
 	bool deletes_database, refuses_commit;
+	/* Whether it has had a DELETE or a DROP. */
+	bool deletes;
 	/* What it may have written, and how many of its savepoints are older than the last write, at most. */
 	struct trees written;
 	unsigned savepoints;

@@ -4,6 +4,7 @@
  * SQLite gives up wherever an allocation fails. So this also ends work that looks for no interrupt, such as parsing, and recursion
  * that has no limit of its own. What the node allocates for itself, the databases among it, is never refused. */
 #include "chores.h"
+#include "limits/limits.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
 
@@ -24,6 +25,8 @@
 /* A full connection has this much more for small statements, such as those that free memory. */
 #define RESERVE (64 * MIB)
 #define SMALL_STATEMENT (4 * MIB)
+/* A connection that holds more than a small statement claims memory of the process in such steps. */
+#define CLAIM_STEP MIB
 /* Less is likely to be used again by the next statement. */
 #define WORTH_GIVING_BACK (32 * MIB)
 
@@ -44,6 +47,29 @@ static bool deny(struct client *client, const char *reason)
 {
 	quorate_explain(client, SQLITE_NOMEM, OVER_LIMIT, "out of memory: %s", reason);
 	return false;
+}
+
+static void end_claim(struct memory *memory)
+{
+	if (memory->claim != 0) {
+		quorate_end_claim(memory->claim);
+		memory->claim = 0;
+	}
+}
+
+/* `held` includes `more`. */
+static bool has_room(struct memory *memory, int64_t held, int64_t more)
+{
+	if (held <= SMALL_STATEMENT || held <= memory->cleared) {
+		return true;
+	}
+	end_claim(memory);
+	if (!quorate_claim_memory(more + CLAIM_STEP)) {
+		return false;
+	}
+	memory->claim = more + CLAIM_STEP;
+	memory->cleared = held + CLAIM_STEP;
+	return true;
 }
 
 static bool may_take(struct client *client, int size, int old_size)
@@ -77,7 +103,7 @@ static bool may_take(struct client *client, int size, int old_size)
 		return deny(client, "a connection may hold 4 GiB plus four times the size of its database; commit more often, "
 				    "or free its temporary tables, attached databases and prepared statements");
 	}
-	return true;
+	return has_room(memory, held, more) || deny(client, LACKS_MEMORY);
 }
 
 static int size_of(void *block)
@@ -156,6 +182,8 @@ int64_t quorate_memory_held(const struct client *client)
 void quorate_memory_give_back(struct client *client)
 {
 	int64_t held = quorate_memory_held(client);
+	end_claim(&client->memory);
+	client->memory.cleared = client->memory.cleared < held + CLAIM_STEP ? client->memory.cleared : held + CLAIM_STEP;
 	if (client->memory.peak - held > WORTH_GIVING_BACK && !quorate_is_on_loop(client)) {
 		client->memory.peak = held;
 		quorate_trim_heap();
@@ -171,5 +199,6 @@ bool quorate_memory_begin(struct client *client)
 
 void quorate_memory_end(struct client *client)
 {
+	end_claim(&client->memory);
 	charge(client->memory.account, -1);
 }

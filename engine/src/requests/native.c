@@ -38,8 +38,10 @@ static int attempt(struct client *client, struct raft_io_async_work *work)
 	struct handle *request = client->gateway->req;
 	struct cursor values = request->cursor;
 	struct tuple_decoder decoder = request->decoder;
-	int code = work->work(work);
 	const struct exec *exec = work->data;
+	const char *text = quorate_skip_blanks(sqlite3_sql(exec->stmt));
+	client->transaction.deletes |= sqlite3_strnicmp(text, "DELETE", 6) == 0 || sqlite3_strnicmp(text, "DROP", 4) == 0;
+	int code = work->work(work);
 	bool has_failed = exec->status != RAFT_OK || !IN(code, RAFT_OK, SQLITE_ROW, SQLITE_DONE);
 	if (has_failed && (quorate_explains(client, SQLITE_READONLY) || quorate_error_code(client->db) == SQLITE_BUSY_SNAPSHOT)) {
 		request->cursor = values;

@@ -1,4 +1,5 @@
 /* Encodes rows for a native connection: each value as SQLite has it, and each column with its declared type. See PROTOCOL.md. */
+#include "limits/limits.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
 
@@ -31,6 +32,9 @@ bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t
 		client->request.has_lost_row = true;
 		quorate_fail(client, FAILURE, OVER_LIMIT,
 			     "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
+	} else if (size > 0 && buffer->offset + size > LARGE_WORK && client->replica == NULL && !quorate_has_room(size + LARGE_WORK)) {
+		client->request.has_lost_row = true;
+		quorate_fail(client, FAILURE, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
 	}
 	return !client->request.has_lost_row;
 }

@@ -1,4 +1,5 @@
 /* Refuses the requests that are too large, or whose values dqlite only asserts. */
+#include "limits/limits.h"
 #include "requests/requests.h"
 
 #include <stdlib.h>
@@ -29,8 +30,7 @@ static void skip(struct transport *transport, int status)
 			quorate_begin_request(client, 0, 0);
 		}
 		connection->write.offset = message__sizeof(&connection->response);
-		return quorate_answer_failure(&call, OVER_LIMIT,
-					      "a request may have 1 GiB, with its SQL and its parameters; split this one");
+		return quorate_answer_failure(&call, OVER_LIMIT, connection->origin.refusal);
 	}
 	connection->request.words -= words;
 	buffer__reset(&connection->read);
@@ -42,7 +42,13 @@ static void skip(struct transport *transport, int status)
 
 bool quorate_skip_large_request(struct conn *connection)
 {
-	if (connection->request.words <= LARGEST_MESSAGE / 8) {
+	uint64_t size = UINT64_C(8) * connection->request.words;
+	if (size > LARGEST_MESSAGE) {
+		connection->origin.refusal = "a request may have 1 GiB, with its SQL and its parameters; split this one";
+	} else if (!quorate_has_room(size) || !quorate_has_addresses(2 * size)) {
+		/* A buffer grows by doubling. */
+		connection->origin.refusal = "out of memory: " LACKS_MEMORY;
+	} else {
 		return false;
 	}
 	skip(&connection->transport, 0);

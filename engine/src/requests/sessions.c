@@ -6,12 +6,9 @@
 #include "requests/requests.h"
 #include "storage/storage.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/un.h>
-#include <unistd.h>
 
 #include "src/db.h"
 
@@ -94,44 +91,13 @@ void count_sessions(struct dqlite_node *node, struct session_totals *totals)
 	}
 }
 
-/* Leaves `name` empty for a client that has gone. */
-static void name_client(struct conn *connection, char *name, size_t size)
-{
-	/* The zeros end the name of an abstract socket. */
-	union {
-		struct sockaddr any;
-		struct sockaddr_in v4;
-		struct sockaddr_in6 v6;
-		struct sockaddr_un local;
-		char bytes[sizeof(struct sockaddr_un) + 1];
-	} peer;
-	memset(&peer, 0, sizeof peer);
-	socklen_t length = sizeof peer.local;
-	char host[INET6_ADDRSTRLEN];
-	name[0] = '\0';
-	if (getpeername(quorate_socket_of(&connection->gateway), &peer.any, &length) != 0) {
-		return;
-	}
-	const char *abstract = peer.bytes + offsetof(struct sockaddr_un, sun_path) + 1;
-	if (peer.any.sa_family == AF_INET) {
-		snprintf(name, size, "%s:%u", inet_ntop(AF_INET, &peer.v4.sin_addr, host, sizeof host), ntohs(peer.v4.sin_port));
-	} else if (peer.any.sa_family == AF_INET6) {
-		snprintf(name, size, "[%s]:%u", inet_ntop(AF_INET6, &peer.v6.sin6_addr, host, sizeof host), ntohs(peer.v6.sin6_port));
-	} else if (strncmp(abstract, RELAYED_CLIENT, strlen(RELAYED_CLIENT)) == 0) {
-		snprintf(name, size, "%s", strrchr(abstract, '/') + 1);
-	} else {
-		/* dqlite accepts no other process at a Unix socket. */
-		snprintf(name, size, "pid %d", (int)getpid());
-	}
-}
-
 /* Unlike a counter, a random id names no other session after a restart, on another node, or with a digit mistyped. */
 bool quorate_name_session(struct session *session)
 {
 	return session->id != 0 || uv_random(NULL, NULL, &session->id, sizeof session->id, 0, NULL) == 0;
 }
 
-static int put_session(struct conn *connection, struct buffer *answer)
+static int put_session(struct conn *connection, bool with_certificate, struct buffer *answer)
 {
 	struct session *session = session_of(connection);
 	if (!quorate_name_session(session)) {
@@ -139,8 +105,8 @@ static int put_session(struct conn *connection, struct buffer *answer)
 	}
 	const struct leader *leader = connection->gateway.leader;
 	uint64_t state = state_of(connection), lock_age = quorate_lock_age(leader->writers, leader);
-	char client[sizeof(struct sockaddr_un)], text[sizeof session->text];
-	name_client(connection, client, sizeof client);
+	char client[CLIENT_NAME_SIZE], text[sizeof session->text];
+	quorate_name_client(connection, client);
 	pthread_mutex_lock(&session->lock);
 	uint64_t now = quorate_now();
 	const uint64_t words[] = {
@@ -149,26 +115,26 @@ static int put_session(struct conn *connection, struct buffer *answer)
 	};
 	snprintf(text, sizeof text, "%s", leader->pending == 0 || session->has_statement ? session->text : "");
 	pthread_mutex_unlock(&session->lock);
-	const char *const texts[] = { client, leader->db->filename, text };
+	const char *certificate = connection->origin.certificate;
+	const char *const texts[] = { client, leader->db->filename, text, certificate == NULL ? "" : certificate };
 	int code = SQLITE_OK;
 	for (size_t i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
 		code = quorate_put_word(answer, words[i]);
 	}
-	for (size_t i = 0; code == SQLITE_OK && i < sizeof texts / sizeof *texts; i++) {
+	for (size_t i = 0; code == SQLITE_OK && i < sizeof texts / sizeof *texts - !with_certificate; i++) {
 		code = quorate_put(answer, texts[i], strlen(texts[i]) + 1);
 	}
 	return code;
 }
 
-int quorate_list_sessions(struct dqlite_node *node, struct buffer *answer)
+int quorate_list_sessions(struct dqlite_node *node, bool with_certificates, struct buffer *answer)
 {
-	/* A body may not be empty. */
-	int code = quorate_put_word(answer, 0);
+	int code = quorate_put_word(answer, with_certificates ? WITH_CERTIFICATES : 0);
 	queue *item;
 	QUEUE_FOREACH (item, &node->conns) {
 		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
 		if (code == SQLITE_OK && session_of(connection) != NULL) {
-			code = put_session(connection, answer);
+			code = put_session(connection, with_certificates, answer);
 		}
 	}
 	return code;
@@ -204,9 +170,14 @@ int quorate_end_session(struct gateway *caller, uint64_t id, struct buffer *answ
 		return SQLITE_MISUSE;
 	}
 	int code = quorate_put_word(answer, 0);
-	if (code != SQLITE_OK || connection == NULL || (code = put_session(connection, answer)) != SQLITE_OK) {
-		return code;
+	if (code == SQLITE_OK && connection != NULL && (code = put_session(connection, false, answer)) == SQLITE_OK) {
+		quorate_close_session(connection);
 	}
+	return code;
+}
+
+void quorate_close_session(struct conn *connection)
+{
 	if (connection->gateway.req != NULL && connection->gateway.leader->pending == 0) {
 		/* Amid a change of the cluster, dqlite would not close the database. It does when the answer cannot be sent. */
 		shutdown(quorate_socket_of(&connection->gateway), SHUT_RDWR);
@@ -214,5 +185,4 @@ int quorate_end_session(struct gateway *caller, uint64_t id, struct buffer *answ
 		/* No further request is read, so a COMMIT that is on its way is not run. */
 		conn__stop(connection);
 	}
-	return SQLITE_OK;
 }

@@ -32,9 +32,11 @@ struct session_totals {
 void count_sessions(struct dqlite_node *node, struct session_totals *totals);
 
 /* For the node's loop: see COPY_SESSIONS and the next two in extensions.h. They return a code of SQLite. */
-int quorate_list_sessions(struct dqlite_node *node, struct buffer *answer);
+int quorate_list_sessions(struct dqlite_node *node, bool with_certificates, struct buffer *answer);
 int quorate_end_session(struct gateway *caller, uint64_t id, struct buffer *answer);
 int quorate_stop_session(struct dqlite_node *node, uint64_t id, struct buffer *answer);
+/* For a connection that has a database open, in any state. */
+void quorate_close_session(struct conn *connection);
 /* Gives a session its id, if it has none yet. Returns false if there are no random numbers. */
 bool quorate_name_session(struct session *session);
 

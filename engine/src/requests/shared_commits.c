@@ -184,6 +184,8 @@ void quorate_note_own_entry(struct leader *leader)
 	if (client != NULL) {
 		client->request.earlier = SOME_COMMITTED;
 		quorate_note_own_commit(client);
+		/* It may have deleted its database. */
+		client->patches->quota.counted_term = 0;
 		client->patches->commit_totals.commits++;
 		client->patches->commit_totals.entries++;
 	}

@@ -71,7 +71,7 @@ static bool may_grant(struct writers *writers, uint64_t now)
 
 static void grant(struct writers *writers, struct client *client, uint64_t now)
 {
-	PRE(writers->owner == NULL && writers->loss == 0 && !client->has_lock);
+	PRE(writers->owner == NULL && writers->loss == 0 && !client->has_lock && quorate_role_writes(client->gateway));
 	writers->owner = client->gateway->leader;
 	writers->locked_at = now;
 	/* The wait is no part of a turn. */
@@ -112,6 +112,10 @@ static void refuse(struct client *client)
 {
 	if (client->job.need == PREFERS_LOCK) {
 		return quorate_threads_run(client);
+	}
+	if (!quorate_role_writes(client->gateway)) {
+		char message[REFUSAL_SIZE];
+		return quorate_turn_away(client, SQLITE_AUTH, quorate_refuse_role(client->gateway, "write, or take the write lock", message));
 	}
 	bool is_amid_text = client->is_native && client->request.earlier != NOTHING_RAN;
 	quorate_turn_away(client, is_amid_text ? BUSY_AMID_TEXT : SQLITE_BUSY, sqlite3_errstr(SQLITE_BUSY));
@@ -154,6 +158,14 @@ bool quorate_is_lock_free(struct writers *writers)
 	return is_free;
 }
 
+bool quorate_is_lock_wanted(struct writers *writers, uint64_t since)
+{
+	quorate_enter(writers);
+	bool is_wanted = writers->waiting.first != NULL || writers->wanted_at >= since;
+	quorate_leave(writers);
+	return is_wanted;
+}
+
 static void set_expiry(struct client *client, bool has_read, uint64_t now)
 {
 	struct job *job = &client->job;
@@ -172,11 +184,13 @@ bool quorate_ask_for_lock(struct client *client, bool has_read)
 	struct writers *writers = client->writers;
 	uint64_t now = quorate_now();
 	set_expiry(client, has_read, now);
+	quorate_quota_refresh(writers->patches);
 	quorate_enter(writers);
-	bool is_granted = writers->waiting.first == NULL && may_grant(writers, now), waits = false;
+	bool may_write = quorate_role_writes(client->gateway);
+	bool is_granted = may_write && writers->waiting.first == NULL && may_grant(writers, now), waits = false;
 	if (is_granted) {
 		grant(writers, client, now);
-	} else if (has_expired(writers, &client->job, now)) {
+	} else if (!may_write || has_expired(writers, &client->job, now)) {
 		quorate_move(client, AWAITS_LOCK);
 		refuse(client);
 	} else {
@@ -186,7 +200,10 @@ bool quorate_ask_for_lock(struct client *client, bool has_read)
 	}
 	quorate_leave(writers);
 	struct patches *patches = writers->patches;
-	patches->lock_waits += !is_granted;
+	if (may_write && !is_granted) {
+		patches->lock_waits++;
+		writers->wanted_at = now;
+	}
 	if (waits && !uv_is_active((uv_handle_t *)&patches->threads.review)) {
 		uv_timer_start(&patches->threads.review, quorate_review_waiting, REVIEW_INTERVAL, REVIEW_INTERVAL);
 	}

@@ -13,6 +13,8 @@ struct writers {
 	unsigned users;
 	queue link;
 	struct raft_apply entry;
+	/* When a statement has last found the lock taken. */
+	uint64_t wanted_at;
 	/* In the list `due` of struct threads, under its lock, or else empty. */
 	queue due;
 
@@ -52,6 +54,8 @@ struct commit_totals {
 bool quorate_join_writers(struct client *client, struct leader *leader);
 /* Reports whether a statement would get the lock now, and see only what is applied. */
 bool quorate_is_lock_free(struct writers *writers);
+/* Reports whether a statement waits for the lock, or has found it taken since that time. */
+bool quorate_is_lock_wanted(struct writers *writers, uint64_t since);
 /* Reports whether the statement has the lock. If not, it is later given to a thread, or finished with a failure. */
 bool quorate_ask_for_lock(struct client *client, bool has_read);
 /* For the timer of struct threads. */

@@ -29,6 +29,16 @@ bool quorate_may_commit(unsigned count, unsigned page_size)
 	return fits;
 }
 
+bool quorate_may_end_commit(uint32_t pages, uint64_t changed_bytes)
+{
+	struct client *client = quorate_running;
+	if (client != NULL && !quorate_has_addresses(changed_bytes)) {
+		quorate_explain(client, OVER_LIMIT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
+		return false;
+	}
+	return client == NULL || quorate_quota_admits(client, pages);
+}
+
 void quorate_free_pages(struct vfsTransaction *commit)
 {
 	for (uint32_t i = 0; i < commit->n_pages; i++) {

@@ -120,7 +120,7 @@ static int put_state(struct gateway *gateway, struct buffer *answer)
 	QUEUE_FOREACH(item, &gateway->registry->dbs)
 	{
 		struct db *db = QUEUE_DATA(item, struct db, queue);
-		if (code == SQLITE_OK && is_listed(db)) {
+		if (code == SQLITE_OK && is_listed(db) && quorate_role_sees(gateway, db->filename)) {
 			code = quorate_put(answer, db->filename, strlen(db->filename) + 1);
 		}
 	}
@@ -288,7 +288,7 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		quorate_set_changes(gateway->leader->conn, (int64_t)count);
 		return quorate_put_word(answer, 0);
 	case COPY_SESSIONS:
-		return quorate_list_sessions(patches->node, answer);
+		return quorate_list_sessions(patches->node, count == WITH_CERTIFICATES, answer);
 	case COPY_END_SESSION:
 		return quorate_end_session(gateway, first, answer);
 	case COPY_STOP_SESSION:
@@ -298,13 +298,15 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	}
 }
 
-static const char *message_of(int code)
+static const char *message_of(const struct gateway *gateway, int code)
 {
 	switch (code) {
 	case SQLITE_IOERR_NOT_LEADER:
 		return "not leader";
 	case CONNECT_AGAIN:
 		return "no database opened";
+	case OVER_LIMIT:
+		return quorate_client_of(gateway)->request.error.message;
 	case SQLITE_ABORT:
 		return "the node has dropped the copy";
 	default:
@@ -327,7 +329,7 @@ bool quorate_copies_handle(const struct request_call *call)
 		call->answer(request, code, REQUEST_COPY, 0);
 	} else {
 		answer->offset = start;
-		quorate_answer_failure(call, code, message_of(code));
+		quorate_answer_failure(call, code, message_of(gateway, code));
 	}
 	return true;
 }

@@ -1,11 +1,11 @@
 /* Which databases a node has: the names that it accepts, and those that a snapshot deletes. */
+#include "limits/limits.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
 
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "src/db.h"
 #include "src/protocol.h"
@@ -78,8 +78,13 @@ struct db *quorate_database_of_file(struct registry *registry, struct db *db)
 }
 
 /* Returns why no database of this name can be added, or NULL. */
-static const char *fault_of_new(struct registry *registry, const char *name)
+static const char *fault_of_new(struct gateway *gateway, const char *name)
 {
+	struct registry *registry = gateway->registry;
+	/* A backup of all databases opens one of its own, which stays empty. */
+	if (CONTAINER_OF(gateway, struct conn, gateway)->origin.role == ROLE_READ) {
+		return "there is no such database, and the role of this certificate may not create one";
+	}
 	if (is_uri(name)) {
 		return "SQLite takes a name that begins with file: for a URI: choose another name";
 	}
@@ -87,8 +92,7 @@ static const char *fault_of_new(struct registry *registry, const char *name)
 		return "a database whose name begins with file: is stored under this name: open that one, or choose another name";
 	}
 	/* Each database keeps a descriptor, and raft cannot write its log without some. */
-	struct rlimit files;
-	if (getrlimit(RLIMIT_NOFILE, &files) == 0 && registry->size >= files.rlim_cur / 4 * 3) {
+	if (registry->size >= quorate_most_descriptors((registry->size / 3 + 1) * 4) / 4 * 3) {
 		return "the node has as many databases as its limit of open files allows: delete some, or raise that limit";
 	}
 	return quorate_fault_of_name(name);
@@ -111,7 +115,7 @@ bool quorate_databases_refuse(const struct request_call *call)
 	const char *fault = fault_of(open.filename);
 	/* Earlier releases have made databases that a new one could not be, which stay. */
 	if (fault == NULL && registry__get(gateway->registry, open.filename) == NULL &&
-	    (fault = fault_of_new(gateway->registry, open.filename)) != NULL && !knows_all_databases(gateway->raft)) {
+	    (fault = fault_of_new(gateway, open.filename)) != NULL && !knows_all_databases(gateway->raft)) {
 		quorate_answer_failure(call, CONNECT_AGAIN, "the leader has yet to apply its log, which may have this database: connect again");
 		return true;
 	}

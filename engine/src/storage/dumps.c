@@ -73,7 +73,7 @@ static bool lay_out(struct dump *dump, const char *name)
 	return true;
 }
 
-/* dqlite gets each dump that fails, and so gives the errors. */
+/* dqlite gets each other dump that fails, and so gives the errors. */
 bool quorate_dumps_handle(const struct request_call *call)
 {
 	struct cursor cursor = call->request->cursor;
@@ -87,11 +87,16 @@ bool quorate_dumps_handle(const struct request_call *call)
 	struct patches *patches = call->gateway->raft->patches;
 	size_t start = call->buffer->offset;
 	*dump = (struct dump){ .patches = patches, .call = *call, .next = patches->dumps };
-	if (quorate_hold(&dump->moment, db) != SQLITE_OK || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {
+	bool is_held = quorate_hold(&dump->moment, db) == SQLITE_OK;
+	bool lacks_room = is_held && !quorate_has_room((uint64_t)dump->moment.snapshot.page_count * dump->moment.snapshot.page_size);
+	if (!is_held || lacks_room || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {
 		call->buffer->offset = start;
 		quorate_release(&dump->moment);
 		free(dump);
-		return false;
+		if (lacks_room) {
+			quorate_answer_failure(call, OVER_LIMIT, "out of memory: the node has no room for a whole copy; use `quorate backup`");
+		}
+		return lacks_room;
 	}
 	patches->dumps = dump;
 	return true;

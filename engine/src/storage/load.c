@@ -2,6 +2,7 @@
  *
  * The connection holds the write lock and has written nothing. At its COMMIT, dqlite gets these pages in place of none, so they are
  * an ordinary entry of the log for nodes of any version, and the leader applies it as a follower does. */
+#include "limits/limits.h"
 #include "storage/storage.h"
 
 #include <string.h>
@@ -69,6 +70,9 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 		request->cap -= size;
 	}
 	int code = pages->n_pages < count ? SQLITE_NOMEM : count > 0 && is_safe(pages, before, size) ? SQLITE_OK : SQLITE_NOTADB;
+	if (code == SQLITE_OK && !quorate_quota_admits(connection->client, ByteGetBe32((const uint8_t *)pages->pages[0] + 28))) {
+		code = OVER_LIMIT;
+	}
 	if (code != SQLITE_OK) {
 		free_load(load);
 		return code;

@@ -1,0 +1,84 @@
+/* Keeps the connections of clients from taking the last descriptors.
+ *
+ * Those are for the log, for calls to other nodes, for the monitor, and for a few guests: connections that open no database, as those of
+ * other nodes and of an operator. The kernel gives out the lowest number that is free, so a number tells that all below it are taken. */
+#include "limits/limits.h"
+#include "node.h"
+#include "requests/requests.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+
+#include "src/protocol.h"
+
+/* The descriptors of all guests are this fraction of the reserve. One that is relayed takes three. */
+#define FOR_GUESTS 3
+#define RELAYED_DESCRIPTORS 3
+/* Milliseconds. */
+#define WARNING_PAUSE 60000
+#define TOO_MANY "too many connections: the node is close to its limit of %" PRIu64 " open files; find their client with .sessions, or " \
+		 "raise that limit (ulimit -n, LimitNOFILE)"
+
+/* Not before it is needed, since a program that runs the node in its own process may rely on select(2). */
+uint64_t quorate_most_descriptors(uint64_t needed)
+{
+	struct rlimit limit;
+	if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
+		return UINT64_MAX;
+	}
+	if (limit.rlim_cur <= needed && limit.rlim_cur < limit.rlim_max &&
+	    setrlimit(RLIMIT_NOFILE, &(struct rlimit){ limit.rlim_max, limit.rlim_max }) == 0) {
+		quorate_tell("the node has raised its process's limit of open files from %" PRIu64 " to %" PRIu64, (uint64_t)limit.rlim_cur,
+			     (uint64_t)limit.rlim_max);
+		return limit.rlim_max;
+	}
+	return limit.rlim_cur;
+}
+
+/* The oldest goes. One with a request in progress may be changing the cluster. */
+static void dismiss_guest(struct patches *patches)
+{
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *guest = QUEUE_DATA(item, struct conn, queue);
+		if (guest->origin.is_guest && (guest->closed || guest->gateway.req == NULL)) {
+			guest->origin.is_guest = false;
+			patches->limits.guests--;
+			return conn__stop(guest);
+		}
+	}
+}
+
+void quorate_review_descriptors(struct conn *connection)
+{
+	struct patches *patches = connection->gateway.raft->patches;
+	int own = quorate_socket_of(&connection->gateway), outer = quorate_outer_socket(connection);
+	uint64_t number = (uint64_t)(own > outer ? own : outer), limit = quorate_most_descriptors(number + RESERVED_DESCRIPTORS);
+	uint64_t reserve = limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
+	/* The programs of the node's own directory are never turned away. */
+	if (outer < 0 || number + reserve < limit || connection->origin.is_guest) {
+		return;
+	}
+	if (patches->limits.guests >= reserve / FOR_GUESTS / (outer == own ? 1 : RELAYED_DESCRIPTORS)) {
+		dismiss_guest(patches);
+	}
+	connection->origin.is_guest = true;
+	patches->limits.guests++;
+	if (quorate_now() >= patches->limits.next_crowd_warning) {
+		patches->limits.next_crowd_warning = quorate_now() + WARNING_PAUSE;
+		quorate_tell(TOO_MANY, limit);
+	}
+}
+
+bool quorate_descriptors_refuse(const struct request_call *call)
+{
+	if (call->type != DQLITE_REQUEST_OPEN || !CONTAINER_OF(call->gateway, struct conn, gateway)->origin.is_guest) {
+		return false;
+	}
+	char message[REFUSAL_SIZE];
+	snprintf(message, sizeof message, TOO_MANY, quorate_most_descriptors(0));
+	quorate_answer_failure(call, CONNECT_AGAIN, message);
+	return true;
+}

@@ -1,0 +1,188 @@
+/* How much memory the process may use, and how much of that is left: by the machine, its cgroups, and its rlimits.
+ *
+ * Linux grants memory that it does not have, and kills the process when that is used. So large work asks here first. A file that cannot
+ * be read sets no limit. The files are those of Linux's Documentation/admin-guide/cgroup-v2.rst and cgroup-v1/memory.rst. */
+#include "chores.h"
+#include "limits/limits.h"
+#include "requests/requests.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define KIB INT64_C(1024)
+#define UNLIMITED (INT64_C(1) << 60)
+/* What stays for the log, for small statements and for the kernel: so many bytes, and a fraction of the limit. */
+#define RESERVE (24 * KIB * KIB)
+#define RESERVE_FRACTION 64
+/* A fraction of the room is given out without another look, for so many milliseconds. */
+#define CREDIT_FRACTION 8
+#define CREDIT_TIME 100
+#define TEXT_SIZE 4096
+
+struct amounts {
+	int64_t size, room;
+};
+
+static const struct hierarchy {
+	const char *line, *mount, *limit, *anonymous, *shared, *swap_limit;
+} hierarchies[] = {
+	{ "\n0::", "/sys/fs/cgroup", "memory.max", "\nanon ", "\nshmem ", "memory.swap.max" },
+	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes" },
+};
+
+static _Atomic int64_t claimed, credit;
+static _Atomic uint64_t credit_until;
+
+static int64_t least(int64_t one, int64_t other)
+{
+	return one < other ? one : other;
+}
+
+/* Each line of the text follows a line feed. */
+static const char *read_text(const char *folder, const char *name, char text[TEXT_SIZE])
+{
+	int file = snprintf(text, TEXT_SIZE, "%s/%s", folder, name) < TEXT_SIZE ? open(text, O_RDONLY | O_CLOEXEC) : -1;
+	ssize_t size = file < 0 ? 0 : read(file, text + 1, TEXT_SIZE - 2);
+	if (file >= 0) {
+		close(file);
+	}
+	text[0] = '\n';
+	text[size < 0 ? 1 : size + 1] = '\0';
+	return text;
+}
+
+static int64_t number_after(const char *text, const char *label, int64_t otherwise)
+{
+	const char *found = strstr(text, label), *rest = found == NULL ? "" : found + strlen(label);
+	rest += strspn(rest, " \t");
+	return isdigit((unsigned char)*rest) ? least(strtoll(rest, NULL, 10), UNLIMITED) : otherwise;
+}
+
+static void narrow(struct amounts *amounts, int64_t size, int64_t left)
+{
+	amounts->size = least(amounts->size, size);
+	amounts->room = least(amounts->room, left - RESERVE - size / RESERVE_FRACTION);
+}
+
+static void narrow_by_group(struct amounts *amounts, const struct hierarchy *kind, const char *folder, int64_t swap)
+{
+	char text[TEXT_SIZE];
+	int64_t limit = number_after(read_text(folder, kind->limit, text), "\n", UNLIMITED);
+	if (limit == UNLIMITED) {
+		return;
+	}
+	/* The kernel takes back the pages of files. */
+	read_text(folder, "memory.stat", text);
+	int64_t used = number_after(text, kind->anonymous, 0) + number_after(text, kind->shared, 0);
+	if (swap > 0) {
+		/* Version 1 has one limit for memory and swap. */
+		int64_t taken = kind == hierarchies ? number_after(read_text(folder, "memory.swap.current", text), "\n", 0)
+						    : limit + number_after(text, "\ntotal_swap ", 0);
+		swap = least(swap, number_after(read_text(folder, kind->swap_limit, text), "\n", UNLIMITED) - taken);
+	}
+	narrow(amounts, limit, limit - used + swap);
+}
+
+static struct amounts measure_pages(void)
+{
+	struct amounts amounts = { UNLIMITED, UNLIMITED };
+	char text[TEXT_SIZE], folder[TEXT_SIZE];
+	read_text("/proc", "meminfo", text);
+	int64_t swap = KIB * number_after(text, "\nSwapFree:", 0), total = KIB * number_after(text, "\nMemTotal:", UNLIMITED / KIB);
+	/* ZFS gives back its cache, which Linux does not count as available. */
+	bool has_zfs = access("/proc/spl/kstat/zfs", F_OK) == 0;
+	narrow(&amounts, total, swap + (has_zfs ? total : KIB * number_after(text, "\nMemAvailable:", total / KIB)));
+	read_text("/proc/self", "cgroup", text);
+	for (const struct hierarchy *kind = hierarchies; kind < hierarchies + sizeof hierarchies / sizeof *hierarchies; kind++) {
+		const char *path = strstr(text, kind->line);
+		if (path == NULL) {
+			continue;
+		}
+		path += strlen(kind->line);
+		snprintf(folder, sizeof folder, "%s%.*s/", kind->mount, (int)strcspn(path, "\n"), path);
+		/* Each group above has its limit too. A container may have its own at the top, whatever the path. */
+		for (char *end; (end = strrchr(folder + strlen(kind->mount), '/')) != NULL;) {
+			*end = '\0';
+			narrow_by_group(&amounts, kind, folder, swap);
+		}
+	}
+	return amounts;
+}
+
+static struct amounts measure_addresses(void)
+{
+	struct amounts amounts = { UNLIMITED, UNLIMITED };
+	char text[TEXT_SIZE];
+	for (int is_data = 0; is_data <= 1; is_data++) {
+		struct rlimit limit;
+		if (getrlimit(is_data ? RLIMIT_DATA : RLIMIT_AS, &limit) == 0 && limit.rlim_cur < (uint64_t)UNLIMITED) {
+			int64_t used = KIB * number_after(read_text("/proc/self", "status", text), is_data ? "\nVmData:" : "\nVmSize:", 0);
+			narrow(&amounts, (int64_t)limit.rlim_cur, (int64_t)limit.rlim_cur - used);
+		}
+	}
+	return amounts;
+}
+
+uint64_t quorate_memory_size(void)
+{
+	return (uint64_t)least(measure_pages().size, measure_addresses().size);
+}
+
+/* The heap keeps the addresses of what it has freed. With this much more than is left, only those can be given. */
+static bool fits_addresses(struct amounts addresses, int64_t bytes)
+{
+	if (bytes <= addresses.room) {
+		return true;
+	}
+	void *volatile block = malloc((size_t)(bytes + RESERVE + addresses.size / RESERVE_FRACTION));
+	bool fits = block != NULL;
+	free(block);
+	return fits;
+}
+
+bool quorate_has_addresses(uint64_t bytes)
+{
+	return bytes <= LARGE_WORK || fits_addresses(measure_addresses(), (int64_t)bytes);
+}
+
+bool quorate_claim_memory(int64_t bytes)
+{
+	/* Others may not have touched what they were given. */
+	int64_t wanted = atomic_fetch_add(&claimed, bytes) + bytes;
+	if (quorate_now() < credit_until && atomic_fetch_sub(&credit, bytes) >= bytes) {
+		return true;
+	}
+	int64_t room = measure_pages().room;
+	if (wanted > room && quorate_running != NULL && !quorate_is_on_loop(quorate_running)) {
+		quorate_trim_heap();
+		room = measure_pages().room;
+	}
+	struct amounts addresses = measure_addresses();
+	credit = (least(room, addresses.room) - wanted) / CREDIT_FRACTION;
+	credit_until = quorate_now() + CREDIT_TIME;
+	bool fits = wanted <= room && fits_addresses(addresses, bytes);
+	if (!fits) {
+		quorate_end_claim(bytes);
+	}
+	return fits;
+}
+
+void quorate_end_claim(int64_t bytes)
+{
+	claimed -= bytes;
+}
+
+bool quorate_has_room(uint64_t bytes)
+{
+	if (bytes <= LARGE_WORK) {
+		return true;
+	}
+	bool fits = quorate_claim_memory((int64_t)bytes);
+	quorate_end_claim(fits ? (int64_t)bytes : 0);
+	return fits;
+}

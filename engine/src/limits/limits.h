@@ -1,0 +1,89 @@
+/* What keeps one client from stopping a cluster, or from taking it over. */
+#ifndef QUORATE_LIMITS_H
+#define QUORATE_LIMITS_H
+
+#include "common.h"
+
+#include <sys/un.h>
+
+/* The state of these files in a node. Times are those of quorate_now. */
+struct limits {
+	/* descriptors.c: the connections that have a descriptor of the reserve. */
+	unsigned guests;
+	/* silence.c: whether any connection may be probed. */
+	bool is_probing;
+	/* When a refused connection, and a request that a role lacks, are next logged; and how many of the latter were not. */
+	uint64_t next_crowd_warning, next_role_warning, untold_refusals;
+};
+
+/* origins.c. The first leaves `name` empty for a client that has gone. */
+#define CLIENT_NAME_SIZE sizeof(struct sockaddr_un)
+void quorate_name_client(struct conn *connection, char name[CLIENT_NAME_SIZE]);
+/* Returns the TCP socket that leads to the client, or -1. That of a relay may be closed at any moment. */
+int quorate_outer_socket(struct conn *connection);
+
+/* descriptors.c. The first is for a connection whose origin may just have become known. The second returns false unless it has answered
+ * the request. The third returns the limit of open files, which it raises if it can, should that be `needed` or less. */
+void quorate_review_descriptors(struct conn *connection);
+bool quorate_descriptors_refuse(const struct request_call *call);
+uint64_t quorate_most_descriptors(uint64_t needed);
+
+/* roles.c. The last returns false unless it has answered the request. */
+bool quorate_role_sends(const struct gateway *gateway, int type);
+bool quorate_role_sees(const struct gateway *gateway, const char *database);
+bool quorate_role_writes(const struct gateway *gateway);
+/* For the loop. Logs a refusal, and returns `message`, which it fills. `what` follows "may not". */
+#define REFUSAL_SIZE 256
+const char *quorate_refuse_role(struct gateway *gateway, const char *what, char message[REFUSAL_SIZE]);
+bool quorate_roles_refuse(const struct request_call *call);
+
+/* silence.c, for each tick. */
+void quorate_watch_silence(struct patches *patches);
+
+/* headroom.c, for any thread. The first returns the bytes of memory that the process may use, without swap. The second reports whether it
+ * can take `bytes` more and live. If so, they count as taken until they are given to the third. */
+uint64_t quorate_memory_size(void);
+bool quorate_claim_memory(int64_t bytes);
+void quorate_end_claim(int64_t bytes);
+/* For memory that is taken at once. */
+bool quorate_has_room(uint64_t bytes);
+/* The same, for memory that takes the place of other memory: only its addresses are new. */
+bool quorate_has_addresses(uint64_t bytes);
+#define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"
+
+/* The state of quota.c. Sizes are bytes. */
+struct quota {
+	/* The option: 0, AUTOMATIC_QUOTA or a size. */
+	uint64_t option;
+	/* The limit of this node, and when it is next derived from the memory. */
+	uint64_t own, next_look, next_warning;
+	/* What the other members have reported last. */
+	struct member_limit {
+		uint64_t id, features;
+	} *members;
+	unsigned member_count;
+	/* The term in which `size` was counted, or 0 if a commit has made it too large. */
+	uint64_t counted_term;
+	atomic_bool is_enforced;
+	/* For the rest, and for the counted pages of each database. */
+	pthread_mutex_t lock;
+	/* That of the voters; the databases with their commits that are under way; and what deletions have added beyond the limit. */
+	uint64_t limit, size, borrowed;
+};
+
+/* quota.c, for the loop. The third is for before a writer begins, and the last returns bits of a follower's `features`. */
+void quorate_quota_begin(struct patches *patches);
+void quorate_quota_end(struct patches *patches);
+void quorate_quota_refresh(struct patches *patches);
+void quorate_quota_tick(struct patches *patches);
+void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features);
+uint64_t quorate_quota_features(const struct patches *patches);
+/* For the owner of the write lock. Reports whether its commit may leave so many pages, and otherwise explains OVER_LIMIT. */
+bool quorate_quota_admits(struct client *client, uint32_t pages);
+
+/* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns the place of those that are
+ * counted for one, and sets those that are applied. */
+uint64_t quorate_count_sizes(sqlite3_vfs *vfs);
+uint32_t *quorate_counted_pages(sqlite3_file *file, uint32_t *applied);
+
+#endif

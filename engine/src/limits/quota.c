@@ -1,0 +1,175 @@
+/* The limit for the size of all databases: docs/sizing.md.
+ *
+ * Each follower tells its leader its own limit. If any voter has the option, the smallest limit of such a voter is enforced. Otherwise
+ * the smallest of all only causes a warning, since a node may run with more data than it can delete at once. */
+#include "limits/limits.h"
+#include "node.h"
+#include "requests/requests.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "src/raft/configuration.h"
+
+#define MIB (UINT64_C(1) << 20)
+/* What a node needs without data: its code, its threads, and the least log. */
+#define BASE_MEMORY (192 * MIB)
+/* The data, two thirds of it in the log, and three copies in a VACUUM or in a DROP that has a statement journal. */
+#define COPIES 5
+#define LEAST_LIMIT MIB
+/* A deletion may need pages too, as for a full-text index. Together they get this fraction of the limit beyond it. */
+#define FOR_DELETIONS 16
+#define WARNING_PERCENT 80
+/* Milliseconds. The limit of a container can change. */
+#define LOOK_PAUSE 10000
+#define WARNING_PAUSE 3600000
+
+EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option);
+
+static void derive(struct quota *quota)
+{
+	quota->next_look = quorate_now() + LOOK_PAUSE;
+	quota->own = quota->option;
+	if (IN(quota->option, 0, AUTOMATIC_QUOTA)) {
+		uint64_t memory = quorate_memory_size(), base = memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY;
+		quota->own = (memory - base) / COPIES / MIB * MIB;
+	}
+	quota->own = quota->own < LEAST_LIMIT ? LEAST_LIMIT : quota->own;
+}
+
+/* For a node that is not started. */
+void quorate_engine_set_quota(struct patches *patches, uint64_t option)
+{
+	OWNS(patches);
+	patches->quota.option = option;
+	derive(&patches->quota);
+	patches->quota.limit = patches->quota.own;
+}
+
+void quorate_quota_begin(struct patches *patches)
+{
+	pthread_mutex_init(&patches->quota.lock, NULL);
+}
+
+void quorate_quota_end(struct patches *patches)
+{
+	pthread_mutex_destroy(&patches->quota.lock);
+	free(patches->quota.members);
+}
+
+uint64_t quorate_quota_features(const struct patches *patches)
+{
+	uint64_t limit = patches->quota.own;
+	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | (patches->quota.option != 0 ? HAS_QUOTA : 0);
+}
+
+/* A voter that is down keeps its limit, since it has to hold the data when it is back. */
+void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features)
+{
+	struct quota *quota = &patches->quota;
+	features &= DATA_LIMIT_MASK | HAS_QUOTA;
+	if (features == 0) {
+		return;
+	}
+	unsigned i = 0;
+	while (i < quota->member_count && quota->members[i].id != id) {
+		i++;
+	}
+	if (i == quota->member_count) {
+		struct member_limit *members = realloc(quota->members, (i + 1) * sizeof *members);
+		/* Its next answer tries again. */
+		if (members == NULL) {
+			return;
+		}
+		quota->members = members;
+		quota->members[quota->member_count++] = (struct member_limit){ .id = id };
+	}
+	if (quota->members[i].features != features) {
+		quota->members[i].features = features;
+		quota->counted_term = 0;
+	}
+}
+
+static void count(struct patches *patches)
+{
+	struct quota *quota = &patches->quota;
+	struct raft *raft = &patches->node->raft;
+	if (quorate_now() >= quota->next_look) {
+		derive(quota);
+	}
+	uint64_t limit = quota->own;
+	bool is_enforced = quota->option != 0;
+	for (unsigned i = 0; raft->state == RAFT_LEADER && i < quota->member_count; i++) {
+		const struct raft_server *member = configurationGet(&raft->configuration, quota->members[i].id);
+		uint64_t other = quota->members[i].features & DATA_LIMIT_MASK;
+		bool has_quota = (quota->members[i].features & HAS_QUOTA) != 0;
+		/* A report lacks the last bits. */
+		bool is_smaller = other < (limit & DATA_LIMIT_MASK) || limit > DATA_LIMIT_MASK;
+		if (member != NULL && member->role == RAFT_VOTER && (has_quota == is_enforced ? is_smaller : has_quota)) {
+			limit = other;
+			is_enforced = has_quota;
+		}
+	}
+	pthread_mutex_lock(&quota->lock);
+	quota->is_enforced = is_enforced;
+	quota->limit = limit;
+	quota->size = quorate_count_sizes(&patches->node->vfs) * patches->node->config.vfs.page_size;
+	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
+	pthread_mutex_unlock(&quota->lock);
+}
+
+/* A writer begins only after the entries of earlier leaders are applied. */
+void quorate_quota_refresh(struct patches *patches)
+{
+	if (patches->quota.counted_term != patches->node->raft.current_term) {
+		patches->quota.counted_term = patches->node->raft.current_term;
+		count(patches);
+	}
+}
+
+void quorate_quota_tick(struct patches *patches)
+{
+	struct quota *quota = &patches->quota;
+	count(patches);
+	pthread_mutex_lock(&quota->lock);
+	uint64_t size = quota->size;
+	pthread_mutex_unlock(&quota->lock);
+	if (size / WARNING_PERCENT < quota->limit / 100 || quorate_now() < quota->next_warning) {
+		return;
+	}
+	quota->next_warning = quorate_now() + WARNING_PAUSE;
+	if (quota->is_enforced) {
+		quorate_tell("the databases have %" PRIu64 " MiB, and cannot grow beyond the quota of %" PRIu64 " MiB: delete data, or raise "
+			     "the option quota", size / MIB, quota->limit / MIB);
+	} else {
+		quorate_tell("the databases have %" PRIu64 " MiB, and the memory is safe for %" PRIu64 " MiB: add memory, or set the option "
+			     "quota, so that writes are refused before the node runs out", size / MIB, quota->limit / MIB);
+	}
+}
+
+bool quorate_quota_admits(struct client *client, uint32_t pages)
+{
+	struct quota *quota = &client->patches->quota;
+	if (!quota->is_enforced) {
+		return true;
+	}
+	uint64_t page_size = client->patches->node->config.vfs.page_size;
+	pthread_mutex_lock(&quota->lock);
+	uint32_t applied, *counted = quorate_counted_pages(client->file, &applied), before = applied > *counted ? applied : *counted;
+	uint64_t limit = quota->limit, size = quota->size + pages * page_size - *counted * page_size;
+	uint64_t excess = pages <= before || size <= limit ? 0 : (pages - before) * page_size;
+	bool fits = excess == 0 || (client->transaction.deletes && quota->borrowed + excess <= limit / FOR_DELETIONS);
+	if (fits) {
+		quota->borrowed += excess;
+		quota->size = size;
+		*counted = pages;
+	}
+	pthread_mutex_unlock(&quota->lock);
+	if (!fits) {
+		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
+				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
+				"database, shrink another with VACUUM, or raise the option quota of the nodes",
+				limit);
+	}
+	return fits;
+}
