@@ -138,6 +138,9 @@ pub use crate::logging::{Event, LogLevel, Notice};
 pub use crate::net::cancel::CancelHandle;
 pub use crate::net::deadline::Deadline;
 pub use crate::net::dial::DialFn;
+// For the program `quorate` alone.
+#[doc(hidden)]
+pub use crate::net::tls::role as tls_role;
 pub use crate::net::tls::{TlsConfig, TlsMode};
 pub use crate::pool::driver::ExecResult;
 pub use crate::pool::inbox::Notification;

@@ -113,6 +113,7 @@ setters! {
     retry_limit: u32,
     bind_address: &str,
     monitor: &str,
+    quota: &str,
     network_latency: Duration,
     fast_election: bool,
     snapshot_params: (u32, u32),

@@ -9,6 +9,7 @@ mod from_postgres;
 mod node;
 mod options;
 pub(crate) mod postgres;
+mod quota;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -17,6 +18,7 @@ mod url;
 pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, NodeProcess};
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
+pub(crate) use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
 
 use std::fmt;
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, name, positive, switch,
 };
+use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
 
 /// Returns the entry of an option whose value a function parses.
 macro_rules! of_node {
@@ -21,6 +22,7 @@ macro_rules! of_node {
 pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("bind_address", name),
     of_node!("monitor", name),
+    of_node!("quota", quota),
     of_node!("network_latency", positive),
     of_node!("fast_election", switch),
     of_node!("snapshot_params", two_numbers),
@@ -49,6 +51,19 @@ impl OptionText for (u32, u32) {
     fn text(&self) -> String {
         format!("{},{}", self.0, self.1)
     }
+}
+
+impl OptionText for Quota {
+    fn text(&self) -> String {
+        match self {
+            Quota::Automatic => "auto".into(),
+            Quota::Bytes(bytes) => bytes.to_string(),
+        }
+    }
+}
+
+fn quota(value: &str) -> Result<Quota, Fault> {
+    parse_quota(value).ok_or(Fault::Expected(QUOTA_FORM))
 }
 
 fn two_numbers(value: &str) -> Result<(u32, u32), Fault> {

@@ -9,7 +9,7 @@ use crate::dqlite::copies::pages::{invalid, read_text, read_word, unwrapped};
 use crate::dqlite::wire::extensions::{
     COPY_END_SESSION, COPY_SESSIONS, REQUEST_COPY, SESSION_ACTIVE, SESSION_COMMITTING,
     SESSION_ENDING, SESSION_HAS_NONE, SESSION_IDLE, SESSION_IN_TRANSACTION, SESSION_SENDING,
-    SESSION_TEXT, SESSION_WAITING,
+    SESSION_TEXT, SESSION_WAITING, WITH_CERTIFICATES,
 };
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, ErrorKind, Result};
@@ -75,6 +75,8 @@ pub struct Session {
     pub lock_age: Option<Duration>,
     /// The beginning of its current or last statement, without values and comments.
     pub statement: String,
+    /// The common name in its client's certificate. Empty if the node knows none.
+    pub certificate: String,
 }
 
 /// Returns the sessions of all databases of the leader, the oldest connection first.
@@ -111,7 +113,7 @@ fn ask(channel: &mut Channel, action: u64, id: u64, call: &Call<'_>) -> Result<V
     let request = Request::Copy {
         action,
         first: id,
-        count: 0,
+        count: WITH_CERTIFICATES,
         name: "",
     };
     channel.request(&request, call)?;
@@ -126,17 +128,18 @@ fn ask(channel: &mut Channel, action: u64, id: u64, call: &Call<'_>) -> Result<V
 }
 
 pub(crate) fn decode(mut body: &[u8]) -> io::Result<Vec<Session>> {
-    if read_word(&mut body)? != 0 {
+    let format = read_word(&mut body)?;
+    if format > WITH_CERTIFICATES {
         return Err(invalid("it has the format of a later release"));
     }
     let mut sessions = Vec::new();
     while !body.is_empty() {
-        sessions.push(read_session(&mut body)?);
+        sessions.push(read_session(&mut body, format)?);
     }
     Ok(sessions)
 }
 
-fn read_session(body: &mut &[u8]) -> io::Result<Session> {
+fn read_session(body: &mut &[u8], format: u64) -> io::Result<Session> {
     let id = read_word(body)?;
     let state = match read_word(body)? {
         SESSION_IDLE => State::Idle,
@@ -165,6 +168,10 @@ fn read_session(body: &mut &[u8]) -> io::Result<Session> {
         transaction_age,
         lock_age,
         statement,
+        certificate: match format {
+            WITH_CERTIFICATES => String::from_utf8_lossy(&read_text(body)?).into_owned(),
+            _ => String::new(),
+        },
     })
 }
 
@@ -190,6 +197,7 @@ mod tests {
             transaction_age: Some(Duration::from_secs(2)),
             lock_age: None,
             statement: "SELECT ?".into(),
+            certificate: String::new(),
         };
         assert_eq!(decode(&answer).unwrap(), [expected]);
         for size in 0..answer.len() {

@@ -138,7 +138,7 @@ impl DqliteBackend {
             *self.reach_time.lock() = system::elapsed(began).min(patience).min(SLOW_REACH);
         }
         self.follow(&leader, guard);
-        Ok(leader_route(leader, Some(session)))
+        Ok(leader_route(leader, session))
     }
 
     /// Sends calls to a leader that was just found. `lookup` is dropped before the program's logger is called.
@@ -269,7 +269,9 @@ impl Backend for DqliteBackend {
     fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
         let (leader, session) =
             await_successor(&self.prober, &self.lookup, self.usual_time(), silence)?;
-        session.close();
+        if let Some(session) = session {
+            session.close();
+        }
         self.follow(&leader, ());
         Some(replaced_by(&leader))
     }

@@ -27,6 +27,9 @@ use crate::pool::driver::Session;
 use crate::pool::shared_commits::SharedCommits;
 use crate::sql::{Dialect, Placeholders, Texts};
 
+/// `SQLITE_NOTFOUND`. Only an engine that leads answers an OPEN with it.
+const CONNECT_AGAIN: i32 = 12;
+
 /// The settings for connecting to nodes, and for opening the database on the leader.
 #[derive(Clone)]
 pub(crate) struct Prober {
@@ -53,8 +56,8 @@ pub(crate) struct Prober {
     members: Arc<Members>,
 }
 
-/// The address of the leader, and the session that was opened on it.
-pub(crate) type Leader = (Arc<str>, Box<dyn Session>);
+/// The address of the leader, and the session that was opened on it, unless it takes none now.
+pub(crate) type Leader = (Arc<str>, Option<Box<dyn Session>>);
 
 impl Prober {
     pub(crate) fn new(config: &Config) -> Result<Self> {
@@ -259,9 +262,8 @@ impl Prober {
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
         within(self.attempt_timeout, call, |call| {
-            self.open(channel, address, call)
+            self.open_session(channel, address, call)
         })
-        .map(|(_, session)| session)
     }
 
     /// Opens a channel to the node at `address`, if it is the leader.
@@ -330,8 +332,21 @@ impl Prober {
         Ok(answer.2)
     }
 
-    /// Opens the database over a channel to the leader.
+    /// A leader that has too many sessions is still the one to ask for their list.
     fn open(&self, channel: Channel, address: &str, call: &Call<'_>) -> Result<Leader> {
+        match self.open_session(channel, address, call) {
+            Err(error) if error.code() == Some(CONNECT_AGAIN) => Ok((address.into(), None)),
+            opened => Ok((address.into(), Some(opened?))),
+        }
+    }
+
+    /// Opens the database over a channel to the leader.
+    fn open_session(
+        &self,
+        channel: Channel,
+        address: &str,
+        call: &Call<'_>,
+    ) -> Result<Box<dyn Session>> {
         let (name, cache) = (&self.name, self.statement_cache);
         let reads = Reads {
             confirmations: self.confirmations.as_deref(),
@@ -355,7 +370,7 @@ impl Prober {
         .with_compatibility(self.is_as_0_3, self.is_embedded)
         .with_schema_changes(Arc::clone(&self.schema_changes));
         session.rest();
-        Ok((address.into(), Box::new(session)))
+        Ok(Box::new(session))
     }
 }
 

@@ -17,7 +17,7 @@ NOT_PROVOKED = {
 }
 
 # The options of a node that libdqlite 1.11 refuses, and the one that names another libdqlite.
-# tests/dqlite/directory.rs gives them to each engine, and tests/program/monitor.rs has `monitor`.
+# tests/dqlite/directory.rs gives them to each engine; tests/program/monitor.rs has `monitor`, and tests/limits `quota`.
 NEED_NEWER_ENGINE = {
     "auto_recovery",
     "block_size",
@@ -25,6 +25,7 @@ NEED_NEWER_ENGINE = {
     "monitor",
     "node_busy_timeout",
     "pool_threads",
+    "quota",
     "snapshot_compression",
     "target_standbys",
     "target_voters",

@@ -79,7 +79,7 @@ func (e *entrance) carry(conn net.Conn) {
 	}
 	var node net.Conn
 	if err == nil {
-		node, err = relay.Dial(ctx, e.local)
+		node, err = relay.DialNode(ctx, e.local, conn)
 	}
 	if err == nil {
 		relay.Carry(conn, node)

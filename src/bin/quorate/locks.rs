@@ -58,6 +58,7 @@ mod tests {
             (State::IdleInTransaction, 900, None, (false, false)),
         ] {
             let session = Session {
+                certificate: String::new(),
                 id: 1,
                 client: String::new(),
                 database: String::new(),

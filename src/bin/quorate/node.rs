@@ -11,7 +11,9 @@ use chrono::{DateTime, Utc};
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::{App, AppBuilder};
-use quorate::dqlite::node::{Node, NodeBuilder, library_version, report_crashes, sqlite_version};
+use quorate::dqlite::node::{
+    Node, NodeBuilder, library_version, report_crashes, sqlite_version, use_limits,
+};
 use quorate::dqlite::store::NodeRole;
 use quorate::{Config, Error, ErrorKind, LogLevel, Outcome, TlsConfig, TlsMode};
 use rustix::process::getppid;
@@ -82,6 +84,10 @@ pub(crate) struct Options {
     /// Serve /livez, /readyz and Prometheus's /metrics over HTTP at this address, without TLS
     #[arg(long, value_name = "HOST:PORT")]
     monitor: Option<String>,
+    /// Refuse writes that would make all databases larger than SIZE, such as 2GiB; auto derives it from the memory of
+    /// the voters. By default the node only warns
+    #[arg(long, value_name = "SIZE")]
+    quota: Option<String>,
     /// Accept an address other than the one recorded in --dir, because the node has moved
     #[arg(long)]
     moved: bool,
@@ -153,6 +159,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         log::set_max_level(log::LevelFilter::Info);
     }
     report_crashes();
+    use_limits();
     let work = options.work()?;
     let parent = getppid();
     if options.die_with_parent {
@@ -395,6 +402,7 @@ impl Options {
     fn configure(&self, mut node: NodeBuilder) -> NodeBuilder {
         node = set(node, self.bind.as_deref(), NodeBuilder::bind_address);
         node = set(node, self.monitor.as_deref(), NodeBuilder::monitor);
+        node = set(node, self.quota.as_deref(), NodeBuilder::quota);
         node = set(node, millis(self.stop_timeout), NodeBuilder::stop_timeout);
         node = set(node, self.failure_domain, NodeBuilder::failure_domain);
         node = set(

@@ -9,11 +9,14 @@ use crate::net::call::Call;
 
 /// SQLITE_CANTOPEN, with which the engine refuses a name (`databases.c`).
 const REFUSED: i32 = 14;
+/// SQLITE_AUTH, for one that the role of the certificate lacks (`roles.c`).
+const DENIED: i32 = 23;
 
 /// Gives the error of an OPEN the kind that says that no other attempt will help.
 pub(super) fn as_refusal(error: Error) -> Error {
     match error.code() {
         Some(REFUSED) => Error::new(ErrorKind::Unsupported, error.message()),
+        Some(DENIED) => Error::new(ErrorKind::Authentication, error.message()).with_code(DENIED),
         _ => error,
     }
 }

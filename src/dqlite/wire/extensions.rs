@@ -86,6 +86,15 @@ from_header! {
     NO_ENTRY: u64,
     HAS_NO_LOG: u64,
     NAMES_PEER: u64,
+    WITH_CERTIFICATES: u64,
+    INTRODUCES: u64,
+    NO_ROLE: u64,
+    ROLE_READ: u64,
+    ROLE_WRITE: u64,
+    ROLE_BACKUP: u64,
+    RESERVED_DESCRIPTORS: u64,
+    RESERVED_FRACTION: u64,
+    AUTOMATIC_QUOTA: u64,
 }
 
 /// Returns what follows `start` in the header, up to the end of the line.

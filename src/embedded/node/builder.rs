@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use crate::config::{QUOTA_FORM, Quota, parse_quota};
 use crate::embedded::node::Node;
 use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::consensus::outdated::Peers;
@@ -15,6 +16,7 @@ use crate::embedded::node::engine::library::{Library, Optional, Setter};
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::lifecycle::bounded::start_within;
 use crate::embedded::node::monitor;
+use crate::embedded::node::options::OptionValue;
 use crate::embedded::node::transport::address::{Address, check_text};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
@@ -41,6 +43,7 @@ pub struct NodeBuilder {
     pub(super) stop_timeout: Duration,
     pub(super) bind_address: Option<String>,
     pub(super) monitor: Option<String>,
+    quota: Option<String>,
     pub(super) tls: TlsConfig,
     pub(super) dial: Option<Arc<DialFn>>,
     /// Whether other processes of the machine can connect through a socket in the data directory.
@@ -80,6 +83,7 @@ impl NodeBuilder {
             stop_timeout: DEFAULT_STOP_TIMEOUT,
             bind_address: None,
             monitor: None,
+            quota: None,
             tls: TlsConfig::new(TlsMode::Disable),
             dial: None,
             is_shared: false,
@@ -121,6 +125,20 @@ impl NodeBuilder {
     pub fn monitor(mut self, address: &str) -> Self {
         self.monitor = Some(address.into());
         self
+    }
+
+    /// Refuses writes that would make all databases together larger than a size such as `2GiB`. With `auto`, the size follows from the
+    /// memory of the voters: see `docs/sizing.md`. It needs quorate's engine.
+    pub fn quota(mut self, size: &str) -> Self {
+        self.quota = Some(size.into());
+        self
+    }
+
+    pub(super) fn parsed_quota(&self) -> Result<Option<Quota>> {
+        let option = "quota";
+        let parse =
+            |value| parse_quota(value).ok_or_else(|| OptionValue { option, value }.bad(QUOTA_FORM));
+        self.quota.as_deref().map(parse).transpose()
     }
 
     /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
@@ -332,6 +350,11 @@ impl NodeBuilder {
         self.check_ranges()?;
         let library = Library::open(self.library.as_deref())?;
         self.configure(library, None)?;
+        if self.parsed_quota()?.is_some() && !library.patches.has_limits() {
+            let message =
+                "the option quota needs the engine of this version of quorate, with its patches";
+            return Err(Error::new(ErrorKind::Unsupported, message));
+        }
         if self.monitor.is_some() && !library.patches.can_watch() {
             return Err(Error::new(
                 ErrorKind::Unsupported,

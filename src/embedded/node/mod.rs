@@ -93,6 +93,8 @@ pub use crate::embedded::node::directory::{copy, has_older_node};
 #[doc(hidden)]
 pub use crate::embedded::node::engine::crash::report_crashes;
 #[doc(hidden)]
+pub use crate::embedded::node::lifecycle::daemon::use_limits;
+#[doc(hidden)]
 pub use crate::embedded::node::monitor::serve_metrics;
 pub use crate::embedded::node::storage::survey::Damage;
 pub use crate::embedded::node::storage::terms::History;

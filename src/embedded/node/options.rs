@@ -46,6 +46,7 @@ impl NodeBuilder {
         Ok(match option {
             "bind_address" => self.bind_address(value),
             "monitor" => self.monitor(value),
+            "quota" => self.quota(value),
             "moved" => self.moved(written.boolean()?),
             "stop_timeout" => self.stop_timeout(written.duration()?),
             "failure_domain" => self.failure_domain(written.number()?),

@@ -33,6 +33,7 @@ use crate::net::tls::failure::unfit;
 use crate::net::tls::fitness::{self, Purpose};
 use crate::net::tls::names::Name;
 use crate::net::tls::revocation::{self, RevocationList};
+use crate::net::tls::role::{self, Role};
 
 /// The number of signatures that a search verifies. A peer may send certificates that all fit each other.
 const MAX_SIGNATURES: u32 = 32;
@@ -47,6 +48,8 @@ pub(super) struct Trust {
     follows_libpq: bool,
     /// If `None`, revocation is not checked.
     lists: Option<Vec<RevocationList>>,
+    /// Those of the certificates that the CA file revokes. Anybody can give a certificate another valid signature, but no other key.
+    pub(super) revoked_keys: Vec<Vec<u8>>,
 }
 
 impl Trust {
@@ -55,6 +58,7 @@ impl Trust {
             certificates: Vec::new(),
             follows_libpq,
             lists,
+            revoked_keys: Vec::new(),
         }
     }
 
@@ -87,7 +91,19 @@ impl Trust {
     ) -> Result<Vec<X509Certificate<'a>>, CertificateError> {
         let own = parse(own).ok_or(CertificateError::BadEncoding)?;
         fitness::check_own_dates(&own, now)?;
-        if !self.follows_libpq && own.is_ca() && self.contains(&own) {
+        if self
+            .revoked_keys
+            .iter()
+            .any(|key| key == own.public_key().raw)
+        {
+            return Err(CertificateError::Revoked);
+        }
+        let purpose = match purpose {
+            Purpose::Client if Role::of(&own)?.is_some() => Purpose::Role,
+            other => other,
+        };
+        let is_for_roles = extension!(own, ExtendedKeyUsage).is_some_and(role::is_among);
+        if !self.follows_libpq && own.is_ca() && self.contains(&own) && !is_for_roles {
             // The certificate that the nodes of a cluster share serves every purpose.
             fitness::check_extensions(&own)?;
             return Ok(vec![own]);
@@ -230,6 +246,7 @@ impl<'a> Search<'a> {
         let usage = match self.purpose {
             Purpose::Server => KeyUsage::server_auth(),
             Purpose::Client => KeyUsage::client_auth(),
+            Purpose::Role => KeyUsage::required_if_present(role::ID),
         };
         let validated = anchor_from_trusted_cert(anchor).and_then(|anchor| {
             let anchors = slice::from_ref(&anchor);
@@ -283,6 +300,7 @@ pub(crate) fn fuzz(data: &[u8]) {
     let lists: Vec<_> = RevocationList::parse(data).into_iter().collect();
     if let Some(one) = parse(data) {
         common_name(&one, &name).map(|found| matches(&found, &name));
+        let _ = Role::of(&one);
         let chain = [one.clone(), one];
         let _ = fitness::check(&chain, Purpose::Server, true, now);
         let _ = constraints::check(&chain, false, true);

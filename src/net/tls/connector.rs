@@ -174,6 +174,7 @@ pub(super) fn given_roots(source: &Source, options: &TlsConfig) -> Result<Trust>
             return Err(source.error("ca", problem));
         }
     }
+    trust.revoked_keys = source.revoked_keys("ca")?;
     Ok(trust)
 }
 

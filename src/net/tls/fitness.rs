@@ -11,6 +11,7 @@ use x509_parser::x509::X509Version;
 
 use crate::net::tls::certificate::{extension, is_root, is_self_issued};
 use crate::net::tls::failure::{date, unfit};
+use crate::net::tls::role;
 
 /// The extensions that the checks read: the key identifiers, the usages, the alternative names, the basic and the name
 /// constraints, the distribution points, and Netscape's type.
@@ -42,6 +43,8 @@ const REFUSED: [&str; 3] = [
 pub(super) enum Purpose {
     Server,
     Client,
+    /// A client whose certificate has a role.
+    Role,
 }
 
 /// Checks a chain, which begins with the peer's certificate.
@@ -61,6 +64,7 @@ pub(super) fn check(
             _ if usage.any && index > 0 && !follows_libpq => true,
             Purpose::Server => usage.server_auth,
             Purpose::Client => usage.client_auth,
+            Purpose::Role => role::is_among(usage),
         };
         if !extension!(certificate, ExtendedKeyUsage).is_none_or(is_meant) {
             return Err(unfit(
@@ -72,6 +76,7 @@ pub(super) fn check(
                     Purpose::Client => {
                         "is not for clients: issue it with the extended key usage clientAuth"
                     }
+                    Purpose::Role => "is not for roles: issue it with their extended key usage",
                 },
             ));
         }

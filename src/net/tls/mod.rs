@@ -20,6 +20,7 @@ mod names;
 mod pem;
 mod recheck;
 mod revocation;
+pub mod role;
 mod session;
 mod verifier;
 

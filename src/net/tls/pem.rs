@@ -12,6 +12,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::net::tls::certificate::PublicKey;
+use crate::net::tls::role::REVOKED;
 
 /// The size of the largest file that is read, in bytes. The bundle of a whole system
 /// has a quarter of a megabyte.
@@ -69,6 +71,23 @@ impl Source {
         CertificateRevocationListDer::pem_slice_iter(&self.read(what, |_| Ok(()))?)
             .collect::<Result<_, _>>()
             .map_err(|_| self.broken(what))
+    }
+
+    /// Reads the keys of the certificates that have the label [`REVOKED`].
+    pub(super) fn revoked_keys(&self, what: &str) -> Result<Vec<Vec<u8>>> {
+        let pem = self.read(what, |_| Ok(()))?;
+        let (pem, begin) = (
+            String::from_utf8_lossy(&pem),
+            format!("-----BEGIN {REVOKED}"),
+        );
+        let key_of = |rest: &str| {
+            let (body, _) = rest.split_once(&format!("-----END {REVOKED}"))?;
+            let section = format!("-----BEGIN CERTIFICATE{body}-----END CERTIFICATE-----\n");
+            let der = CertificateDer::from_pem_slice(section.as_bytes()).ok()?;
+            Some(PublicKey::of(&der)?.info.to_vec())
+        };
+        let keys: Option<_> = pem.split(&begin).skip(1).map(key_of).collect();
+        keys.ok_or_else(|| self.broken(what))
     }
 
     /// Reads the first private key.

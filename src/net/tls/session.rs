@@ -7,8 +7,9 @@ use rustls::Connection;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::net::tls::certificate::channel_binding_data;
+use crate::net::tls::certificate::{channel_binding_data, parse};
 use crate::net::tls::failure::{failure, failure_of_client};
+use crate::net::tls::role::Role;
 
 /// The result of [`TlsSession::read_tls`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +84,14 @@ impl TlsSession {
     pub(super) fn peer(&self) -> (&[CertificateDer<'static>], bool, UnixTime) {
         let chain = self.connection.peer_certificates().unwrap_or_default();
         (chain, self.name.is_some(), self.began)
+    }
+
+    /// Returns the common name and the role in the certificate of a client, once that is verified.
+    pub(crate) fn client(&self) -> Option<(String, Option<Role>)> {
+        let certificate = parse(self.connection.peer_certificates()?.first()?)?;
+        let name = certificate.subject().iter_common_name().next();
+        let name = name.and_then(|name| name.as_str().ok()).unwrap_or_default();
+        Some((name.to_owned(), Role::of(&certificate).ok()?))
     }
 
     /// Reports whether the peer has agreed to speak `protocol`, once the handshake is complete.

@@ -146,7 +146,7 @@ func (p *proxy) relayToNode(conn net.Conn, local string) {
 		}
 		return
 	}
-	node, err := client.DefaultDialFunc(ctx, local)
+	node, err := relay.DialNode(ctx, local, remote)
 	if err != nil {
 		if p.isOpen() {
 			p.log(client.LogError, "cannot connect to the node of this app: %v", err)

@@ -81,6 +81,7 @@ class Options(TypedDict, total=False):
     pool_threads: int | str
     probe_delay: Duration
     probe_limit: int | str
+    quota: Value
     refresh: bool | str
     refresh_interval: Duration
     report_values: bool | str
@@ -154,6 +155,7 @@ class NodeOptions(TypedDict, total=False):
     moved: bool | str
     network_latency: Duration
     pool_threads: int | str
+    quota: Value
     role_management: bool | str
     snapshot_compression: bool | str
     snapshot_params: Value
@@ -184,6 +186,7 @@ class AppOptions(TypedDict, total=False):
     moved: Value
     network_latency: Duration
     pool_threads: int | str
+    quota: Value
     role_management: bool | str
     roles_interval: Duration
     snapshot_compression: bool | str

@@ -168,25 +168,33 @@ pub(super) fn sessions(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
     all.sort_by_key(|one| std::cmp::Reverse((one.lock_age, one.transaction_age)));
     // Other clients have chosen these texts, so they are escaped for a pipe too.
     let texts = |one: &Session| {
-        [&locks::id(one), &one.client, &one.database, &one.statement].map(|text| escape(text))
+        [
+            &locks::id(one),
+            &one.client,
+            &one.database,
+            &one.statement,
+            &one.certificate,
+        ]
+        .map(|text| escape(text))
     };
     let texts: Vec<_> = all.iter().map(texts).collect();
     let seconds = |time: Duration| ValueRef::Float(time.as_millis() as f64 / 1000.0);
-    let rows = all
-        .iter()
-        .zip(&texts)
-        .map(|(one, [id, client, database, statement])| {
-            [
-                ValueRef::Text(id),
-                ValueRef::Text(client),
-                ValueRef::Text(database),
-                ValueRef::Text(one.state.as_str()),
-                seconds(one.age),
-                one.transaction_age.map_or(ValueRef::Null, seconds),
-                one.lock_age.map_or(ValueRef::Null, seconds),
-                ValueRef::Text(statement),
-            ]
-        });
+    let rows =
+        all.iter()
+            .zip(&texts)
+            .map(|(one, [id, client, database, statement, certificate])| {
+                [
+                    ValueRef::Text(id),
+                    ValueRef::Text(client),
+                    ValueRef::Text(database),
+                    ValueRef::Text(one.state.as_str()),
+                    seconds(one.age),
+                    one.transaction_age.map_or(ValueRef::Null, seconds),
+                    one.lock_age.map_or(ValueRef::Null, seconds),
+                    ValueRef::Text(statement),
+                    ValueRef::Text(certificate),
+                ]
+            });
     let names = [
         "id",
         "client",
@@ -196,8 +204,11 @@ pub(super) fn sessions(shell: &mut Shell, _: &[&str]) -> Result<(), Fault> {
         "transaction_age",
         "lock_age",
         "statement",
+        "certificate",
     ];
-    shell.output.write(&names, rows)?;
+    let count = names.len() - usize::from(all.iter().all(|one| one.certificate.is_empty()));
+    let rows = rows.map(|row| row[..count].to_vec());
+    shell.output.write(&names[..count], rows)?;
     Ok(())
 }
 

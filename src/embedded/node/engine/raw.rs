@@ -23,6 +23,7 @@ use rustix::fs::fstat;
 use rustix::io::{FdFlags, fcntl_getfd, fcntl_setfd};
 use rustix::net::{Shutdown, SocketAddrAny, SocketAddrUnix, getsockname, shutdown};
 
+use crate::config::Quota;
 use crate::embedded::linux;
 use crate::embedded::node::engine::library::{
     Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
@@ -349,6 +350,12 @@ impl RawNode {
         let watcher = self.watcher.insert(Own::new(Box::new(watcher)));
         // SAFETY: as for the filter.
         unsafe { self.patches.set_watcher(watcher, wants_totals) };
+    }
+
+    /// For a node that is patched and not started.
+    pub(crate) fn set_quota(&mut self, quota: Option<Quota>) {
+        // SAFETY: the node is not started.
+        unsafe { self.patches.set_quota(quota) };
     }
 
     /// What is taken from the patches may be used only by a thread that is given to [`keep`](Self::keep).

@@ -11,6 +11,20 @@ use rustix::process::{Resource, getrlimit, setrlimit, setsid};
 
 use crate::embedded::node::engine::crash::report_crashes;
 
+/// Makes the most of the limits of a process that only runs a node, and has no other thread yet.
+pub fn use_limits() {
+    // If this fails, the limit is the user's.
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    let _ = setrlimit(Resource::Nofile, limit);
+    // glibc would set aside 64 MiB of addresses for each thread, and give none what another has freed.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if getrlimit(Resource::As).current.is_some() || getrlimit(Resource::Data).current.is_some() {
+        // SAFETY: no other thread allocates.
+        unsafe { libc::mallopt(libc::M_ARENA_MAX, 1) };
+    }
+}
+
 /// Makes this process independent of the one that has started it. It must have no other thread, and no open file of
 /// its own.
 pub(crate) fn begin(detach: bool) -> io::Result<()> {
@@ -29,10 +43,7 @@ pub(crate) fn begin(detach: bool) -> io::Result<()> {
         unsafe { libc::signal(signal, libc::SIG_IGN) };
     }
     report_crashes();
-    // The host has two descriptors for each connection of all its users. If this fails, the limit is the user's.
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    let _ = setrlimit(Resource::Nofile, limit);
+    use_limits();
     if detach {
         // SAFETY: the process has one thread.
         match unsafe { libc::fork() } {

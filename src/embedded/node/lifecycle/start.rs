@@ -65,7 +65,13 @@ impl NodeBuilder {
 
         let _one_at_a_time = library.setup.lock();
         outer.check_free()?;
-        let mut transport = Transport::new(&self.tls, self.dial.clone(), outer, &directory)?;
+        let mut transport = Transport::new(
+            &self.tls,
+            self.dial.clone(),
+            outer,
+            &directory,
+            library.patches.has_limits(),
+        )?;
         tls_record::keep(
             directory.path(),
             &self.tls,
@@ -98,6 +104,7 @@ impl NodeBuilder {
             self.configure(library, Some(&mut raw))?;
             let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
+            raw.set_quota(self.parsed_quota()?);
             raw.set_watcher(monitor.watcher(), self.monitor.is_some());
             startup.watch(raw.patches().failure());
             let params = match follows_data {

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::embedded::node::patches::watch::Report;
+use crate::embedded::node::transport::descriptors;
 use crate::node_store::NodeRole;
 
 /// How long the loop may give no report, unless its heartbeats are rarer.
@@ -67,6 +68,9 @@ pub(super) fn ready(
 ) -> Result<(), &'static str> {
     live(status, now)?;
     let status = status.ok_or("starting: the node reads its log")?;
+    if descriptors::are_used_up() {
+        return Err("too many connections: the node is close to its limit of open files");
+    }
     let standing = &status.report.standing;
     match (standing.leader.is_some(), standing.role()) {
         // Nobody sends to a spare, so it cannot know more.

@@ -235,6 +235,10 @@ fn work(text: &mut Text, report: &Report) {
     ] {
         text.one(&format!("quorate_{name}"), value, help);
     }
+    if let Some(limit) = report.data_limit {
+        let help = "The quota for all databases, or else the size for which the memory is safe.";
+        text.one("quorate_data_limit_bytes", limit, help);
+    }
     text.one(
         "quorate_lock_held_seconds",
         Duration::from_millis(totals.longest_lock_ms).as_secs_f64(),

@@ -8,6 +8,8 @@ use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::config::Quota;
+use crate::dqlite::wire::extensions::AUTOMATIC_QUOTA;
 use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
@@ -69,6 +71,8 @@ pub(crate) struct Functions {
     last_heard: Option<unsafe extern "C" fn(*mut c_void) -> u64>,
     /// Nor this.
     advance_unless_heard: Option<unsafe extern "C" fn(*mut c_void, u64, u64)>,
+    /// Nor this.
+    set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -107,6 +111,7 @@ impl Functions {
                 last_heard: (library.get(b"quorate_engine_last_heard\0").ok()).map(|found| *found),
                 advance_unless_heard: (library.get(b"quorate_engine_advance_unless_heard\0").ok())
                     .map(|found| *found),
+                set_quota: (library.get(b"quorate_engine_set_quota\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -114,6 +119,10 @@ impl Functions {
                 version: CString::new(format!("{major}.{minor}.{release}")).ok()?,
             })
         }
+    }
+
+    pub(super) fn has_limits(&self) -> bool {
+        self.set_quota.is_some()
     }
 
     pub(super) fn can_watch(&self) -> bool {
@@ -175,8 +184,24 @@ impl Node {
     /// As for [`set_filter`](Self::set_filter).
     pub(super) unsafe fn set_watcher(self, watcher: &Arc<dyn Watcher>, wants_totals: bool) {
         if let Some(set) = self.functions.watch {
+            let calls = watch::calls(self.functions.has_limits());
             // SAFETY: guaranteed by the caller.
-            unsafe { set(self.patches.as_ptr(), &watch::CALLS, watcher, wants_totals) };
+            unsafe { set(self.patches.as_ptr(), calls, watcher, wants_totals) };
+        }
+    }
+
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn set_quota(self, quota: Option<Quota>) {
+        let option = match quota {
+            None => 0,
+            Some(Quota::Automatic) => AUTOMATIC_QUOTA,
+            Some(Quota::Bytes(bytes)) => bytes,
+        };
+        if let Some(set) = self.functions.set_quota {
+            // SAFETY: guaranteed by the caller.
+            unsafe { set(self.patches.as_ptr(), option) };
         }
     }
 

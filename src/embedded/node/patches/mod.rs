@@ -21,7 +21,7 @@ use std::time::Duration;
 
 pub(super) use crate::embedded::node::patches::failure::Failure;
 
-use crate::config::parse_switch;
+use crate::config::{Quota, parse_switch};
 use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::{clock, memory};
@@ -57,6 +57,11 @@ impl Patches {
     /// Reports whether [`NodePatches::set_watcher`] has an effect.
     pub(super) fn can_watch(&self) -> bool {
         matches!(self, Patches::Linked(functions) if functions.can_watch())
+    }
+
+    /// Reports whether a node knows roles and the quota.
+    pub(super) fn has_limits(&self) -> bool {
+        matches!(self, Patches::Linked(functions) if functions.has_limits())
     }
 
     /// Runs `create`, which creates a node, and returns the patches for that node.
@@ -160,6 +165,16 @@ impl NodePatches {
         if let NodePatches::Linked(node, _) = self {
             // SAFETY: guaranteed by the caller.
             unsafe { node.set_watcher(watcher, wants_totals) };
+        }
+    }
+
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn set_quota(&mut self, quota: Option<Quota>) {
+        if let NodePatches::Linked(node, _) = self {
+            // SAFETY: guaranteed by the caller.
+            unsafe { node.set_quota(quota) };
         }
     }
 

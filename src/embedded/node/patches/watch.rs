@@ -81,6 +81,8 @@ pub(crate) struct Report {
     pub(crate) log: Log,
     pub(crate) totals: Totals,
     pub(crate) commits: Commits,
+    /// The quota in bytes, or else the size for which the memory is safe.
+    pub(crate) data_limit: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -153,11 +155,21 @@ pub(super) struct Calls {
     note_flush: unsafe extern "C" fn(Context, u64, u64),
 }
 
-pub(super) static CALLS: Calls = Calls {
-    observe,
-    note_commit,
-    note_flush,
-};
+/// An engine with limits has the limit of the data behind each observation.
+pub(super) fn calls(has_limits: bool) -> &'static Calls {
+    match has_limits {
+        true => &Calls {
+            observe: observe::<true>,
+            note_commit,
+            note_flush,
+        },
+        false => &Calls {
+            observe: observe::<false>,
+            note_commit,
+            note_flush,
+        },
+    }
+}
 
 /// # Safety
 ///
@@ -174,7 +186,9 @@ unsafe fn copied(text: *const c_char) -> String {
 /// # Safety
 ///
 /// Both pointers must be valid, and so must those of the observation.
-unsafe extern "C" fn observe(watcher: Context, seen: *const Observation) {
+unsafe extern "C" fn observe<const HAS_LIMIT: bool>(watcher: Context, seen: *const Observation) {
+    // SAFETY: such an engine passes a longer struct, with this field next.
+    let data_limit = HAS_LIMIT.then(|| unsafe { seen.add(1).cast::<u64>().read() });
     // SAFETY: guaranteed by the caller.
     let (watcher, seen) = unsafe { (&*watcher, &*seen) };
     // SAFETY: as above. The engine has an array also for no members.
@@ -211,6 +225,7 @@ unsafe extern "C" fn observe(watcher: Context, seen: *const Observation) {
         log: seen.log,
         totals: seen.totals,
         commits: seen.commits,
+        data_limit,
     });
 }
 

@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod address;
+pub(crate) mod descriptors;
 mod dial;
 pub(crate) mod origin;
 pub(crate) mod relay;
@@ -49,6 +50,7 @@ impl Transport {
         dial: Option<Arc<DialFn>>,
         outer: Bindable,
         directory: &Directory,
+        knows_roles: bool,
     ) -> Result<Transport> {
         let mut transport = Transport {
             outer,
@@ -91,6 +93,7 @@ impl Transport {
             listener: listener.into(),
             acceptor: Some(acceptor),
             checks_user: false,
+            knows_roles,
         });
         transport.has_tls = true;
         Ok(transport)
@@ -122,6 +125,7 @@ impl Transport {
                 listener,
                 acceptor: None,
                 checks_user: !has_socket_file,
+                knows_roles: false,
             }),
             Err(error) => log::warn!(
                 target: "quorate",

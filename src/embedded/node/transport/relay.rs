@@ -19,8 +19,9 @@ use rustix::net::{AddressFamily, SocketType, socketpair};
 
 use crate::embedded::linux::{self, Poller};
 use crate::embedded::node::transport::address::Bindable;
+use crate::embedded::node::transport::descriptors::is_reserved;
 use crate::embedded::node::transport::limit_silence;
-use crate::embedded::node::transport::origin::name_after;
+use crate::embedded::node::transport::origin::{introduction, name_after};
 use crate::embedded::node::transport::relay::trust::TrustWatch;
 use crate::embedded::node::transport::socket::is_of_own_user;
 use crate::embedded::thread::start_thread;
@@ -31,7 +32,7 @@ use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::{Keepalive, Raw, Socket};
-use crate::net::tls::TlsAcceptor;
+use crate::net::tls::{TlsAcceptor, TlsSession};
 use crate::platform::Event;
 use crate::process::Own;
 use crate::thread;
@@ -40,7 +41,9 @@ use crate::thread;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long no client is accepted after the system could not provide a socket for one.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The most bytes that one read takes.
+/// So many clients that have sent the node nothing may have reserved descriptors. Then each such client has only this time.
+const CROWD: (usize, Duration) = (2, Duration::from_secs(1));
+/// The most bytes that one read takes. It has room for an introduction.
 const BUFFER_SIZE: usize = 64 * 1024;
 /// The number of times that one connection is served in a row before the others have their turn.
 const MAX_ROUNDS: usize = 16;
@@ -52,6 +55,8 @@ pub(crate) struct Entrance {
     pub(crate) acceptor: Option<TlsAcceptor>,
     /// Whether processes of other users are turned away, as the mode of a file would do.
     pub(crate) checks_user: bool,
+    /// Whether the node is told of each certificate. If not, one with a role is refused.
+    pub(crate) knows_roles: bool,
 }
 
 /// The state that the relay's thread shares with the threads that give it connections.
@@ -208,6 +213,8 @@ struct Links {
     due: Vec<u64>,
     /// When the time for each handshake ends, in order.
     handshakes: VecDeque<(Instant, u64)>,
+    /// The clients with reserved descriptors, until the engine counts them.
+    crowd: Vec<u64>,
 }
 
 impl Links {
@@ -217,8 +224,27 @@ impl Links {
             self.handshakes
                 .push_back((link.since + HANDSHAKE_TIMEOUT, self.last_key));
         }
+        if link.introduces == Some(true) && is_reserved(&link.local) {
+            self.crowd.push(self.last_key);
+        }
         self.due.push(self.last_key);
         self.all.insert(self.last_key, link);
+    }
+
+    /// Reports whether no client is to be accepted now, and then ends those that are slow.
+    fn is_crowded(&mut self) -> bool {
+        let is_new = |link: &Link| link.introduces.is_some();
+        self.crowd
+            .retain(|key| self.all.get(key).is_some_and(is_new));
+        let is_crowded = self.crowd.len() >= CROWD.0;
+        if is_crowded {
+            let slow = self
+                .all
+                .values()
+                .filter(|link| is_new(link) && link.since.elapsed() > CROWD.1);
+            slow.for_each(|link| link.remote.raw().abort());
+        }
+        is_crowded
     }
 
     /// Waits until there is something to do or `until` has come, and fills `keys`.
@@ -275,6 +301,7 @@ fn run(shared: &Shared, poller: Poller, entrances: &[Entrance], node: &Bindable)
         last_key: ENTRANCE,
         due: Vec::new(),
         handshakes: VecDeque::new(),
+        crowd: Vec::new(),
     };
     let (mut buffer, mut keys) = (vec![0; BUFFER_SIZE], Vec::new());
     let (mut listening, mut paused_until) = (vec![None; entrances.len()], None);
@@ -312,6 +339,9 @@ fn run(shared: &Shared, poller: Poller, entrances: &[Entrance], node: &Bindable)
                     }
                     state.new.drain(..).for_each(|link| links.add(link));
                 }
+                ENTRANCE if links.is_crowded() => {
+                    paused_until = Some(Instant::now() + ACCEPT_PAUSE / 10)
+                }
                 ENTRANCE => {
                     for entrance in entrances {
                         match accept(entrance, node) {
@@ -348,7 +378,10 @@ fn accept(entrance: &Entrance, node: &Bindable) -> Result<Option<Link>> {
         .with_source(error)
     })?;
     name_after(&local, &remote);
-    Ok(Some(Link::new(remote, local.into())))
+    Ok(Some(Link {
+        introduces: entrance.acceptor.as_ref().map(|_| entrance.knows_roles),
+        ..Link::new(remote, local.into())
+    }))
 }
 
 /// The connection of a remote peer, and the node's end of it.
@@ -363,6 +396,8 @@ struct Link {
     /// Whether the last turn ended with work left to do.
     has_more: bool,
     since: Instant,
+    /// Until the handshake of a client has ended: whether the node knows roles.
+    introduces: Option<bool>,
     /// How often the TLS files had changed when the peer was last verified again.
     checked: u64,
     /// What the poller waits for, at the remote and at the local end.
@@ -380,6 +415,7 @@ impl Link {
             local_has_ended: false,
             has_more: true,
             since: Instant::now(),
+            introduces: None,
             checked: 0,
             watched: [None; 2],
         }
@@ -424,7 +460,7 @@ impl Link {
                 &mut self.to_local,
                 &mut self.remote_has_ended,
                 buffer,
-                |buffer| remote.try_read(buffer),
+                |buffer| read_client(remote, &mut self.introduces, buffer),
                 |bytes| self.local.write(bytes),
             )?;
             let local = &mut self.local;
@@ -462,6 +498,32 @@ impl Link {
         }
         Ok(true)
     }
+}
+
+/// Reads from the remote end. The first byte of a client comes behind what the node has to know of its certificate.
+fn read_client(
+    remote: &mut Socket,
+    introduces: &mut Option<bool>,
+    buffer: &mut [u8],
+) -> io::Result<usize> {
+    let Some(knows_roles) = *introduces else {
+        return remote.try_read(buffer);
+    };
+    let mut first = [0];
+    if remote.try_read(&mut first)? == 0 {
+        return Ok(0);
+    }
+    let before = match remote.tls().and_then(TlsSession::client) {
+        Some((name, role)) if knows_roles => introduction(&name, role),
+        Some((_, None)) => Vec::new(),
+        _ => {
+            return Err(io::Error::other(
+                "its certificate has a role, which needs the engine",
+            ));
+        }
+    };
+    *introduces = None;
+    [&before[..], &first].concat().as_slice().read(buffer)
 }
 
 /// Reports whether a connection has ended in both directions. poll(2) reports that without being asked.

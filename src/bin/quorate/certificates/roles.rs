@@ -1,0 +1,159 @@
+//! Issues a certificate with a role, and revokes one. Both add a section to the CA file, which the nodes reload.
+//!
+//! The key of a cluster's CA is gone. So roles have an issuer of their own, whose certificate allows nothing else.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+
+use base64::Engine;
+use quorate::tls_role::{REVOKED, Role};
+use quorate::{Error, ErrorKind};
+use rcgen::{
+    BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
+};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use x509_parser::extensions::GeneralName;
+use x509_parser::parse_x509_certificate;
+
+use super::{check_absent, create, describe};
+use crate::arguments::bad_value;
+use crate::common::{Stop, say};
+
+const ISSUER_KEY: &str = "roles.key";
+/// RFC 5280's limit for a common name.
+const LONGEST_NAME: usize = 64;
+
+fn read(path: &Path) -> Result<String, Stop> {
+    let cannot = Stop::cannot(ErrorKind::Store, format!("read {}", path.display()));
+    let text = fs::read_to_string(path).map_err(cannot)?;
+    Ok(text.replace('\u{feff}', "").replace("\r\n", "\n"))
+}
+
+/// Returns at least one.
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Stop> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(read(path)?.as_bytes()).collect();
+    let are_whole = |all: &Vec<CertificateDer<'_>>| {
+        !all.is_empty() && all.iter().all(|der| parse_x509_certificate(der).is_ok())
+    };
+    all.ok().filter(are_whole).ok_or_else(|| {
+        let message = format!("{} is no certificate in PEM", path.display());
+        Error::new(ErrorKind::Tls, message).into()
+    })
+}
+
+fn append(ca: &Path, section: &str) -> Result<(), Stop> {
+    let gap = if read(ca)?.ends_with('\n') { "" } else { "\n" };
+    let appended = File::options().append(true).open(ca).and_then(|mut file| {
+        file.write_all([gap, section].concat().as_bytes())?;
+        file.sync_all()
+    });
+    let ca = ca.display();
+    appended.map_err(Stop::cannot(ErrorKind::Store, format!("write {ca}")))?;
+    say(&format!(
+        "{ca} has changed: copy it to each node, which reloads it"
+    ))
+}
+
+/// go-dqlite expects of a node the first name in its own certificate.
+fn name_of_nodes(directory: &Path) -> Result<Vec<String>, Stop> {
+    let paths = ["node.crt", "client.crt"].map(|name| directory.join(name));
+    let Some(path) = paths.iter().find(|path| path.exists()) else {
+        return Ok(Vec::new());
+    };
+    let first = |der: &[u8]| {
+        let (_, certificate) = parse_x509_certificate(der).ok()?;
+        let names = certificate.subject_alternative_name().ok()??.value;
+        names.general_names.iter().find_map(|name| match name {
+            GeneralName::DNSName(name) => Some((*name).to_owned()),
+            _ => None,
+        })
+    };
+    Ok(first(&certificates(path)?[0]).into_iter().collect())
+}
+
+/// Returns the issuer, which is made and added to the CA file if that is needed.
+fn issuer(directory: &Path) -> Result<Issuer<'static, KeyPair>, Stop> {
+    let (ca, path) = (directory.join("ca.crt"), directory.join(ISSUER_KEY));
+    let trusted = certificates(&ca)?;
+    let cannot = || Stop::cannot(ErrorKind::Tls, format!("use {}", path.display()));
+    if !path.exists() {
+        create(
+            &path,
+            &KeyPair::generate().map_err(cannot())?.serialize_pem(),
+        )?;
+    }
+    let key = KeyPair::from_pem(&read(&path)?).map_err(cannot())?;
+    let public = key.subject_public_key_info();
+    // It does not expire, and its name follows from its key.
+    let mut params = CertificateParams::default();
+    let mark = u32::from_be_bytes(public.last_chunk().copied().unwrap_or_default());
+    let name = format!("quorate-{mark:08x} roles");
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(Role::identifier())];
+    let mut trusted = trusted.iter().flat_map(|der| parse_x509_certificate(der));
+    if !trusted.any(|(_, one)| one.public_key().raw == public) {
+        append(&ca, &params.self_signed(&key).map_err(cannot())?.pem())?;
+    }
+    Ok(Issuer::new(params, key))
+}
+
+pub(super) fn issue(directory: &Path, name: &str, role: &Role, days: u16) -> Result<(), Stop> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
+    let [certificate, key] = ["crt", "key"].map(|end| directory.join(format!("{name}.{end}")));
+    if !(1..=LONGEST_NAME).contains(&name.len()) || !name.chars().all(is_plain) {
+        let wanted = "expected up to 64 letters, digits, and the characters -_.@";
+        return Err(bad_value("--name", name, wanted));
+    }
+    if key.ends_with(ISSUER_KEY) {
+        return Err(bad_value("--name", name, "the issuer has that name"));
+    }
+    check_absent([&certificate, &key], "name")?;
+    let (hosts, issuer) = (name_of_nodes(directory)?, issuer(directory)?);
+    let make = || {
+        let mut params = describe(name, hosts, days)?;
+        let content = role
+            .to_der()
+            .ok_or(rcgen::Error::CouldNotParseCertificate)?;
+        let id = Role::identifier();
+        params.custom_extensions = vec![CustomExtension::from_oid_content(&id, content)];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(id)];
+        params.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate()?;
+        Ok::<_, rcgen::Error>((params.signed_by(&key, &issuer)?.pem(), key.serialize_pem()))
+    };
+    let texts = make().map_err(Stop::cannot(ErrorKind::Tls, "make the certificate"))?;
+    create(&certificate, &texts.0)?;
+    create(&key, &texts.1)?;
+    say(&format!(
+        "the client: sslmode=verify-ca&sslrootcert={}&sslcert={}&sslkey={}",
+        directory.join("ca.crt").display(),
+        certificate.display(),
+        key.display()
+    ))
+}
+
+pub(super) fn revoke(directory: &Path, file: &Path) -> Result<(), Stop> {
+    let (ca, der) = (directory.join("ca.crt"), certificates(file)?.remove(0));
+    certificates(&ca)?;
+    let serves = parse_x509_certificate(&der).is_ok_and(|(_, one)| {
+        let usage = one.extended_key_usage().ok().flatten();
+        one.is_ca() || usage.is_some_and(|usage| usage.value.server_auth)
+    });
+    if serves {
+        let reason = "it is for nodes or a CA, and the cluster would stop; replace the CA instead";
+        return Err(bad_value("--revoke", &file.to_string_lossy(), reason));
+    }
+    // A line of PEM has 64 characters.
+    let line = |bytes| base64::engine::general_purpose::STANDARD.encode(bytes) + "\n";
+    let lines: String = der.chunks(48).map(line).collect();
+    let section = format!("-----BEGIN {REVOKED}-----\n{lines}-----END {REVOKED}-----\n");
+    match read(&ca)?.contains(&section) {
+        true => say(&format!("{} has revoked it already", ca.display())),
+        false => append(&ca, &section),
+    }
+}
