@@ -172,6 +172,14 @@ bystanders soak: engine
 	$(DEBUG_BUILD)
 	python3 tests/bystanders/$(PROGRAM)
 
+# Dead clients, memory, descriptors and roles: tests/limits/README.md.
+.PHONY: limits limits-quick
+limits: PYTEST = --long -s
+limits limits-quick: debug-library
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh faults
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/limits $(PYTEST)
+
 c-test: ffi-test
 
 # Where the sources of the engine come from, and what is refused.

@@ -66,6 +66,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The databases of {{ $labels.instance }} take more than 1.5 GB of its memory."
+      - alert: QuorateDataNearLimit
+        expr: quorate_data_size_bytes > 0.8 * quorate_data_limit_bytes
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The databases of {{ $labels.instance }} are close to their limit. Delete data and run VACUUM, or add memory."
+      - alert: QuorateOpenFilesNearLimit
+        expr: process_open_fds > 0.8 * process_max_fds and quorate_live
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is close to its limit of open files. .sessions lists its clients."
       - alert: QuorateCertificateExpires
         expr: quorate_tls_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -45,6 +45,13 @@ tests:
       - {series: 'quorate_wal_size_bytes{instance="large"}', values: 1000000000x41}
       - {series: 'quorate_data_size_bytes{instance="well"}', values: 1000000000x41}
       - {series: 'quorate_wal_size_bytes{instance="well"}', values: 0x41}
+      - {series: 'quorate_data_limit_bytes{instance="large"}', values: 1200000000x41}
+      - {series: 'quorate_data_limit_bytes{instance="well"}', values: 1300000000x41}
+      - {series: 'quorate_live{instance="crowded"}', values: 1x41}
+      - {series: 'process_open_fds{instance="crowded"}', values: 900x41}
+      - {series: 'process_max_fds{instance="crowded"}', values: 1024x41}
+      - {series: 'process_open_fds{instance="no node"}', values: 900x41}
+      - {series: 'process_max_fds{instance="no node"}', values: 1024x41}
       - {series: 'quorate_tls_expiry_timestamp_seconds{instance="expires"}', values: 2000000x41}
       - {series: 'quorate_tls_expiry_timestamp_seconds{instance="well"}', values: 3000000x41}
     promql_expr_test:
@@ -62,6 +69,8 @@ tests:
           - {labels: '{alertname="QuorateDiskSlow", instance="hangs"}', value: 1}
           - {labels: '{alertname="QuorateDiskNearlyFull", instance="full"}', value: 1}
           - {labels: '{alertname="QuorateDatabasesAreLarge", instance="large"}', value: 1}
+          - {labels: '{alertname="QuorateDataNearLimit", instance="large"}', value: 1}
+          - {labels: '{alertname="QuorateOpenFilesNearLimit", instance="crowded"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpires", instance="expires"}', value: 1}
           - {labels: '{alertname="QuorateArchiveLags", instance="dead"}', value: 1}
           - {labels: '{alertname="QuorateArchiveLags", instance="behind"}', value: 1}

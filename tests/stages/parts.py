@@ -101,6 +101,7 @@ PARTS = {
     "power-btrfs": targets("test-power-btrfs"),
     "archive": targets("test-archive"),
     "bystanders": targets("bystanders"),
+    "limits": targets("limits"),
     "harmless": targets("harmless"),
     "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),

@@ -113,6 +113,7 @@ REST = [
     test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile"),
     test("judge", f"{MAKE} test-judge-quick", "python-tools", "go-check"),
     test("host-names", f"{MAKE} harmless EVENTS=postgres/name", "go-check"),
+    test("limits", f"{MAKE} limits-quick PYTEST=--ignore=tests/limits/test_silence.py", "python-tools"),
     test("c", f"{MAKE} ffi-quick"),
     test(
         "sanitized-writers",
@@ -126,6 +127,7 @@ REST = [
     test("tools", f"{MAKE} test-tools", "later-programs", "python-tools"),
     test("rust-documentation", "cargo test --all-features --doc", "lint"),
     alone("go-alone", f"{GO} GO_RUN='TestTimed.*'", "go-compile"),
+    alone("limits-alone", f"{MAKE} limits-quick PYTEST='-k test_timed'", "python-tools"),
     alone("python-alone", f"{MAKE} python-own MARKED=timed", "python-tools"),
     rust_tests("rust-later-alone", Kind.ALONE, BUILT_BY, selection.is_later),
     rust_tests("rust-others-alone", Kind.ALONE, PROGRAMS["later-programs"], selection.is_first),

@@ -1,0 +1,57 @@
+"""What the tests of the limits share."""
+
+import random
+import socket
+import ssl
+import subprocess
+
+from dqlite_testing import default_program
+from processes import wait_for
+
+PATIENCE = 30
+
+
+def host():
+    return f"127.91.{random.randint(1, 250)}.{random.randint(1, 250)}"
+
+
+def until(what, condition):
+    return wait_for(what, lambda: condition() or None)
+
+
+def cli(*arguments, status=0):
+    done = subprocess.run([default_program(), *arguments], capture_output=True, text=True, timeout=300)
+    assert done.returncode == status, done
+    return done.stdout + done.stderr
+
+
+def get(address, path):
+    with socket.create_connection((address, 9101), PATIENCE) as link:
+        link.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        return link.makefile().read().partition("\n\n")[2].strip()
+
+
+def metric(address, name):
+    return next(int(line.split()[1]) for line in get(address, "/metrics").splitlines() if line.startswith(f"{name} "))
+
+
+class Certificates:
+    def __init__(self, folder):
+        self.folder = folder
+        if not folder.exists():
+            cli("certificates", folder)
+        self.of_node = ["--ca", folder / "ca.crt", "--cert", folder / "node.crt", "--key", folder / "node.key"]
+
+    def issue(self, name, role, *databases):
+        cli("certificates", self.folder, "--name", name, "--role", role, *(f"--database={one}" for one in databases))
+
+    def options(self, name="client"):
+        files = self.folder
+        return f"sslmode=verify-ca&sslrootcert={files}/ca.crt&sslcert={files}/{name}.crt&sslkey={files}/{name}.key"
+
+    def context(self, name="client"):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.load_verify_locations(self.folder / "ca.crt")
+        context.load_cert_chain(self.folder / f"{name}.crt", self.folder / f"{name}.key")
+        return context

@@ -1,0 +1,166 @@
+"""Neither data nor one statement makes a node run out of memory."""
+
+import os
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from itertools import count
+from pathlib import Path
+
+import pytest
+import quorate
+from dqlite_testing import DqliteNodes, wire
+from support import PATIENCE, cli, host, metric, until
+
+FULL, MIB = 13, 1 << 20
+ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
+
+
+class Nodes(DqliteNodes):
+    """`limits` has the beginning of each node's command."""
+
+    def __init__(self, folder, quotas, limits=None):
+        super().__init__(folder, host().rpartition(".")[0], len(quotas))
+        self.quotas, self.limits = quotas, limits
+
+    def host_of(self, index):
+        return f"{self.host}.{index + 1}"
+
+    def options(self, index):
+        return ["--monitor", f"{self.host_of(index)}:9101", *["--quota", self.quotas[index]] * bool(self.quotas[index])]
+
+    def prefix(self, index):
+        return self.limits[index] if self.limits else []
+
+    def metric(self, name):
+        return metric(self.host_of(self.leader()), f"quorate_data_{name}_bytes")
+
+    def check(self):
+        assert [node.output()[-2000:] for node in self.processes if node.poll() is not None] == []
+
+
+def pytest_generate_tests(metafunc):
+    if "limit" in metafunc.fixturenames:
+        metafunc.parametrize("limit", ["as", "data", "cgroup"] if metafunc.config.getoption("--long") else ["as"], indirect=True)
+
+
+@pytest.fixture
+def limit(request):
+    """Gives the beginning of a command that runs with so many bytes."""
+    groups = []
+
+    def in_group(size):
+        own = re.search(r":memory:(.*)", Path("/proc/self/cgroup").read_text())
+        if own is None:
+            # Version 2 gives the children of a group with processes no controller.
+            return ["systemd-run", "--quiet", "--scope", f"--property=MemoryMax={size}", "--property=MemorySwapMax=0"]
+        groups.append(Path(f"/sys/fs/cgroup/memory{own[1]}/quorate-{os.getpid()}-{len(groups)}"))
+        groups[-1].mkdir()
+        (groups[-1] / "memory.limit_in_bytes").write_text(str(size))
+        return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', groups[-1]]
+
+    yield in_group if request.param == "cgroup" else lambda size: ["prlimit", f"--{request.param}={size}"]
+    for group in groups:
+        group.rmdir()
+
+
+def value(pool, sql):
+    [(found,)] = pool.query(sql)
+    return found
+
+
+def fill(pool, size=200_000):
+    """Return the number of rows that were acknowledged."""
+    for rows in count():
+        try:
+            pool.exec("INSERT INTO t VALUES (randomblob(?))", (size,))
+        except quorate.Error as error:
+            assert (error.code, error.outcome) == (FULL, quorate.Outcome.REJECTED) and "quota of" in str(error), error
+            return rows
+        assert rows * size < 400 * MIB
+
+
+def test_a_cluster_is_filled_restarted_emptied_and_filled_again(tmp_path, limit, is_long):
+    memory = (700 if is_long else 400) * MIB
+    with Nodes(tmp_path, ["auto"] * 3, [limit(4 * memory), limit(memory), limit(memory)]) as nodes:
+        for turn, empties in enumerate(["DROP TABLE t", "DELETE FROM t WHERE rowid > 0", "DELETE FROM t; VACUUM"]):
+            with quorate.Pool(nodes.url()) as pool:
+                pool.exec("CREATE TABLE IF NOT EXISTS t (a)")
+                rows = fill(pool)
+            assert memory / 12 < rows * 200_000 < memory / 5
+            nodes.check()
+            nodes.end()
+            nodes.limits[0] = limit(memory)
+            for index in range(3):
+                nodes.launch(index)
+            for index in range(3):
+                nodes.running(index).wait_until_ready(PATIENCE)
+            cli("backup", nodes.url(), tmp_path / f"backup{turn}")
+            with quorate.Pool(nodes.url()) as pool:
+                assert (fill(pool), value(pool, "SELECT count(*) FROM t"), value(pool, "PRAGMA quick_check")) == (0, rows, "ok")
+                pool.exec(empties)
+        with quorate.Pool(nodes.url()) as pool:
+            assert fill(pool) == rows
+        nodes.check()
+
+
+def test_large_work_fails_by_itself(tmp_path, limit):
+    with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+        pool.exec("CREATE TABLE t (a); CREATE TABLE beats (a)")
+
+        def fails(sql, *values):
+            with pytest.raises(quorate.Error, match="memory limit") as caught:
+                pool.query(sql, values)
+            assert (caught.value.code, caught.value.outcome) == (FULL, quorate.Outcome.REJECTED)
+
+        with ThreadPoolExecutor() as threads:
+            sorts = [threads.submit(fails, f"{ENDLESS} SELECT zeroblob(9000), i FROM n ORDER BY -i") for _ in range(3)]
+            while not all(sort.done() for sort in sorts):
+                pool.exec("INSERT INTO beats VALUES (1)")
+            assert [sort.result() for sort in sorts] == [None] * 3
+        fails(f"{ENDLESS} INSERT INTO t SELECT zeroblob(9000) FROM n")
+        fails(f"{ENDLESS} INSERT INTO t SELECT zeroblob(100000) FROM n LIMIT 2200")
+        fails("SELECT zeroblob(220000000)")
+        fails("SELECT length(?)", bytes(400 * MIB))
+        with pytest.raises(quorate.Error, match="memory limit"), pool.connection() as connection:
+            while True:
+                connection.execute("INSERT INTO t VALUES (zeroblob(500000))")
+        assert value(pool, "SELECT count(*) FROM t") == 0
+        # Without the option, the limit of the data only warns.
+        for _ in range(nodes.metric("limit") // MIB + 10):
+            pool.exec("INSERT INTO t VALUES (zeroblob(1 << 20))")
+        until("the warning", lambda: "set the option quota" in nodes.running(0).output())
+        nodes.check()
+
+
+def test_concurrent_writers_of_several_databases_share_the_quota_of_a_follower(tmp_path):
+    with Nodes(tmp_path, [None, "8MiB"]) as nodes, quorate.Pool(nodes.url("a")) as one, quorate.Pool(nodes.url("b")) as other:
+        for pool in (one, other):
+            pool.exec("CREATE TABLE t AS SELECT zeroblob(1000000) AS a")
+        with ThreadPoolExecutor(8) as threads:
+            rows = list(threads.map(lambda pool: fill(pool, 20_000), [one, other] * 4))
+        assert [value(pool, "SELECT count(*) - 1 FROM t") for pool in (one, other)] == [sum(rows[::2]), sum(rows[1::2])]
+        assert 0 <= 8 * MIB - 4096 * sum(value(pool, "PRAGMA page_count") for pool in (one, other)) < 30_000
+        until("the metric", lambda: nodes.metric("limit") == 8 * MIB)
+        with closing(wire.Client(nodes.address(0), PATIENCE)) as plain, pytest.raises(wire.Failure, match="quota of 8388608"):
+            plain.open("a").exec("BEGIN; INSERT INTO t VALUES (zeroblob(100000)); COMMIT")
+        cli("sql", nodes.url("a"), f".dump {tmp_path}/a.db")
+        assert "quota of" in cli("sql", nodes.url("c"), f".restore {tmp_path}/a.db", status=1)
+        one.exec("DELETE FROM t; VACUUM")
+        assert fill(other) > 0
+        other.exec("BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")
+        assert fill(one) > 35
+
+
+def test_rows_can_be_deleted_above_the_quota_although_that_takes_pages(tmp_path):
+    url = f"dqlite://{tmp_path}/data/shop?node_process=caller&node_linger=0"
+    with quorate.Pool(url) as pool:
+        pool.exec("""CREATE TABLE t AS SELECT zeroblob(4000000) AS a; CREATE TABLE u AS SELECT 1 AS a;
+            CREATE TRIGGER audit AFTER DELETE ON u BEGIN INSERT INTO t VALUES (zeroblob(20000)); END""")
+    with quorate.Pool(url + "&quota=2MB") as pool:
+        assert fill(pool) == 0
+        pool.exec("DELETE FROM u")
+        with pytest.raises(quorate.Error, match="quota of"):
+            for _ in range(100):
+                pool.exec("BEGIN; INSERT INTO u VALUES (1); DELETE FROM u; COMMIT")
+        assert value(pool, "PRAGMA page_count") * 4096 < 4_200_000
