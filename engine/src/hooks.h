@@ -194,7 +194,7 @@ bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const str
  * pages. */
 bool quorate_may_commit(unsigned count, unsigned page_size);
 /* For the last frame of a commit, with which the database has so many pages. */
-bool quorate_may_end_commit(uint32_t pages, uint64_t changed_bytes);
+bool quorate_may_end_commit(uint32_t pages);
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
 /* Undoes a commit that dqlite has not replicated. */

@@ -1,7 +1,7 @@
 """Holders of write locks on two machines, of which one dies: holders.py FOLDER SECONDS. It needs root.
 
-Each holder has a database of its own, for which another writer waits. Those of the dead machine must lose their locks within 10 s. Those of
-the other keep theirs for SECONDS, although their program is stopped and 5% of their packets are lost.
+Each holder has a database of its own, for which another writer waits. Those of the dead machine must lose their locks
+within 10 s. Those of the other keep theirs for SECONDS, although their program is stopped and 5% of their packets are lost.
 """
 
 import signal

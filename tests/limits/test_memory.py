@@ -4,7 +4,6 @@ import os
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from itertools import count
 from pathlib import Path
 
 import pytest
@@ -41,7 +40,8 @@ class Nodes(DqliteNodes):
 
 def pytest_generate_tests(metafunc):
     if "limit" in metafunc.fixturenames:
-        metafunc.parametrize("limit", ["as", "data", "cgroup"] if metafunc.config.getoption("--long") else ["as"], indirect=True)
+        kinds = ["as", "data", "cgroup"] if metafunc.config.getoption("--long") else ["as"]
+        metafunc.parametrize("limit", kinds, indirect=True)
 
 
 @pytest.fixture
@@ -71,13 +71,13 @@ def value(pool, sql):
 
 def fill(pool, size=200_000):
     """Return the number of rows that were acknowledged."""
-    for rows in count():
+    for rows in range(400 * MIB // size):
         try:
             pool.exec("INSERT INTO t VALUES (randomblob(?))", (size,))
         except quorate.Error as error:
             assert (error.code, error.outcome) == (FULL, quorate.Outcome.REJECTED) and "quota of" in str(error), error
             return rows
-        assert rows * size < 400 * MIB
+    pytest.fail("no write was refused")
 
 
 def test_a_cluster_is_filled_restarted_emptied_and_filled_again(tmp_path, limit, is_long):
@@ -87,7 +87,7 @@ def test_a_cluster_is_filled_restarted_emptied_and_filled_again(tmp_path, limit,
             with quorate.Pool(nodes.url()) as pool:
                 pool.exec("CREATE TABLE IF NOT EXISTS t (a)")
                 rows = fill(pool)
-            assert memory / 12 < rows * 200_000 < memory / 5
+            assert memory / 16 < rows * 200_000 < memory / 5
             nodes.check()
             nodes.end()
             nodes.limits[0] = limit(memory)
@@ -133,6 +133,21 @@ def test_large_work_fails_by_itself(tmp_path, limit):
         nodes.check()
 
 
+def test_a_transaction_of_any_size_commits_or_fails_by_itself(tmp_path, limit):
+    with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+        pool.exec("CREATE TABLE t (a)")
+        # The first that is accepted leaves the least room.
+        for rows in range(2000, 0, -100):
+            try:
+                pool.exec(f"{ENDLESS} INSERT INTO t SELECT zeroblob(100000) FROM n LIMIT {rows}")
+                break
+            except quorate.Error as error:
+                assert (error.code, error.outcome) == (FULL, quorate.Outcome.REJECTED), error
+        pool.exec("INSERT INTO t VALUES (1)")
+        assert 400 < rows < 2000 and value(pool, "SELECT count(*) FROM t") == rows + 1
+        nodes.check()
+
+
 def test_concurrent_writers_of_several_databases_share_the_quota_of_a_follower(tmp_path):
     with Nodes(tmp_path, [None, "8MiB"]) as nodes, quorate.Pool(nodes.url("a")) as one, quorate.Pool(nodes.url("b")) as other:
         for pool in (one, other):
@@ -145,7 +160,7 @@ def test_concurrent_writers_of_several_databases_share_the_quota_of_a_follower(t
         with closing(wire.Client(nodes.address(0), PATIENCE)) as plain, pytest.raises(wire.Failure, match="quota of 8388608"):
             plain.open("a").exec("BEGIN; INSERT INTO t VALUES (zeroblob(100000)); COMMIT")
         cli("sql", nodes.url("a"), f".dump {tmp_path}/a.db")
-        assert "quota of" in cli("sql", nodes.url("c"), f".restore {tmp_path}/a.db", status=1)
+        assert "quota of" in cli("restore", tmp_path / "a.db", nodes.url("c"), status=1)
         one.exec("DELETE FROM t; VACUUM")
         assert fill(other) > 0
         other.exec("BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")
@@ -164,3 +179,19 @@ def test_rows_can_be_deleted_above_the_quota_although_that_takes_pages(tmp_path)
             for _ in range(100):
                 pool.exec("BEGIN; INSERT INTO u VALUES (1); DELETE FROM u; COMMIT")
         assert value(pool, "PRAGMA page_count") * 4096 < 4_200_000
+        pool.exec("INSERT INTO u VALUES (1)")
+        pool.exec("WITH old(a) AS (VALUES (1)) DELETE FROM u WHERE a IN old")
+
+
+@pytest.mark.parametrize("ask", ["exec", "query"])
+@pytest.mark.parametrize("extra", [0, wire.OPENS_NATIVE])
+@pytest.mark.parametrize("end", ["COMMIT", "RELEASE a"])
+def test_a_refused_commit_ends_its_transaction(tmp_path, end, extra, ask):
+    with Nodes(tmp_path, ["1MiB"]) as nodes, closing(wire.Client(nodes.address(0), PATIENCE)) as client:
+        client.socket.sendall(wire.request(wire.OPEN, wire.text("test") + bytes(16), extra=extra))
+        client.receive()
+        client.exec("CREATE TABLE t (a); SAVEPOINT a; INSERT INTO t VALUES (1); SAVEPOINT b")
+        client.exec("INSERT INTO t VALUES (zeroblob(2000000))")
+        for sql, message in ((end, "quota of"), ("ROLLBACK TO b", "no such savepoint"), ("COMMIT", "no transaction")):
+            with pytest.raises(wire.Failure, match=message):
+                getattr(client, ask)(sql)

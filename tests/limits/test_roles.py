@@ -19,8 +19,8 @@ EXTENSIONS = (ROOT / "engine/src/extensions.h").read_text()
 TABLE = (ROOT / "engine/src/limits/roles.h").read_text()
 ACTIONS = {name: int(number) for name, number in re.findall(r"#define (COPY_\w+) (\d+)", EXTENSIONS)}
 # In the order of their numbers.
-OF_DQLITE = """LEADER CLIENT HEARTBEAT OPEN PREPARE EXEC QUERY FINALIZE EXEC_SQL QUERY_SQL INTERRUPT CONNECT ADD PROMOTE_OR_ASSIGN
-    REMOVE DUMP CLUSTER TRANSFER DESCRIBE WEIGHT"""
+OF_DQLITE = """LEADER CLIENT HEARTBEAT OPEN PREPARE EXEC QUERY FINALIZE EXEC_SQL QUERY_SQL INTERRUPT CONNECT ADD
+    PROMOTE_OR_ASSIGN REMOVE DUMP CLUSTER TRANSFER DESCRIBE WEIGHT"""
 TYPES = {f"DQLITE_REQUEST_{name}": number for number, name in enumerate(OF_DQLITE.split())}
 TYPES |= {name: int(number) for name, number in re.findall(r"#define (REQUEST_(?!COPY)\w+) (\d+)", EXTENSIONS)}
 DECISIONS = dict(re.findall(r"(?m)^(?:REQUEST|ACTION)\((\w+), (.*)\)", TABLE))

@@ -4,6 +4,7 @@
  * be read sets no limit. The files are those of Linux's Documentation/admin-guide/cgroup-v2.rst and cgroup-v1/memory.rst. */
 #include "chores.h"
 #include "limits/limits.h"
+#include "node.h"
 #include "requests/requests.h"
 
 #include <ctype.h>
@@ -130,17 +131,45 @@ static struct amounts measure_addresses(void)
 
 uint64_t quorate_memory_size(void)
 {
-	return (uint64_t)least(measure_pages().size, measure_addresses().size);
+	return (uint64_t)measure_pages().size;
 }
 
-/* The heap keeps the addresses of what it has freed. With this much more than is left, only those can be given. */
+uint64_t quorate_address_size(void)
+{
+	return (uint64_t)measure_addresses().size;
+}
+
+static int do_nothing(struct raft_io_async_work *work)
+{
+	(void)work;
+	return 0;
+}
+
+static void ignore_end(struct raft_io_async_work *work, int status)
+{
+	(void)work, (void)status;
+}
+
+/* libuv starts its threads with its first work, and aborts if there is no room for their stacks by then. */
+void quorate_start_pool(struct patches *patches)
+{
+	struct raft_io_async_work *work = &patches->limits.first_work;
+	if (work->work == NULL) {
+		work->work = do_nothing;
+		if (measure_addresses().size < UNLIMITED && patches->node->raft_io.async_work(&patches->node->raft_io, work, ignore_end) != 0) {
+			work->work = NULL;
+		}
+	}
+}
+
+/* The heap keeps the addresses of what it has freed, so a block may need no new ones. */
 static bool fits_addresses(struct amounts addresses, int64_t bytes)
 {
 	if (bytes <= addresses.room) {
 		return true;
 	}
-	void *volatile block = malloc((size_t)(bytes + RESERVE + addresses.size / RESERVE_FRACTION));
-	bool fits = block != NULL;
+	void *volatile block = malloc((size_t)bytes);
+	bool fits = block != NULL && measure_addresses().room >= least(addresses.room, 0);
 	free(block);
 	return fits;
 }

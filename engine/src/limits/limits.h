@@ -10,6 +10,8 @@
 struct limits {
 	/* descriptors.c: the connections that have a descriptor of the reserve. */
 	unsigned guests;
+	/* headroom.c */
+	struct raft_io_async_work first_work;
 	/* silence.c: whether any connection may be probed. */
 	bool is_probing;
 	/* When a refused connection, and a request that a role lacks, are next logged; and how many of the latter were not. */
@@ -40,9 +42,12 @@ bool quorate_roles_refuse(const struct request_call *call);
 /* silence.c, for each tick. */
 void quorate_watch_silence(struct patches *patches);
 
-/* headroom.c, for any thread. The first returns the bytes of memory that the process may use, without swap. The second reports whether it
- * can take `bytes` more and live. If so, they count as taken until they are given to the third. */
+/* headroom.c, for the loop of a node that runs. */
+void quorate_start_pool(struct patches *patches);
+/* For any thread. These return the bytes that the process may use: of memory without swap, and of addresses by its rlimits. */
 uint64_t quorate_memory_size(void);
+uint64_t quorate_address_size(void);
+/* Reports whether it can take `bytes` more and live. If so, they count as taken until they are given to the next function. */
 bool quorate_claim_memory(int64_t bytes);
 void quorate_end_claim(int64_t bytes);
 /* For memory that is taken at once. */
@@ -78,6 +83,8 @@ void quorate_quota_refresh(struct patches *patches);
 void quorate_quota_tick(struct patches *patches);
 void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features);
 uint64_t quorate_quota_features(const struct patches *patches);
+/* For before each statement that may write. */
+void quorate_quota_note(struct client *client, sqlite3_stmt *statement);
 /* For the owner of the write lock. Reports whether its commit may leave so many pages, and otherwise explains OVER_LIMIT. */
 bool quorate_quota_admits(struct client *client, uint32_t pages);
 

@@ -71,6 +71,7 @@ int quorate_outer_socket(struct conn *connection)
 void quorate_welcome(struct conn *connection)
 {
 	if (connection->gateway.raft->patches != NULL) {
+		quorate_start_pool(connection->gateway.raft->patches);
 		quorate_review_descriptors(connection);
 	}
 }

@@ -16,9 +16,13 @@
 #define BASE_MEMORY (192 * MIB)
 /* The data, two thirds of it in the log, and three copies in a VACUUM or in a DROP that has a statement journal. */
 #define COPIES 5
+/* The heap may not use the addresses of one copy for the next. */
+#define COPIES_OF_ADDRESSES 8
 #define LEAST_LIMIT MIB
-/* A deletion may need pages too, as for a full-text index. Together they get this fraction of the limit beyond it. */
-#define FOR_DELETIONS 16
+/* Deletions may need pages too, as for a full-text index. Together they get a fraction of the limit beyond it. The second is for those
+ * beside other writes, such as a receipt. */
+#define FOR_DELETIONS 2
+#define FOR_MIXED 16
 #define WARNING_PERCENT 80
 /* Milliseconds. The limit of a container can change. */
 #define LOOK_PAUSE 10000
@@ -32,7 +36,9 @@ static void derive(struct quota *quota)
 	quota->own = quota->option;
 	if (IN(quota->option, 0, AUTOMATIC_QUOTA)) {
 		uint64_t memory = quorate_memory_size(), base = memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY;
-		quota->own = (memory - base) / COPIES / MIB * MIB;
+		uint64_t addresses = quorate_address_size(), by_memory = (memory - base) / COPIES;
+		uint64_t by_addresses = addresses < BASE_MEMORY ? 0 : (addresses - BASE_MEMORY) / COPIES_OF_ADDRESSES;
+		quota->own = (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
 	}
 	quota->own = quota->own < LEAST_LIMIT ? LEAST_LIMIT : quota->own;
 }
@@ -147,6 +153,19 @@ void quorate_quota_tick(struct patches *patches)
 	}
 }
 
+/* A text that only looks like a deletion gains no more than the allowance. */
+void quorate_quota_note(struct client *client, sqlite3_stmt *statement)
+{
+	if (!client->patches->quota.is_enforced || sqlite3_stmt_readonly(statement)) {
+		return;
+	}
+	const char *text = quorate_skip_blanks(sqlite3_sql(statement));
+	bool deletes = sqlite3_strnicmp(text, "DELETE", 6) == 0 || sqlite3_strnicmp(text, "DROP", 4) == 0 ||
+		       sqlite3_strlike("WITH%DELETE_FROM%", text, 0) == 0;
+	client->transaction.deletes |= deletes;
+	client->transaction.adds |= !deletes && sqlite3_strnicmp(text, "BEGIN", 5) != 0;
+}
+
 bool quorate_quota_admits(struct client *client, uint32_t pages)
 {
 	struct quota *quota = &client->patches->quota;
@@ -158,7 +177,8 @@ bool quorate_quota_admits(struct client *client, uint32_t pages)
 	uint32_t applied, *counted = quorate_counted_pages(client->file, &applied), before = applied > *counted ? applied : *counted;
 	uint64_t limit = quota->limit, size = quota->size + pages * page_size - *counted * page_size;
 	uint64_t excess = pages <= before || size <= limit ? 0 : (pages - before) * page_size;
-	bool fits = excess == 0 || (client->transaction.deletes && quota->borrowed + excess <= limit / FOR_DELETIONS);
+	uint64_t allowance = !client->transaction.deletes ? 0 : limit / (client->transaction.adds ? FOR_MIXED : FOR_DELETIONS);
+	bool fits = excess == 0 || quota->borrowed + excess <= allowance;
 	if (fits) {
 		quota->borrowed += excess;
 		quota->size = size;

@@ -47,17 +47,11 @@ static void set_probing(int socket, struct origin *origin, bool probes)
 	origin->probed_since = probes ? quorate_now() : 0;
 }
 
-/* Returns the milliseconds for which the peer has left probes unanswered, and sets their number. */
-static uint64_t silence_of(struct conn *connection, int socket, unsigned *tries)
+/* Returns the milliseconds for which the peer was probed and not heard. */
+static uint64_t silence_of(const struct origin *origin, const struct tcp_info *info)
 {
-	struct tcp_info info;
-	*tries = 0;
-	if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){ sizeof info }) != 0 || quorate_outer_socket(connection) != socket) {
-		return 0;
-	}
-	*tries = (unsigned)info.tcpi_probes + info.tcpi_retransmits;
-	uint64_t heard = info.tcpi_last_ack_recv < info.tcpi_last_data_recv ? info.tcpi_last_ack_recv : info.tcpi_last_data_recv;
-	uint64_t probed = quorate_now() - connection->origin.probed_since;
+	uint64_t heard = info->tcpi_last_ack_recv < info->tcpi_last_data_recv ? info->tcpi_last_ack_recv : info->tcpi_last_data_recv;
+	uint64_t probed = quorate_now() - origin->probed_since;
 	return heard < probed ? heard : probed;
 }
 
@@ -77,22 +71,24 @@ static void watch(struct conn *connection)
 		return;
 	}
 	int socket = quorate_outer_socket(connection);
-	if (socket < 0) {
+	struct tcp_info info;
+	if (socket < 0 || getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){ sizeof info }) != 0 ||
+	    quorate_outer_socket(connection) != socket) {
 		return;
 	}
 	if (begins) {
-		return set_probing(socket, origin, true);
+		set_probing(socket, origin, true);
 	}
-	unsigned tries;
-	uint64_t silence = silence_of(connection, socket, &tries);
+	unsigned tries = (unsigned)info.tcpi_probes + info.tcpi_retransmits;
+	uint64_t silence = silence_of(origin, &info);
 	bool is_silent = silence >= SILENCE && tries >= LEAST_TRIES;
 	/* The usual options allow fewer probes, and would end the connection for those that are unanswered now. */
 	if (!is_in_line && tries == 0) {
 		return set_probing(socket, origin, false);
 	}
 	if (!is_in_line || !is_silent || !quorate_is_lock_wanted(client->writers, quorate_now() - silence)) {
-		/* With short pauses, the kernel would give up after 15 s. */
-		return set_option(socket, origin, 0, !is_silent);
+		/* With short pauses, the kernel would give up after 15 s; or after 2 s, if the window has closed on bytes in flight. */
+		return set_option(socket, origin, 0, !is_silent && info.tcpi_unacked == 0);
 	}
 	char name[CLIENT_NAME_SIZE];
 	quorate_name_client(connection, name);

@@ -47,8 +47,8 @@ struct transaction {
 	bool is_whole;
 	/* Whether it has had PRAGMA delete_database, and whether a collation has failed in one of its writes. */
 	bool deletes_database, refuses_commit;
-	/* Whether it has had a DELETE or a DROP. */
-	bool deletes;
+	/* Whether it has had a DELETE or a DROP, and whether another write. */
+	bool deletes, adds;
 	/* What it may have written, and how many of its savepoints are older than the last write, at most. */
 	struct trees written;
 	unsigned savepoints;

@@ -1,4 +1,5 @@
 /* Runs the statements of a native connection, and notes what they have left: see PROTOCOL.md. */
+#include "limits/limits.h"
 #include "requests/requests.h"
 
 /* Returns what dqlite's work returns for a statement that has failed. */
@@ -39,8 +40,7 @@ static int attempt(struct client *client, struct raft_io_async_work *work)
 	struct cursor values = request->cursor;
 	struct tuple_decoder decoder = request->decoder;
 	const struct exec *exec = work->data;
-	const char *text = quorate_skip_blanks(sqlite3_sql(exec->stmt));
-	client->transaction.deletes |= sqlite3_strnicmp(text, "DELETE", 6) == 0 || sqlite3_strnicmp(text, "DROP", 4) == 0;
+	quorate_quota_note(client, exec->stmt);
 	int code = work->work(work);
 	bool has_failed = exec->status != RAFT_OK || !IN(code, RAFT_OK, SQLITE_ROW, SQLITE_DONE);
 	if (has_failed && (quorate_explains(client, SQLITE_READONLY) || quorate_error_code(client->db) == SQLITE_BUSY_SNAPSHOT)) {
@@ -68,7 +68,7 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 	return fail(exec, is_query);
 }
 
-int quorate_step(struct client *client, struct raft_io_async_work *work)
+static int step(struct client *client, struct raft_io_async_work *work)
 {
 	struct exec *exec = work->data;
 	if (!client->is_native) {
@@ -126,6 +126,22 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 		request->news = quorate_was_undone(exec->stmt) ? 0 : HAS_KEPT_CHANGES;
 	} else if (request->has_committed && (sqlite3_errcode(db) & 0xff) == SQLITE_CONSTRAINT && commit_before_failing(client, exec)) {
 		return is_query ? SQLITE_DONE : RAFT_OK;
+	}
+	return code;
+}
+
+/* If the commit of a RELEASE fails, SQLite rolls back all writes, but keeps the transaction and its savepoints. Its rest could be committed. */
+int quorate_step(struct client *client, struct raft_io_async_work *work)
+{
+	sqlite3 *db = client->db;
+	bool has_written = client->has_lock && sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
+	int code = step(client, work);
+	if (has_written && !sqlite3_get_autocommit(db) && sqlite3_txn_state(db, NULL) != SQLITE_TXN_WRITE) {
+		char message[sizeof client->request.error.message];
+		quorate_fail(client, FAILURE, quorate_error_code(db), sqlite3_snprintf(sizeof message, message, "%s", quorate_error_message(db)));
+		if (sqlite3_exec(db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
+			quorate_hang_up(client);
+		}
 	}
 	return code;
 }

@@ -43,10 +43,11 @@ static void skip(struct transport *transport, int status)
 bool quorate_skip_large_request(struct conn *connection)
 {
 	uint64_t size = UINT64_C(8) * connection->request.words;
+	/* A buffer grows by doubling. */
+	uint64_t rounded = UINT64_C(2) << (63 - __builtin_clzll(size | 1));
 	if (size > LARGEST_MESSAGE) {
 		connection->origin.refusal = "a request may have 1 GiB, with its SQL and its parameters; split this one";
-	} else if (!quorate_has_room(size) || !quorate_has_addresses(2 * size)) {
-		/* A buffer grows by doubling. */
+	} else if (!quorate_has_room(size) || !quorate_has_addresses(rounded)) {
 		connection->origin.refusal = "out of memory: " LACKS_MEMORY;
 	} else {
 		return false;

@@ -29,14 +29,9 @@ bool quorate_may_commit(unsigned count, unsigned page_size)
 	return fits;
 }
 
-bool quorate_may_end_commit(uint32_t pages, uint64_t changed_bytes)
+bool quorate_may_end_commit(uint32_t pages)
 {
-	struct client *client = quorate_running;
-	if (client != NULL && !quorate_has_addresses(changed_bytes)) {
-		quorate_explain(client, OVER_LIMIT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
-		return false;
-	}
-	return client == NULL || quorate_quota_admits(client, pages);
+	return quorate_running == NULL || quorate_quota_admits(quorate_running, pages);
 }
 
 void quorate_free_pages(struct vfsTransaction *commit)
@@ -68,8 +63,16 @@ void quorate_make_entry(struct client *client)
 		return;
 	}
 	client->job.has_entry = true;
-	quorate_encode_entry(client->gateway->leader->db, &commit, &client->job.entry);
+	const struct db *db = client->gateway->leader->db;
+	uint64_t size = (uint64_t)commit.n_pages * db->config->vfs.page_size;
+	if (quorate_has_addresses(size)) {
+		quorate_encode_entry(db, &commit, &client->job.entry);
+	}
 	quorate_free_pages(&commit);
+	/* Raft copies the entry to write it, and gives up if it cannot. */
+	if (client->job.entry.base == NULL || !quorate_has_addresses(size)) {
+		quorate_fail(client, VERDICT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
+	}
 }
 
 bool quorate_take_entry(sqlite3 *connection, struct raft_buffer *entry)

@@ -347,6 +347,20 @@ mod tests {
     }
 
     #[test]
+    fn a_message_may_be_cut_at_each_byte() {
+        // Each read of such a socket gets one datagram.
+        let (ours, theirs) = std::os::unix::net::UnixDatagram::pair().unwrap();
+        let bytes: Vec<_> = messages().iter().flat_map(Message::encode).collect();
+        let sender =
+            std::thread::spawn(move || bytes.chunks(1).all(|byte| ours.send(byte).is_ok()));
+        for message in messages() {
+            let (received, _) = receive(&theirs, &Call::until(Deadline::NONE)).unwrap();
+            assert_eq!(received, message);
+        }
+        assert!(sender.join().unwrap());
+    }
+
+    #[test]
     fn messages_arrive_with_their_own_descriptors() {
         let (ours, theirs) = UnixStream::pair().unwrap();
         let call = Call::until(Deadline::NONE);

@@ -10,7 +10,7 @@ use base64::Engine;
 use quorate::tls_role::{REVOKED, Role};
 use quorate::{Error, ErrorKind};
 use rcgen::{
-    BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa,
+    CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose,
     Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
 };
 use rustls::pki_types::CertificateDer;
@@ -92,7 +92,7 @@ fn issuer(directory: &Path) -> Result<Issuer<'static, KeyPair>, Stop> {
     let mark = u32::from_be_bytes(public.last_chunk().copied().unwrap_or_default());
     let name = format!("quorate-{mark:08x} roles");
     params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    // It has no basic constraints: earlier releases give all rights to whoever has the key of a trusted certificate with CA:TRUE.
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(Role::identifier())];
     let mut trusted = trusted.iter().flat_map(|der| parse_x509_certificate(der));

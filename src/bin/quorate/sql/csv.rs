@@ -237,6 +237,19 @@ mod tests {
     }
 
     #[test]
+    fn a_file_may_be_cut_at_each_byte() {
+        let text = "\r\n\r\n1;\"\"\r\n;\"say \"\"ю\"\"\r\nand; more\"\r\n2;last";
+        let behind = |size| records(&("x".repeat(size) + text), b';').split_off(1);
+        for cut in 0..text.len() {
+            assert_eq!(
+                behind(crate::sql::text_reader::CHUNK - cut),
+                behind(1),
+                "{cut}"
+            );
+        }
+    }
+
+    #[test]
     fn an_empty_field_is_no_empty_text() {
         for end in ["\n", "\r\n"] {
             let text = "\u{feff}id;name\n\n1;\"\"\n;\"say \"\"ю\"\"\nand; more\"\n2;last"
