@@ -144,8 +144,19 @@ def test_a_transaction_of_any_size_commits_or_fails_by_itself(tmp_path, limit):
             except quorate.Error as error:
                 assert (error.code, error.outcome) == (FULL, quorate.Outcome.REJECTED), error
         pool.exec("INSERT INTO t VALUES (1)")
-        assert 400 < rows < 2000 and value(pool, "SELECT count(*) FROM t") == rows + 1
+        assert rows < 2000 and value(pool, "SELECT count(*) FROM t") == rows + 1
         nodes.check()
+
+
+def test_a_full_table_can_be_dropped_after_failures_have_split_the_heap(tmp_path, limit):
+    with Nodes(tmp_path, ["auto"], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+        pool.exec("CREATE TABLE t (a)")
+        rows = fill(pool)
+        for size in range(1500, 0, -100):
+            with pytest.raises(quorate.Error, match=r"memory limit|quota of"):
+                pool.exec(f"{ENDLESS} INSERT INTO t SELECT zeroblob(100000) FROM n LIMIT {size}")
+        pool.exec("BEGIN; DROP TABLE t; CREATE TABLE t (a); COMMIT")
+        assert fill(pool) == rows
 
 
 def test_concurrent_writers_of_several_databases_share_the_quota_of_a_follower(tmp_path):

@@ -36,7 +36,7 @@ static const struct hierarchy {
 	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes" },
 };
 
-static _Atomic int64_t claimed, credit;
+static _Atomic int64_t claimed, credit, kept_addresses;
 static _Atomic uint64_t credit_until;
 
 static int64_t least(int64_t one, int64_t other)
@@ -139,6 +139,11 @@ uint64_t quorate_address_size(void)
 	return (uint64_t)measure_addresses().size;
 }
 
+void quorate_keep_addresses(uint64_t bytes)
+{
+	kept_addresses = (int64_t)bytes;
+}
+
 static int do_nothing(struct raft_io_async_work *work)
 {
 	(void)work;
@@ -168,8 +173,9 @@ static bool fits_addresses(struct amounts addresses, int64_t bytes)
 	if (bytes <= addresses.room) {
 		return true;
 	}
+	int64_t before = measure_addresses().room;
 	void *volatile block = malloc((size_t)bytes);
-	bool fits = block != NULL && measure_addresses().room >= least(addresses.room, 0);
+	bool fits = block != NULL && before - measure_addresses().room <= (addresses.room > 0 ? addresses.room : 0);
 	free(block);
 	return fits;
 }
@@ -177,6 +183,14 @@ static bool fits_addresses(struct amounts addresses, int64_t bytes)
 bool quorate_has_addresses(uint64_t bytes)
 {
 	return bytes <= LARGE_WORK || fits_addresses(measure_addresses(), (int64_t)bytes);
+}
+
+/* The heap needs most of the addresses that a limit leaves. */
+bool quorate_may_map(uint64_t bytes)
+{
+	struct rlimit limit;
+	return getrlimit(RLIMIT_AS, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY ||
+	       (bytes <= limit.rlim_cur / 8 && (int64_t)bytes <= measure_addresses().room);
 }
 
 bool quorate_claim_memory(int64_t bytes)
@@ -192,6 +206,7 @@ bool quorate_claim_memory(int64_t bytes)
 		room = measure_pages().room;
 	}
 	struct amounts addresses = measure_addresses();
+	addresses.room -= least(kept_addresses, addresses.size / 4);
 	credit = (least(room, addresses.room) - wanted) / CREDIT_FRACTION;
 	credit_until = quorate_now() + CREDIT_TIME;
 	bool fits = wanted <= room && fits_addresses(addresses, bytes);

@@ -47,6 +47,8 @@ void quorate_start_pool(struct patches *patches);
 /* For any thread. These return the bytes that the process may use: of memory without swap, and of addresses by its rlimits. */
 uint64_t quorate_memory_size(void);
 uint64_t quorate_address_size(void);
+/* Has claims leave so many addresses. The heap does not give back what a statement has taken, and may have no large gap. */
+void quorate_keep_addresses(uint64_t bytes);
 /* Reports whether it can take `bytes` more and live. If so, they count as taken until they are given to the next function. */
 bool quorate_claim_memory(int64_t bytes);
 void quorate_end_claim(int64_t bytes);
@@ -54,6 +56,8 @@ void quorate_end_claim(int64_t bytes);
 bool quorate_has_room(uint64_t bytes);
 /* The same, for memory that takes the place of other memory: only its addresses are new. */
 bool quorate_has_addresses(uint64_t bytes);
+/* For a shared mapping that stays. */
+bool quorate_may_map(uint64_t bytes);
 #define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"
 
 /* The state of quota.c. Sizes are bytes. */

@@ -41,6 +41,10 @@ static void derive(struct quota *quota)
 		quota->own = (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
 	}
 	quota->own = quota->own < LEAST_LIMIT ? LEAST_LIMIT : quota->own;
+	if (quota->option != 0) {
+		/* For the entry that deletes everything, and raft's copy of it. */
+		quorate_keep_addresses(2 * quota->own);
+	}
 }
 
 /* For a node that is not started. */

@@ -44,6 +44,8 @@ struct arena {
 	/* The free slots that have memory. No block from `spare_end` on has one. */
 	uint32_t spare_count, spare_end;
 	bool is_trimming;
+	/* Whether it gets no further chunk. */
+	bool is_complete;
 };
 
 static uint32_t first_block_of(unsigned chunk)
@@ -77,10 +79,8 @@ static bool add_chunk(struct arena *arena)
 {
 	unsigned chunk = arena->chunk_count;
 	uint32_t count = first_block_of(chunk + 1);
-	/* A chunk takes its addresses at once, and keeps them. The heap needs most of those that a limit leaves. */
-	struct rlimit addresses;
-	bool is_too_large = chunk == MOST_CHUNKS || (getrlimit(RLIMIT_AS, &addresses) == 0 && size_of_chunk(chunk) > addresses.rlim_cur / 8);
-	struct block *blocks = is_too_large ? NULL : realloc(arena->blocks, count * sizeof *blocks);
+	arena->is_complete = arena->is_complete || chunk == MOST_CHUNKS || (chunk > 0 && !quorate_may_map(size_of_chunk(chunk)));
+	struct block *blocks = arena->is_complete ? NULL : realloc(arena->blocks, count * sizeof *blocks);
 	if (blocks == NULL) {
 		return false;
 	}

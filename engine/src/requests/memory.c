@@ -186,6 +186,8 @@ void quorate_memory_give_back(struct client *client)
 	client->memory.cleared = client->memory.cleared < held + CLAIM_STEP ? client->memory.cleared : held + CLAIM_STEP;
 	if (client->memory.peak - held > WORTH_GIVING_BACK && !quorate_is_on_loop(client)) {
 		client->memory.peak = held;
+		/* The pages that are still cached lie all over the heap, and would keep it from giving a large block. */
+		sqlite3_db_release_memory(client->db);
 		quorate_trim_heap();
 	}
 }

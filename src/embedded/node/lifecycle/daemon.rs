@@ -17,11 +17,14 @@ pub fn use_limits() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     let _ = setrlimit(Resource::Nofile, limit);
-    // glibc would set aside 64 MiB of addresses for each thread, and give none what another has freed.
+    // glibc would set aside 64 MiB of addresses for each thread, give none what another has freed, and keep those of large blocks.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if getrlimit(Resource::As).current.is_some() || getrlimit(Resource::Data).current.is_some() {
         // SAFETY: no other thread allocates.
-        unsafe { libc::mallopt(libc::M_ARENA_MAX, 1) };
+        unsafe {
+            libc::mallopt(libc::M_ARENA_MAX, 1);
+            libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
+        }
     }
 }
 
