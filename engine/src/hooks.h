@@ -82,7 +82,7 @@ struct origin {
 	int usual[PROBE_OPTIONS];
 };
 
-/* origins.c. For a connection that is accepted, for its first word, and for its end. The second reports whether that word was no version. */
+/* origins.c. For a connection that is accepted, its first word, and its end. The second reports whether that word was no version. */
 void quorate_welcome(struct conn *connection);
 bool quorate_read_introduction(struct conn *connection, int (*read_version)(struct conn *));
 void quorate_forget_origin(struct conn *connection);

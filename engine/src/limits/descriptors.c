@@ -18,8 +18,9 @@
 #define RELAYED_DESCRIPTORS 3
 /* Milliseconds. */
 #define WARNING_PAUSE 60000
-#define TOO_MANY "too many connections: the node is close to its limit of %" PRIu64 " open files; find their client with .sessions, or " \
-		 "raise that limit (ulimit -n, LimitNOFILE)"
+#define TOO_MANY                                                                                                                           \
+	"too many connections: the node is close to its limit of %" PRIu64 " open files; find their client with .sessions, or "            \
+	"raise that limit (ulimit -n, LimitNOFILE)"
 
 /* Not before it is needed, since a program that runs the node in its own process may rely on select(2). */
 uint64_t quorate_most_descriptors(uint64_t needed)

@@ -161,7 +161,8 @@ void quorate_start_pool(struct patches *patches)
 	struct raft_io_async_work *work = &patches->limits.first_work;
 	if (work->work == NULL) {
 		work->work = do_nothing;
-		if (measure_addresses().size < UNLIMITED && patches->node->raft_io.async_work(&patches->node->raft_io, work, ignore_end) != 0) {
+		if (measure_addresses().size < UNLIMITED &&
+		    patches->node->raft_io.async_work(&patches->node->raft_io, work, ignore_end) != 0) {
 			work->work = NULL;
 		}
 	}

@@ -41,7 +41,8 @@ void quorate_name_client(struct conn *connection, char name[CLIENT_NAME_SIZE])
 	if (relayed != NULL) {
 		snprintf(name, CLIENT_NAME_SIZE, "%s", strrchr(relayed - 1, '/') + 1);
 	} else if (peer.any.sa_family == AF_INET) {
-		snprintf(name, CLIENT_NAME_SIZE, "%s:%u", inet_ntop(AF_INET, &peer.v4.sin_addr, host, sizeof host), ntohs(peer.v4.sin_port));
+		snprintf(name, CLIENT_NAME_SIZE, "%s:%u", inet_ntop(AF_INET, &peer.v4.sin_addr, host, sizeof host),
+			 ntohs(peer.v4.sin_port));
 	} else if (peer.any.sa_family == AF_INET6) {
 		inet_ntop(AF_INET6, &peer.v6.sin6_addr, host, sizeof host);
 		snprintf(name, CLIENT_NAME_SIZE, "[%s]:%u", host, ntohs(peer.v6.sin6_port));
@@ -64,7 +65,8 @@ int quorate_outer_socket(struct conn *connection)
 	char *rest;
 	int socket = (int)strtol(relayed, &rest, 10);
 	struct stat status;
-	bool is_same = *rest == '.' && fstat(socket, &status) == 0 && S_ISSOCK(status.st_mode) && status.st_ino == strtoull(rest + 1, NULL, 10);
+	bool is_same =
+		*rest == '.' && fstat(socket, &status) == 0 && S_ISSOCK(status.st_mode) && status.st_ino == strtoull(rest + 1, NULL, 10);
 	return is_same ? socket : -1;
 }
 
@@ -101,7 +103,8 @@ bool quorate_read_introduction(struct conn *connection, int (*read_version)(stru
 	origin->read_version = read_version;
 	/* The last two zeros end a text and the list. */
 	origin->certificate = calloc(1, size + 2);
-	if (origin->certificate == NULL || transport__read(&connection->transport, &(uv_buf_t){ origin->certificate, size }, on_introduced) != 0) {
+	if (origin->certificate == NULL ||
+	    transport__read(&connection->transport, &(uv_buf_t){ origin->certificate, size }, on_introduced) != 0) {
 		conn__stop(connection);
 	}
 	return true;

@@ -149,11 +149,15 @@ void quorate_quota_tick(struct patches *patches)
 	}
 	quota->next_warning = quorate_now() + WARNING_PAUSE;
 	if (quota->is_enforced) {
-		quorate_tell("the databases have %" PRIu64 " MiB, and cannot grow beyond the quota of %" PRIu64 " MiB: delete data, or raise "
-			     "the option quota", size / MIB, quota->limit / MIB);
+		quorate_tell("the databases have %" PRIu64 " MiB, and cannot grow beyond the quota of %" PRIu64
+			     " MiB: delete data, or raise "
+			     "the option quota",
+			     size / MIB, quota->limit / MIB);
 	} else {
-		quorate_tell("the databases have %" PRIu64 " MiB, and the memory is safe for %" PRIu64 " MiB: add memory, or set the option "
-			     "quota, so that writes are refused before the node runs out", size / MIB, quota->limit / MIB);
+		quorate_tell("the databases have %" PRIu64 " MiB, and the memory is safe for %" PRIu64
+			     " MiB: add memory, or set the option "
+			     "quota, so that writes are refused before the node runs out",
+			     size / MIB, quota->limit / MIB);
 	}
 }
 

@@ -76,7 +76,8 @@ const char *quorate_refuse_role(struct gateway *gateway, const char *what, char 
 	const struct origin *origin = origin_of(gateway);
 	struct limits *limits = &gateway->raft->patches->limits;
 	PRE(origin->role != NO_ROLE);
-	snprintf(message, REFUSAL_SIZE, "not authorized: the certificate \"%.64s\" has the role %s, and may not %.90s; use another certificate",
+	snprintf(message, REFUSAL_SIZE,
+		 "not authorized: the certificate \"%.64s\" has the role %s, and may not %.90s; use another certificate",
 		 origin->certificate, roles[origin->role], what);
 	if (quorate_now() < limits->next_role_warning) {
 		limits->untold_refusals++;
@@ -84,7 +85,8 @@ const char *quorate_refuse_role(struct gateway *gateway, const char *what, char 
 	}
 	char client[CLIENT_NAME_SIZE];
 	quorate_name_client(CONTAINER_OF(gateway, struct conn, gateway), client);
-	quorate_tell("refused a request of %s, and %" PRIu64 " others since the last such message: %s", client, limits->untold_refusals, message);
+	quorate_tell("refused a request of %s, and %" PRIu64 " others since the last such message: %s", client, limits->untold_refusals,
+		     message);
 	limits->next_role_warning = quorate_now() + WARNING_PAUSE;
 	limits->untold_refusals = 0;
 	return message;

@@ -1,5 +1,5 @@
-/* What a certificate with a role may ask of a node. roles.c refuses whatever is not here, and tests/limits/test_roles.py fails for a request
- * that has no line. A certificate without a role may ask anything.
+/* What a certificate with a role may ask of a node. roles.c refuses whatever is not here, and tests/limits/test_roles.py fails for a
+ * request that has no line. A certificate without a role may ask anything.
  *
  * NAMED requests are for the databases of the certificate. Those of the role "backup" are all. Only "write" ever gets a write lock. */
 

@@ -26,8 +26,9 @@
 static const struct {
 	int level, name, value;
 } probing[PROBE_OPTIONS] = {
-	{ IPPROTO_TCP, LONGEST_RETRY_PAUSE, 1000 }, { IPPROTO_TCP, TCP_KEEPCNT, 90 }, { IPPROTO_TCP, TCP_KEEPINTVL, 1 },
-	{ SOL_SOCKET, SO_KEEPALIVE, 1 },	    { IPPROTO_TCP, TCP_KEEPIDLE, 1 },
+	{ IPPROTO_TCP, LONGEST_RETRY_PAUSE, 1000 }, { IPPROTO_TCP, TCP_KEEPCNT, 90 },
+	{ IPPROTO_TCP, TCP_KEEPINTVL, 1 },	    { SOL_SOCKET, SO_KEEPALIVE, 1 },
+	{ IPPROTO_TCP, TCP_KEEPIDLE, 1 },
 };
 
 /* An option that the kernel lacks or refuses only leaves less evidence. */

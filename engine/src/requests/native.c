@@ -130,7 +130,8 @@ static int step(struct client *client, struct raft_io_async_work *work)
 	return code;
 }
 
-/* If the commit of a RELEASE fails, SQLite rolls back all writes, but keeps the transaction and its savepoints. Its rest could be committed. */
+/* If the commit of a RELEASE fails, SQLite rolls back all writes, but keeps the transaction and its savepoints. Its rest could be
+ * committed. */
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
 	sqlite3 *db = client->db;
@@ -138,7 +139,8 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 	int code = step(client, work);
 	if (has_written && !sqlite3_get_autocommit(db) && sqlite3_txn_state(db, NULL) != SQLITE_TXN_WRITE) {
 		char message[sizeof client->request.error.message];
-		quorate_fail(client, FAILURE, quorate_error_code(db), sqlite3_snprintf(sizeof message, message, "%s", quorate_error_message(db)));
+		quorate_fail(client, FAILURE, quorate_error_code(db),
+			     sqlite3_snprintf(sizeof message, message, "%s", quorate_error_message(db)));
 		if (sqlite3_exec(db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
 			quorate_hang_up(client);
 		}

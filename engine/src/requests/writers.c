@@ -115,7 +115,8 @@ static void refuse(struct client *client)
 	}
 	if (!quorate_role_writes(client->gateway)) {
 		char message[REFUSAL_SIZE];
-		return quorate_turn_away(client, SQLITE_AUTH, quorate_refuse_role(client->gateway, "write, or take the write lock", message));
+		return quorate_turn_away(client, SQLITE_AUTH,
+					 quorate_refuse_role(client->gateway, "write, or take the write lock", message));
 	}
 	bool is_amid_text = client->is_native && client->request.earlier != NOTHING_RAN;
 	quorate_turn_away(client, is_amid_text ? BUSY_AMID_TEXT : SQLITE_BUSY, sqlite3_errstr(SQLITE_BUSY));
