@@ -1,10 +1,9 @@
-//! [`Pool`], with all its public methods: opening one, its calls, its bounds, its state and its end.
+//! [`Pool`], with its public methods: opening one, its calls, its bounds, its state and its end.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::api::servers::Servers;
-use crate::api::sharding_key::ShardingKey;
 use crate::config::builder::PoolBuilder;
 use crate::config::{Config, Database};
 use crate::connection::batch::{Batch, BatchResults};
@@ -443,22 +442,6 @@ impl Pool {
             ..Call::within(deadline, cancel)
         };
         f(pool, &call)
-    }
-
-    /// Returns the sharding key of a Picodata table, which tells a program where a row is stored: see
-    /// [`ShardingKey`]. `table` is the name as it is in the table `_pico_table`.
-    ///
-    /// A cached key is returned at once. Otherwise one thread reads it, with up to four queries over a connection of
-    /// the pool, while other callers wait for it.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::Unsupported`](crate::ErrorKind::Unsupported) if the table is global, if the database is dqlite or
-    /// plain PostgreSQL, or if the server is older than 25.5.1 and the user may not read `_pico_tier` either.
-    /// [`ErrorKind::Database`](crate::ErrorKind::Database) if there is no such table. Otherwise the same as
-    /// [`acquire`](Pool::acquire).
-    pub fn sharding_key(&self, table: impl AsRef<str>) -> Result<ShardingKey> {
-        ShardingKey::read(self, table.as_ref())
     }
 
     /// Starts a pool with a validated configuration. `backend` is the driver of its database, which keeps `cluster`

@@ -39,8 +39,26 @@ pub struct ShardingKey {
     key: Arc<dyn TableSharding>,
 }
 
+impl Pool {
+    /// Returns the sharding key of a Picodata table, which tells a program where a row is stored: see
+    /// [`ShardingKey`]. `table` is the name as it is in the table `_pico_table`.
+    ///
+    /// A cached key is returned at once. Otherwise one thread reads it, with up to four queries over a connection of
+    /// the pool, while other callers wait for it.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Unsupported`] if the table is global, if the database is dqlite or
+    /// plain PostgreSQL, or if the server is older than 25.5.1 and the user may not read `_pico_tier` either.
+    /// [`ErrorKind::Database`] if there is no such table. Otherwise the same as
+    /// [`acquire`](Pool::acquire).
+    pub fn sharding_key(&self, table: impl AsRef<str>) -> Result<ShardingKey> {
+        ShardingKey::read(self, table.as_ref())
+    }
+}
+
 impl ShardingKey {
-    pub(super) fn read(pool: &Pool, table: &str) -> Result<ShardingKey> {
+    fn read(pool: &Pool, table: &str) -> Result<ShardingKey> {
         Ok(ShardingKey {
             key: pool.table_sharding(table)?,
             pool: pool.bounded(None, None),
