@@ -1,11 +1,12 @@
 //! Waking a thread that waits in [`Call`](super::call::Call), from any other thread.
 
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
 use crate::platform::Event;
 use crate::process::Own;
 use crate::system;
@@ -14,8 +15,61 @@ use crate::thread::Uncancellable;
 /// How long a thread without a descriptor that can wake it sleeps at a time.
 pub(super) const FLAG_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
+/// How many threads may have a waker before [`close_unused`] closes any. A program may close a pool after each request.
+const FEW_THREADS: usize = 8;
+
+/// Keeps a thread's waker open between its calls.
+type Keeper = Mutex<Option<Arc<Waker>>>;
+
+/// Those of all threads. Nobody waits for these locks: in a forked child, their owners may not exist.
+static KEEPERS: Mutex<Vec<Weak<Keeper>>> = Mutex::new(Vec::new());
+
 thread_local! {
-    static CURRENT: RefCell<Option<Arc<Waker>>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<Current>> = const { RefCell::new(None) };
+}
+
+struct Current {
+    waker: Weak<Waker>,
+    _keeper: Option<Arc<Keeper>>,
+}
+
+impl Current {
+    /// Keeps a waker for as long as its thread lasts.
+    fn lasting(waker: Arc<Waker>) -> Self {
+        Current {
+            waker: Arc::downgrade(&waker),
+            _keeper: Some(Arc::new(Mutex::new(Some(waker)))),
+        }
+    }
+
+    /// Keeps a waker until [`close_unused`]. One that has no descriptor, or cannot be listed, lasts only while a call holds it.
+    fn listed(waker: &Arc<Waker>) -> Self {
+        #[cfg(test)]
+        if system::simulated().is_some() {
+            return Current::lasting(Arc::clone(waker));
+        }
+        let keeper = waker.event().and(KEEPERS.try_lock()).map(|mut all| {
+            let keeper = Arc::new(Mutex::new(Some(Arc::clone(waker))));
+            all.retain(|one| one.strong_count() > 0);
+            all.push(Arc::downgrade(&keeper));
+            keeper
+        });
+        Current {
+            waker: Arc::downgrade(waker),
+            _keeper: keeper,
+        }
+    }
+}
+
+/// Closes the descriptors of the program's threads, each as soon as no call holds it. Go never ends the threads of a burst of calls.
+pub(crate) fn close_unused() {
+    let all = KEEPERS
+        .try_lock()
+        .filter(|all| all.len() > FEW_THREADS)
+        .map(|mut all| std::mem::take(&mut *all));
+    for keeper in all.iter().flatten().filter_map(Weak::upgrade) {
+        drop(keeper.try_lock().and_then(|mut waker| waker.take()));
+    }
 }
 
 /// Wakes one thread from its wait. Any other thread may use it.
@@ -77,14 +131,16 @@ impl Waker {
 
     /// Makes this the waker of the calling thread.
     pub(crate) fn adopt(self: Arc<Waker>) {
-        CURRENT.with_borrow_mut(|current| *current = Some(self));
+        CURRENT.with_borrow_mut(|current| *current = Some(Current::lasting(self)));
     }
 
     /// Replaces the waker of the calling thread and returns the previous one, for a simulation, whose threads
     /// take turns on one thread.
     #[cfg(test)]
     pub(crate) fn exchange(other: Option<Arc<Waker>>) -> Option<Arc<Waker>> {
-        CURRENT.replace(other)
+        CURRENT
+            .replace(other.map(Current::lasting))
+            .and_then(|before| before.waker.upgrade())
     }
 
     /// Returns the waker of the calling thread, which is created on first use. If no descriptor is left, the waker
@@ -97,16 +153,14 @@ impl Waker {
         CURRENT
             .try_with(|current| {
                 let mut current = current.borrow_mut();
-                // After a fork, both processes would wait for one event and consume each other's wake-ups. A waker
-                // without a descriptor is kept only while a call holds it.
-                if let Some(waker) = &*current
+                // After a fork, both processes would wait for one event and consume each other's wake-ups.
+                if let Some(waker) = current.as_ref().and_then(|one| one.waker.upgrade())
                     && waker.signal.is_ours()
-                    && (waker.event().is_some() || Arc::strong_count(waker) > 1)
                 {
-                    return Arc::clone(waker);
+                    return waker;
                 }
                 let waker = make();
-                *current = Some(Arc::clone(&waker));
+                *current = Some(Current::listed(&waker));
                 waker
             })
             // The call is made while the thread's own storage is being destroyed.

@@ -11,7 +11,7 @@ use crate::net::backoff::Backoff;
 use crate::net::call::{Call, closed};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
-use crate::net::waker::Waker;
+use crate::net::waker::{Waker, close_unused};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::{Backend, LOGIN_PENDING};
 use crate::pool::groups::Groups;
@@ -376,6 +376,7 @@ impl PoolInner {
             let endpoints = std::mem::take(&mut *self.endpoints.lock());
             drop(endpoints);
             self.backend.reset();
+            close_unused();
             return self.backend.close(deadline);
         }
         Err(Error::new(

@@ -120,3 +120,36 @@ fn a_wait_ends_with_the_reason_or_when_the_server_has_room() {
         waiter.join().unwrap();
     });
 }
+
+#[test]
+fn threads_that_outlive_a_pool_keep_no_descriptors() {
+    const THREADS: usize = 50;
+    if !crate::common::run_alone("threads_that_outlive_a_pool_keep_no_descriptors") {
+        return;
+    }
+    let server = PostgresCluster::start(&PostgresOptions::new());
+    let count = || std::fs::read_dir("/dev/fd").unwrap().count();
+    let (before, step) = (count(), std::sync::Barrier::new(THREADS + 1));
+    let url = format!(
+        "postgres://postgres@{}/postgres?pool_max_conns=1",
+        server.address()
+    );
+    let pool = Pool::open(&url).unwrap();
+    let held = pool.acquire().unwrap();
+    let after = std::thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(|| {
+                let waited = pool.within(std::time::Duration::from_millis(200)).acquire();
+                step.wait();
+                step.wait();
+                waited.unwrap_err();
+            });
+        }
+        step.wait();
+        drop(held);
+        let after = pool.close().map(|()| count());
+        step.wait();
+        after.unwrap()
+    });
+    assert!(after < before + 5, "{before}, and then {after}");
+}
