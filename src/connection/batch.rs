@@ -163,7 +163,9 @@ impl BatchProgress {
             ));
         }
         self.left -= 1;
+        connection.session.await_step();
         let step = self.skipped.next_step(connection);
+        connection.session.end_step(step.is_ok(), self.left == 0);
         let step = step.map_err(|error| self.failed(connection, error))?;
         connection.session.note_applied(connection.in_transaction());
         match &step {
@@ -499,12 +501,16 @@ impl Connection {
             .as_mut()
             .filter(|one| one.in_transaction());
         let by_savepoint = open.map(Lease::was_begun_by_savepoint);
-        self.start_reading(&Text::none(), |session, call| match batch.stops_at_error {
-            false => session.start_batch(batch.items(), call),
-            true => (session.postgres_protocol())
-                .ok_or_else(without_postgres_protocol)?
-                .start_batch_until_error(batch.items(), call),
-        })?;
+        self.session.write_of_batch = self.session.first_write(batch.items());
+        let started =
+            self.start_reading(&Text::none(), |session, call| match batch.stops_at_error {
+                false => session.start_batch(batch.items(), call),
+                true => (session.postgres_protocol())
+                    .ok_or_else(without_postgres_protocol)?
+                    .start_batch_until_error(batch.items(), call),
+            });
+        self.session.write_of_batch = None;
+        started?;
         self.session.note_batch_settings(batch.items());
         let may_end = |item: &BatchItem, by_savepoint| {
             let facts = self.session.texts().facts_of(&item.sql);

@@ -3,6 +3,7 @@
 //! Only the first statement after a checkout does that: nothing tells its session from any other one yet. A deferred transaction
 //! that has seen nothing begins again on the next session.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::connection::lock_wait::Contending;
@@ -11,12 +12,52 @@ use crate::connection::transaction_state::Begun;
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
-use crate::pool::contenders::{GLANCE, Place};
+use crate::pool::contenders::{Contender, GLANCE, Place};
 use crate::pool::writers::time_to_wait;
-use crate::sql::Text;
-use crate::value::params::ParamsRef;
+use crate::sql::{Dialect, Facts, Text, Writes, statements};
+use crate::value::params::{BatchItem, ParamsRef};
+
+fn has_write(script: &str) -> bool {
+    let mut all = statements(script, Dialect::Sqlite).map(|one| Facts::of(one, Dialect::Sqlite));
+    all.any(|facts| facts.writes == Writes::Rows || facts.locks || facts.defines)
+}
 
 impl RecoveringSession {
+    /// Returns the first statement of a batch that needs the lock.
+    pub(super) fn first_write(&mut self, items: &[BatchItem]) -> Option<Arc<str>> {
+        let lease = self.lease.as_mut()?;
+        let equals = items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
+        let mut texts = equals.map(|equal| &equal[0].sql);
+        texts
+            .find(|sql| lease.wait_at_node(&Text::new(sql)).is_some())
+            .cloned()
+    }
+
+    /// Records that an attempt has succeeded. A batch was only sent, and keeps its place while its results are read.
+    pub(super) fn end_contending(&mut self, mut contender: Contender) {
+        match self.write_of_batch {
+            Some(_) => self.batch_contender.insert(contender).set_awaited(false),
+            None => contender.has_won = true,
+        }
+    }
+
+    /// Records that the caller waits for the next result of a batch.
+    pub(super) fn await_step(&self) {
+        if let Some(contender) = &self.batch_contender {
+            contender.set_awaited(true);
+        }
+    }
+
+    pub(super) fn end_step(&mut self, is_ok: bool, is_last: bool) {
+        if let Some(contender) = &mut self.batch_contender {
+            contender.has_won = is_ok;
+            match is_last {
+                true => self.batch_contender = None,
+                false => contender.set_awaited(false),
+            }
+        }
+    }
+
     /// Chooses where a statement waits for the lock, if it needs that. If that is aside, it has waited there, and has no session.
     #[inline]
     pub(super) fn contend(
@@ -29,18 +70,25 @@ impl RecoveringSession {
         let Some(lease) = &mut self.lease else {
             return Ok(());
         };
-        let Some(timeout) = lease.wait_at_node(sql) else {
+        let write = self.write_of_batch.as_deref().map(Text::new);
+        let sql = write.as_ref().unwrap_or(sql);
+        let Some(mut timeout) = lease.wait_at_node(sql) else {
             *contending = None;
             return Ok(());
         };
         let (facts, in_transaction) =
             (self.pool.backend.texts().facts(sql), lease.in_transaction());
+        if facts.has_several() && contending.is_none() && !has_write(sql) {
+            return Ok(());
+        }
+        let may_glance = write.is_none() && !facts.has_several();
+        if facts.has_several() && !facts.locks {
+            // At the node too, such a script waits for as long as its call lasts.
+            timeout = Duration::MAX;
+        }
         let own = contending.get_or_insert_with(|| Contending {
-            contender: lease.contenders().enter(),
-            may_leave: is_first
-                && timeout > GLANCE
-                && !facts.marks
-                && (!in_transaction || !facts.has_several()),
+            contender: lease.contenders().enter(may_glance),
+            may_leave: is_first && timeout > GLANCE && !(may_glance && facts.marks),
             in_transaction,
             end: Deadline::NONE,
         });

@@ -463,6 +463,7 @@ impl Connection {
         self.check_counters(sql)?;
         self.scan = None;
         self.session.batch_may_end = None;
+        self.session.batch_contender = None;
         self.session.last_error = None;
         let (_running, call) = self.cancel.enter(deadline);
         // If the statement was sent already, its session reports the outcome.

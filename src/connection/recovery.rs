@@ -28,6 +28,7 @@ use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::answer::Answer;
 use crate::pool::carried;
+use crate::pool::contenders::Contender;
 use crate::pool::driver::{ExecResult, NextRow, Results, RoutingHint, Session};
 use crate::pool::inbox::Inbox;
 use crate::pool::inner::{PoolInner, is_transient, retry_backoff};
@@ -60,6 +61,9 @@ pub(super) struct RecoveringSession {
     /// `Some` while the results of a batch are read: whether one of its statements may end the transaction that the
     /// batch was sent in, or one that it has begun itself.
     pub(super) batch_may_end: Option<bool>,
+    /// While a batch is sent, its first statement that needs dqlite's lock; and then its place among the writers.
+    pub(super) write_of_batch: Option<Arc<str>>,
+    pub(super) batch_contender: Option<Contender>,
     /// The error of the last call, if that call failed in a transaction.
     pub(super) last_error: Option<Error>,
     /// Whether a savepoint had opened the transaction in which the last error occurred.
@@ -123,6 +127,8 @@ impl RecoveringSession {
             begun: Begun::No,
             is_repeated: false,
             batch_may_end: None,
+            write_of_batch: None,
+            batch_contender: None,
             last_error: None,
             by_savepoint: false,
             lost_session_state: false,
@@ -262,15 +268,15 @@ impl RecoveringSession {
             let error = match done {
                 Ok(result) => {
                     lease.note_success();
-                    if let Some(own) = &mut contending {
-                        own.contender.has_won = true;
-                    }
                     if let Some(began) = began {
                         let cluster = &self.pool.cluster;
                         cluster.answered(lease.endpoint(), system::elapsed(began));
                     }
                     if !lease.writers().is_empty() {
                         retries.end_turn(lease, sql, was_in_transaction);
+                    }
+                    if let Some(own) = contending {
+                        self.end_contending(own.contender);
                     }
                     self.note_settings(sql, None, was_in_transaction, had_state);
                     return Ok(result);

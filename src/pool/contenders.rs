@@ -4,6 +4,8 @@
 //! got the lock by then, it *steps aside*: it returns its connection, and waits here. Later writers wait behind it. A writer that
 //! gives up calls one back, and one that gets the lock two. So this queue empties once the lock moves again, and they share commits.
 //!
+//! A script or a batch cannot be sent twice, so it steps aside without a glance.
+//!
 //! A connection that a program has checked out is only lent: no other checkout gets it, since that may last for ever.
 
 use std::collections::BTreeMap;
@@ -27,6 +29,8 @@ pub(crate) struct Contenders(Mutex<State>);
 struct State {
     /// The number of those that wait at the node for as long as they may.
     staying: usize,
+    /// Those of them whose callers have not asked for the next result of a batch, each with the time from which it does not count.
+    unread: BTreeMap<u64, Deadline>,
     /// The threads that have stepped aside, by the number of their arrival.
     aside: BTreeMap<u64, Arc<Waker>>,
     /// The number of checked-out connections whose writers wait without them.
@@ -34,6 +38,13 @@ struct State {
     arrivals: u64,
     /// How often one has got the lock.
     wins: u64,
+}
+
+impl State {
+    /// Reports whether a writer waits at the node that will call others back. The caller of an unread batch may be one of those.
+    fn has_stayer(&self) -> bool {
+        self.staying > self.unread.values().filter(|end| end.has_passed()).count()
+    }
 }
 
 /// Where a writer waits next.
@@ -53,6 +64,7 @@ pub(crate) struct Contender {
     /// The count of `wins` when it last stepped aside.
     wins: u64,
     has_lent: bool,
+    may_glance: bool,
     pub(crate) has_won: bool,
 }
 
@@ -66,7 +78,7 @@ impl Contenders {
         u32::try_from(self.0.lock().aside.len()).unwrap_or(u32::MAX)
     }
 
-    pub(crate) fn enter(self: &Arc<Self>) -> Contender {
+    pub(crate) fn enter(self: &Arc<Self>, may_glance: bool) -> Contender {
         let mut state = self.0.lock();
         state.arrivals += 1;
         Contender {
@@ -75,6 +87,7 @@ impl Contenders {
             place: None,
             wins: 0,
             has_lent: false,
+            may_glance,
             has_won: false,
         }
     }
@@ -94,7 +107,8 @@ impl Contender {
         let place = match self.place {
             Some(Place::Node) => return Place::Node,
             None if may_leave && !state.aside.is_empty() => Place::Aside,
-            _ if !may_leave || !is_last || state.staying == 0 => Place::Node,
+            _ if !may_leave || !is_last || !state.has_stayer() => Place::Node,
+            _ if !self.may_glance => Place::Aside,
             Some(Place::Glance) => Place::Aside,
             _ => Place::Glance,
         };
@@ -115,6 +129,15 @@ impl Contender {
         self.has_lent = true;
     }
 
+    /// Records whether the caller of a batch waits for one of its results.
+    pub(crate) fn set_awaited(&self, is_awaited: bool) {
+        let unread = &mut self.all.0.lock().unread;
+        match is_awaited {
+            true => unread.remove(&self.number),
+            false => unread.insert(self.number, Deadline::after(GLANCE)),
+        };
+    }
+
     pub(crate) fn is_new(&self) -> bool {
         self.place.is_none()
     }
@@ -130,10 +153,15 @@ impl Contender {
     ///
     /// The call is cancelled, or its pool is closed.
     pub(crate) fn wait(&self, end: Deadline, call: &Call<'_>) -> Result<bool> {
-        let (limited, waker) = (call.at_most(end), Waker::current());
-        while self.all.0.lock().aside.contains_key(&self.number) {
-            match limited.wait(&waker) {
-                Err(error) if error.kind() == ErrorKind::Timeout => break,
+        let (end, waker) = (end.min(call.deadline), Waker::current());
+        while self.all.0.lock().aside.contains_key(&self.number) && !end.has_passed() {
+            match call.at_most(end.min(Deadline::after(GLANCE))).wait(&waker) {
+                Err(error) if error.kind() == ErrorKind::Timeout => {
+                    let mut state = self.all.0.lock();
+                    if !state.unread.is_empty() && !state.has_stayer() {
+                        state.aside.remove(&self.number);
+                    }
+                }
                 woken => woken?,
             }
         }
@@ -148,6 +176,7 @@ impl Drop for Contender {
         state.lent -= u32::from(self.has_lent);
         state.wins += u64::from(self.has_won);
         state.aside.remove(&self.number);
+        state.unread.remove(&self.number);
         for (_, waker) in
             std::iter::from_fn(|| state.aside.pop_first()).take(1 + usize::from(self.has_won))
         {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use quorate::{ErrorKind, Outcome, Pool, Result, TransactionMode};
+use quorate::{Batch, ErrorKind, Outcome, Pool, Result, TransactionMode};
 
 use crate::common::database::TestDatabase;
 use crate::common::wait_for;
@@ -12,7 +12,8 @@ use crate::common::wait_for;
 const INSERT: &str = "INSERT INTO t VALUES (1)";
 const WRITERS: usize = 40;
 
-const WRITES: [fn(&Pool) -> Result<()>; 6] = [
+const WRITES: [fn(&Pool) -> Result<()>; 7] = [
+    |pool| pool.send_batch(&batch())?.close(),
     |pool| {
         let mut transaction = pool.begin(TransactionMode::Deferred)?;
         transaction.exec(INSERT, ())?;
@@ -36,6 +37,32 @@ const WRITES: [fn(&Pool) -> Result<()>; 6] = [
     },
 ];
 
+/// These wait for as long as their call lasts.
+const SCRIPTS: [fn(&Pool) -> Result<()>; 2] = [
+    |pool| pool.exec(format!("BEGIN; {INSERT}; COMMIT"), ()).map(drop),
+    |pool| pool.exec(format!("SELECT 1; {INSERT}"), ()).map(drop),
+];
+
+fn batch() -> Batch {
+    let mut batch = Batch::new();
+    batch.queue("SELECT 1", ()).unwrap();
+    batch.queue(INSERT, ()).unwrap();
+    batch
+}
+
+#[test]
+fn a_batch_does_not_wait_for_the_unread_ones_of_its_caller() {
+    let db = TestDatabase::new("busy_timeout=60s&timeout=60s&pool_max_conns=3");
+    let pool: &Pool = &db;
+    pool.exec("CREATE TABLE t (n)", ()).unwrap();
+    thread::scope(|scope| {
+        let caller = scope.spawn(|| drop([(); 3].map(|()| pool.send_batch(&batch()).unwrap())));
+        wait_for("the batches", Duration::from_secs(20), || {
+            caller.is_finished().then_some(())
+        });
+    });
+}
+
 #[test]
 fn reads_go_on_however_many_writers_wait() {
     let db = TestDatabase::new("busy_timeout=25s&pool_max_conns=6");
@@ -48,7 +75,7 @@ fn reads_go_on_however_many_writers_wait() {
         pool.query_row::<usize>("SELECT count(*) FROM t", ())
             .unwrap()
     };
-    for (round, write) in WRITES.into_iter().enumerate() {
+    for (round, write) in WRITES.into_iter().chain(SCRIPTS).enumerate() {
         let (owner, begun) = (
             pool.begin(TransactionMode::Immediate).unwrap(),
             AtomicUsize::new(0),
@@ -64,10 +91,11 @@ fn reads_go_on_however_many_writers_wait() {
                 (begun.load(Ordering::SeqCst) == WRITERS).then_some(())
             });
             (0..50).for_each(|_| assert_eq!(count(), round * WRITERS));
+            pool.exec("SELECT 1; SELECT n FROM t", ()).unwrap();
             owner.commit().unwrap();
         });
     }
-    assert_eq!(count(), WRITES.len() * WRITERS);
+    assert_eq!(count(), (WRITES.len() + SCRIPTS.len()) * WRITERS);
     assert!(pool.stats().connects <= 6 && pool.stats().grouped_writes > 0);
 }
 
