@@ -18,12 +18,13 @@ use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::address::Address;
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
 use crate::net::traffic::Remote;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{CONNECT_TIME, Pulse, runs_calls};
+use crate::postgres::liveness::{CONNECT_TIME, PROMOTION_PAUSE, Pulse, is_silence, runs_calls};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -153,6 +154,8 @@ impl Hosts {
 
     /// See [`Backend::await_loss`](crate::pool::driver::Backend::await_loss). A server is lost if it says nothing on a new
     /// connection, and another one can do its work. Only a primary can do that of a primary.
+    ///
+    /// A server whose disk has stalled still greets. So a primary is also lost if there is another one, and a login hangs.
     pub(crate) fn await_loss(&self, login: &Login, silence: &Silence<'_>) -> Option<String> {
         let (server, remote) = (silence.server, silence.remote());
         let (is_standby, login_time) = (self.met.lock().iter())
@@ -182,39 +185,60 @@ impl Hosts {
             dialers.retain(|one| remote.machine.is_none() || !is_same(one));
             dialers
         };
-        let can_replace = |host: &str, dialer: &Dialer| {
-            let (place, call) = (
-                Destination {
-                    dialer: Some(dialer),
-                    ..host.into()
-                },
-                limited(),
-            );
-            let checked = login
-                .connect(place, Attempt::ALONE, &call)
-                .and_then(|mut session| {
-                    check_attrs(&mut session, attrs, &call)?;
-                    check_attrs(&mut session, role, &call)?;
-                    runs_calls(&mut session, silence, &call)
-                });
+        let log_in = |host: &str, dialer: &Dialer, is_routine: bool, call: &Call<'_>| {
+            let place = Destination {
+                dialer: Some(dialer),
+                ..Destination::unasked(host)
+            };
+            match is_routine {
+                // A standby that refuses the user must not stop the logins at its primary.
+                true => login.connect_unproven((place, ""), Attempt::ALONE, call),
+                false => login.connect(
+                    Destination {
+                        is_unasked: false,
+                        ..place
+                    },
+                    Attempt::ALONE,
+                    call,
+                ),
+            }
+        };
+        let can_replace = |host: &str, dialer: &Dialer, is_routine: bool| {
+            let call = limited();
+            let checked = log_in(host, dialer, is_routine, &call).and_then(|mut session| {
+                check_attrs(&mut session, attrs, &call)?;
+                check_attrs(&mut session, role, &call)?;
+                runs_calls(&mut session, silence, &call)
+            });
             checked.is_ok_and(|is_only_slow| !is_only_slow)
         };
-        while silence.lasts(pulse.pause()) {
+        let login_hangs = || {
+            let call = silence.within(time.max(PROMOTION_PAUSE));
+            log_in(server, &login.dialer_to(silence), true, &call)
+                .is_err_and(|error| is_silence(&error))
+        };
+        let mut next_search = Deadline::after(PROMOTION_PAUSE);
+        while silence.lasts(pulse.pause) {
             if self.hosts.len() == 1 && others_at(server).is_empty() {
                 pulse.skip();
                 continue;
             }
-            if pulse.beats(login, silence) {
+            let greets = pulse.beats(login, silence);
+            if greets && (is_standby || !next_search.has_passed()) {
                 continue;
             }
+            next_search = Deadline::after(PROMOTION_PAUSE);
             let mut hosts = self.in_order();
             hosts.sort_by_key(|host| host == server);
             let has_other = |host: &&Arc<str>| {
                 others_at(host)
                     .iter()
-                    .any(|dialer| can_replace(host, dialer))
+                    .any(|dialer| can_replace(host, dialer, greets))
             };
-            if let Some(other) = hosts.iter().find(has_other) {
+            if let Some(other) = hosts.iter().find(has_other)
+                && !pulse.is_late()
+                && (!greets || login_hangs())
+            {
                 self.slow.lock().push((Arc::clone(server), system::now()));
                 return Some(format!(
                     "the server does not respond, and {other} can take its place"

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
-use crate::pool::lookout::{PATIENCE, Silence};
+use crate::net::socket::{Idle, Socket};
+use crate::pool::lookout::Silence;
 use crate::postgres::login::Login;
 use crate::postgres::session::PostgresSession;
 
@@ -14,16 +15,23 @@ use crate::postgres::session::PostgresSession;
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 /// How long a new connection may take. Linux sends a lost SYN again after a second.
 pub(crate) const CONNECT_TIME: Duration = Duration::from_secs(2);
+/// The same pause for a standby, and how much longer its answer may take. Together, they find a loss within 3.5 s.
+const FOR_STANDBY: (Duration, Duration) = (Duration::from_millis(400), Duration::from_millis(1100));
+/// The time between two searches for a new primary, while the old one gives signs of life.
+pub(super) const PROMOTION_PAUSE: Duration = Duration::from_secs(5);
 
 /// The questions to one PostgreSQL server, for as long as calls wait for it.
 ///
 /// That another host has become a primary speaks against a silent primary. Nothing but its silence speaks against a standby, so that
-/// gets more time to answer, and to make up for it is asked without a first pause.
+/// gets more time to answer, and to make up for it is asked sooner.
 pub(super) struct Pulse {
     is_standby: bool,
     time: Duration,
-    /// The result of the last question.
-    is_alive: Option<bool>,
+    /// The time until the next question.
+    pub(super) pause: Duration,
+    /// Whether the last question got no answer, and its connection if it had one.
+    is_silent: bool,
+    unanswered: Option<Socket>,
 }
 
 impl Pulse {
@@ -32,38 +40,49 @@ impl Pulse {
         Pulse {
             is_standby,
             time,
-            is_alive: None,
-        }
-    }
-
-    /// Returns the time until the next question.
-    pub(super) fn pause(&self) -> Duration {
-        match self.is_standby && self.is_alive.is_none() {
-            true => Duration::ZERO,
-            false => PAUSE,
+            pause: if is_standby { Duration::ZERO } else { PAUSE },
+            is_silent: false,
+            unanswered: None,
         }
     }
 
     /// Records that no question was needed.
     pub(super) fn skip(&mut self) {
-        self.is_alive = Some(true);
+        self.pause = PAUSE;
     }
 
     /// Returns false if the server was asked, and has given no sign of life.
     pub(super) fn beats(&mut self, login: &Login, silence: &Silence<'_>) -> bool {
-        let dialling = self.time.saturating_add(PAUSE - self.pause());
-        let more = (PAUSE + PATIENCE) * u32::from(self.is_standby);
-        let (dialling, answering) = (
-            silence.within(dialling),
-            silence.within(self.time.saturating_add(more)),
-        );
-        let socket = login.dial(silence, &dialling);
-        let is_alive = match socket.and_then(|socket| login.knock(socket, silence, &answering)) {
-            // A proxy that turns to closing new connections drains its standby. A lost one mostly leaves a question unanswered first.
-            Ok(has_answered) => has_answered || self.is_standby && self.is_alive == Some(true),
-            Err(error) => !is_silence(&error),
+        let (pause, more) = if self.is_standby {
+            FOR_STANDBY
+        } else {
+            (PAUSE, Duration::ZERO)
         };
-        *self.is_alive.insert(is_alive)
+        let dialling = silence.within(self.time.saturating_add(PAUSE - self.pause));
+        let answering = silence.within(self.time.saturating_add(more));
+        (self.pause, self.unanswered) = (pause, None);
+        let answer = login.dial(silence, &dialling).and_then(|mut socket| {
+            let answer = login.knock(&mut socket, silence, &answering);
+            self.unanswered = answer.is_err().then_some(socket);
+            answer
+        });
+        self.is_silent = match answer {
+            Ok(true) => false,
+            // A proxy closes new connections also while it drains its server, so that alone says nothing new of a standby.
+            Ok(false) => self.is_silent || !self.is_standby,
+            Err(error) => is_silence(&error),
+        };
+        !self.is_silent
+    }
+
+    /// Reports whether the last question was answered after its time.
+    pub(super) fn is_late(&mut self) -> bool {
+        let is_late = self
+            .unanswered
+            .take()
+            .is_some_and(|mut one| one.idle() == Idle::UnexpectedData);
+        self.is_silent &= !is_late;
+        is_late
     }
 }
 

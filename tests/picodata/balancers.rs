@@ -131,3 +131,19 @@ fn a_call_waits_for_the_next_master() {
         });
     }
 }
+
+#[test]
+fn a_lockout_behind_a_balancer_fails_no_call() {
+    for is_listed in [false, true] {
+        let cluster = newest(3).start();
+        let (pool, _) = balanced(
+            &cluster,
+            is_listed,
+            "topology_interval=1h&sharding=off&pool_max_conns=12",
+        );
+        let mut held = vec![pool.acquire().unwrap(), pool.acquire().unwrap()];
+        cluster.lock_out(1, true);
+        held.extend((0..10).map(|_| pool.acquire().unwrap()));
+        assert!(cluster.counters(1).auth_failures >= 3);
+    }
+}

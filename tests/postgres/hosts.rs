@@ -404,3 +404,46 @@ fn a_statement_goes_on_behind_a_proxy_that_queues_new_connections() {
     full.set_target(&queue.local_addr().unwrap().to_string());
     connection.exec("SELECT pg_sleep(6)", ()).unwrap();
 }
+
+#[test]
+fn a_replaced_primary_is_left_only_if_its_logins_hang() {
+    let pair = Pair::start();
+    let pool = open(&[&pair.primary.address(), &pair.standby.address()], "");
+    let mut connection = pool.acquire().unwrap();
+    pair.standby.promote();
+    pair.primary.sql("ALTER ROLE app SUPERUSER");
+    connection.exec("SELECT pg_sleep(7)", ()).unwrap();
+    // As with a stalled disk, the server still greets.
+    let error = connection
+        .exec("LOCK pg_authid; SELECT pg_sleep(600)", ())
+        .unwrap_err();
+    assert!(error.message().contains("can take its place"), "{error}");
+}
+
+#[test]
+fn a_statement_goes_on_at_a_standby_that_its_proxy_drains() {
+    let pair = shared();
+    let proxy = Proxy::start(&pair.standby.address());
+    let pool = open(&[proxy.address(), &pair.primary.address()], "");
+    let mut connection = pool.acquire().unwrap();
+    let closing = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.set_target(&closing.local_addr().unwrap().to_string());
+    std::thread::spawn(move || {
+        for stream in closing.incoming() {
+            std::io::Read::read_exact(&mut stream.unwrap(), &mut [0; 8]).unwrap();
+        }
+    });
+    connection.exec("SELECT pg_sleep(3)", ()).unwrap();
+}
+
+#[test]
+fn a_hung_standby_is_left() {
+    let pair = Pair::start();
+    let pool = pair.open("");
+    let mut connection = pool.acquire().unwrap();
+    connection.exec("SELECT 1", ()).unwrap();
+    pair.standby.freeze();
+    let error = connection.exec("SELECT 1", ()).unwrap_err();
+    pair.standby.thaw();
+    assert!(error.message().contains("can take its place"), "{error}");
+}

@@ -58,6 +58,8 @@ struct State {
     listed: BTreeMap<Arc<str>, Instance>,
     /// The addresses that led to the cluster when they were last tried.
     reached: HashSet<Arc<str>>,
+    /// The instances that each address has led to, by uuid.
+    found: HashMap<Arc<str>, HashSet<Arc<str>>>,
     /// The host that is used in place of the listed address, by uuid.
     entrances: HashMap<Arc<str>, Arc<str>>,
     /// When the worker tries an address again, and the pause after that.
@@ -270,8 +272,14 @@ impl Members {
         // Any other address may lead to an instance that has counted a refusal already.
         let is_there = |one: &&Instance| one.address == *address && one.is_online();
         let is_of_one = state.listed.values().filter(is_there).count() == 1;
+        let found = state.found.get(address);
+        let is_behind = |one: &&Instance| {
+            is_there(one) || one.is_online() && found.is_some_and(|all| all.contains(&one.uuid))
+        };
+        let is_balancer = state.listed.values().filter(is_behind).count() > 1;
         drop(state);
         let place = Destination {
+            has_second_chance: is_balancer,
             is_unasked: attempt.is_none(),
             own_refusals: if has_others && is_of_one {
                 OWN_REFUSALS
@@ -280,7 +288,11 @@ impl Members {
             },
             ..(&**address).into()
         };
-        let visit = self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
+        let log_in = || self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
+        let visit = match log_in() {
+            Err(error) if is_balancer && self.login.may_try_others(&error) => log_in(),
+            visit => visit,
+        };
         match &visit {
             Err(error) if error.refuses_session() => {
                 let pause = REFUSAL_PAUSE * u32::from(has_others);
@@ -344,7 +356,14 @@ impl Members {
         let visit = opened.and_then(|session| self.verify(address, session, call));
         let mut state = self.state.lock();
         match &visit {
-            Ok(_) => _ = state.reached.insert(Arc::clone(address)),
+            Ok(visit) => {
+                state.reached.insert(Arc::clone(address));
+                state
+                    .found
+                    .entry(Arc::clone(address))
+                    .or_default()
+                    .extend(visit.uuid.clone());
+            }
             Err(error) if error.kind() == ErrorKind::Connect && !error.is_local() => {
                 state.reached.remove(address);
                 if is_foreign(error) && !is_seed {
@@ -427,6 +446,7 @@ impl Members {
 impl State {
     fn forget(&mut self, address: &str) {
         self.reached.remove(address);
+        self.found.remove(address);
         self.attempts.remove(address);
         self.foreign.remove(address);
         self.refusing.remove(address);

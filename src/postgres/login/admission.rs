@@ -17,6 +17,9 @@
 //! row count only for their addresses, by the same table, while the pool has others. Once the password has worked elsewhere, it cannot
 //! raise that instance's count, and is tried there again after a minute.
 //!
+//! Where the instance is not known, as behind a load balancer, a refused password gets one second chance. Both may have reached the same
+//! instance, so both are among the three times that it is sent.
+//!
 //! `Pool::reset` clears the refusals, and other credentials start with none. If a pool's password changes, the new one is tried at
 //! once; on Picodata, no more than three are refused in a row.
 //!
@@ -93,6 +96,8 @@ struct State {
     places: HashMap<Box<str>, Refusal>,
     /// The number of addresses that have begun to refuse since the last login anywhere.
     in_a_row: u32,
+    /// Whether the next login is a second chance.
+    is_second_chance: bool,
 }
 
 struct Refusal {
@@ -103,6 +108,8 @@ struct Refusal {
     towards_lockout: u32,
     /// How many of `count` may have brought a lockout nearer, on any server.
     risky: u32,
+    /// 1 if these credentials were refused once before `count` began, and had a second chance.
+    excused: u32,
     when: Instant,
     /// The credentials that another address has accepted since.
     proven: Option<Fingerprint>,
@@ -132,7 +139,7 @@ impl Admission {
                 || admission
                     .state
                     .try_lock()
-                    .is_none_or(|state| !state.places.is_empty())
+                    .is_none_or(|state| !state.places.is_empty() || state.is_second_chance)
         });
         let admission = match known.get(&credentials) {
             Some((of, admission)) if *of == process => return Arc::clone(admission),
@@ -159,6 +166,7 @@ impl Admission {
                     .map(|(address, one)| (address.clone(), copy(one)))
                     .collect(),
                 in_a_row: state.in_a_row,
+                is_second_chance: state.is_second_chance,
             });
         Admission {
             trying: SingleFlight::default(),
@@ -238,6 +246,7 @@ impl Admission {
             credentials: Fingerprint::default(),
             attempt,
             place: None,
+            has_second_chance: false,
             turn: None,
             was_not_sent: false,
             is_being_checked: false,
@@ -257,7 +266,8 @@ impl Admission {
     fn refused(&self, error: Error, credentials: Fingerprint, was_checked: bool) -> Error {
         let mut state = self.state.lock();
         state.admitted = None;
-        let refusal = Refusal::after(state.refused.as_ref(), error, credentials, was_checked);
+        let mut refusal = Refusal::after(state.refused.as_ref(), error, credentials, was_checked);
+        refusal.excused += u32::from(std::mem::take(&mut state.is_second_chance));
         let refusal = state.refused.insert(refusal);
         self.is_refused.store(true, Ordering::Release);
         refusal.told()
@@ -283,6 +293,7 @@ pub(crate) struct PasswordTurn<'a> {
     attempt: Attempt<'a>,
     /// The address, and how many addresses in a row may refuse the password each for itself.
     place: Option<(&'a str, u32)>,
+    pub(super) has_second_chance: bool,
     turn: Option<Turn<'a, ()>>,
     /// Whether the password was not sent, because a server refused it in the meantime.
     was_not_sent: bool,
@@ -355,7 +366,7 @@ impl<'a> PasswordTurn<'a> {
     fn note_admitted(&self) {
         self.admission.admitted();
         let mut state = self.admission.state.lock();
-        state.in_a_row = 0;
+        (state.in_a_row, state.is_second_chance) = (0, false);
         state.places.remove(self.place.unwrap_or_default().0);
         for refusal in state.places.values_mut() {
             refusal.proven = Some(self.credentials);
@@ -369,13 +380,20 @@ impl<'a> PasswordTurn<'a> {
             return false;
         };
         let mut state = self.admission.state.lock();
+        state.admitted = None;
+        if self.has_second_chance && !state.places.contains_key(address) {
+            return state.refused.is_none()
+                && state.in_a_row == 0
+                && !std::mem::replace(&mut state.is_second_chance, true);
+        }
         let before = state.places.remove(address);
         let refusal = Refusal::after(before.as_ref(), error.copy(), self.credentials, true);
         state.places.insert(address.into(), refusal);
-        state.admitted = None;
         state.in_a_row += u32::from(before.is_none());
         let is_proven = before.is_some_and(|one| one.proven == Some(self.credentials));
-        state.refused.is_none() && (is_proven || state.in_a_row.max(1) <= own_refusals)
+        state.refused.is_none()
+            && !state.is_second_chance
+            && (is_proven || state.in_a_row.max(1) <= own_refusals)
     }
 
     /// Records the result of the login before the next thread may try.
@@ -412,11 +430,14 @@ impl Refusal {
         let may_lock = is_counted && error.message().contains(REFUSAL_OF_PICODATA);
         let of_same = before.filter(|refusal| refusal.credentials == credentials);
         let is_risky = may_lock || is_counted && was_checked && !is_checked_by_postgres(&error);
+        let excused = of_same.map_or(0, |refusal| refusal.excused);
         Refusal {
+            excused,
             credentials,
             count: of_same.map_or(0, |refusal| refusal.count) + u32::from(is_counted),
-            towards_lockout: before.map_or(0, |refusal| refusal.towards_lockout)
-                + u32::from(may_lock),
+            towards_lockout: before.map_or(0, |refusal| {
+                refusal.towards_lockout + refusal.excused - excused
+            }) + u32::from(may_lock),
             risky: of_same.map_or(0, |refusal| refusal.risky) + u32::from(is_risky),
             when: system::now(),
             proven: None,
@@ -457,7 +478,7 @@ impl Refusal {
             true => MAX_REFUSALS_OVERALL,
             false => MAX_REFUSALS_PER_POOL,
         };
-        self.risky >= most || self.towards_lockout >= MAX_REFUSALS_OVERALL
+        self.risky >= most || self.towards_lockout + self.excused >= MAX_REFUSALS_OVERALL
     }
 
     /// Returns the server's error, with a note if it is final.
@@ -469,7 +490,7 @@ impl Refusal {
         error.context(format_args!(
             "refused {} times and not retried, since the server may lock the user out: open a pool with the right password, \
              or call reset once the server has it",
-            self.risky.max(self.towards_lockout)
+            self.risky.max(self.towards_lockout) + self.excused
         ))
     }
 }

@@ -314,13 +314,13 @@ fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
 /// It is asked for GSSAPI encryption, since it logs no error if the client leaves after that answer, as it does after the one for TLS.
 /// Returns false if the other side closes the connection without a word. `socket` is a new one to `address`.
 pub(super) fn knock(
-    mut socket: Socket,
+    socket: &mut Socket,
     address: &str,
     options: &ConnectOptions,
     call: &Call<'_>,
 ) -> Result<bool> {
     let request = [8, GSSENC_REQUEST].map(u32::to_be_bytes).concat();
-    match write(&mut socket, &request, call).and_then(|()| read(&mut socket, &mut [0], call)) {
+    match write(socket, &request, call).and_then(|()| read(socket, &mut [0], call)) {
         Ok(1..) => return Ok(true),
         Err(error) if error.kind() != ErrorKind::Disconnected => return Err(error),
         _ => {}

@@ -83,6 +83,8 @@ pub(crate) struct Destination<'a> {
     pub(crate) dialer: Option<&'a Dialer>,
     /// How many instances of Picodata in a row may refuse the password, each only for itself.
     pub(crate) own_refusals: u32,
+    /// Whether the instance is not known, and the next login is likely to reach another one.
+    pub(crate) has_second_chance: bool,
     /// Whether no call has asked for the session. It repeats no refused password then.
     pub(crate) is_unasked: bool,
 }
@@ -180,20 +182,25 @@ impl Login {
             .for_each_address(address, &call.at_most(own))
     }
 
-    /// Opens a connection on which nothing is said, to the machine that keeps calls waiting.
+    /// Returns the dialer for the machine that keeps calls waiting.
+    pub(crate) fn dialer_to(&self, silence: &Silence<'_>) -> Dialer {
+        self.options.dialer.to(silence.remote().machine)
+    }
+
+    /// Opens a connection to that machine, on which nothing is said.
     pub(crate) fn dial(&self, silence: &Silence<'_>, call: &Call<'_>) -> Result<Socket> {
-        (self.options.dialer.to(silence.remote().machine)).dial(silence.server, call)
+        self.dialer_to(silence).dial(silence.server, call)
     }
 
     /// Asks the server on that machine for a sign of life, over such a connection.
     pub(crate) fn knock(
         &self,
-        socket: Socket,
+        socket: &mut Socket,
         silence: &Silence<'_>,
         call: &Call<'_>,
     ) -> Result<bool> {
         let options = ConnectOptions {
-            dialer: self.options.dialer.to(silence.remote().machine),
+            dialer: self.dialer_to(silence),
             ..self.options.clone()
         };
         knock(socket, silence.server, &options, call)
@@ -221,17 +228,20 @@ impl Login {
             return self.connect(place, attempt, call);
         }
         let (address, credentials) = (place.address, self.source.fingerprint());
-        let place = Fingerprint::of((credentials, address, meant));
-        let admission = Admission::of(place);
+        let key = Fingerprint::of((credentials, address, meant));
+        let admission = Admission::of(key);
+        let place = Destination {
+            dialer: place.dialer,
+            ..address.into()
+        };
         // With the three attempts at the pool's own hosts, a second one could lock the user out.
         let may_try = match self.source.has_function() {
             true => Ok(()),
             false => admission.check_any_refusal(|| Some(credentials)),
         };
-        let connected =
-            may_try.and_then(|()| self.connect_by(&admission, address.into(), attempt, call));
+        let connected = may_try.and_then(|()| self.connect_by(&admission, place, attempt, call));
         if admission.check_any_refusal(|| None).is_err() {
-            self.unproven.lock().insert(place, admission);
+            self.unproven.lock().insert(key, admission);
         }
         connected
     }
@@ -257,6 +267,7 @@ impl Login {
             .turn(self.opened, attempt)
             .of(identity.fingerprint)
             .at(place.address, place.own_refusals);
+        turn.has_second_chance = place.has_second_chance;
         let began = system::now();
         let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
@@ -411,6 +422,7 @@ impl<'a> From<&'a str> for Destination<'a> {
             address,
             dialer: None,
             own_refusals: 0,
+            has_second_chance: false,
             is_unasked: false,
         }
     }
