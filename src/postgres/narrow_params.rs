@@ -4,13 +4,17 @@
 //! the old type without a word. Most values survive that. For one that does not, the statement is prepared again before it
 //! runs, which costs a round trip.
 
-use postgres_types::Type;
+use std::collections::HashSet;
+
+use postgres_types::{Kind, Type};
+use uuid::Uuid;
 
 use crate::postgres::own_types::Declared;
 use crate::postgres::server::Server;
+use crate::postgres::settings::Settings;
 use crate::postgres::value::array::element_of;
 use crate::postgres::value::encode::base;
-use crate::sql::{self, Dialect};
+use crate::sql::{self, Dialect, Fate, Flow};
 use crate::value::ValueRef;
 
 /// The length of `2024-01-31`.
@@ -30,23 +34,37 @@ impl NarrowParams {
     pub(crate) fn of(text: &str, types: &[Type], server: Server) -> Self {
         let types = types.iter().map(|kind| {
             let kind = base(kind);
-            element_of(kind).map_or(kind, base).clone()
+            let element = element_of(kind).map(base);
+            element
+                .filter(|one| !is_identifier(one))
+                .unwrap_or(kind)
+                .clone()
         });
         let is_narrow = |(_, kind): &(usize, Type)| {
             use Type as T;
             server == Server::Postgres
-                && matches!(
-                    *kind,
-                    T::FLOAT4 | T::FLOAT8 | T::TIMESTAMP | T::DATE | T::TIME | T::BPCHAR
-                )
+                && (is_identifier(kind)
+                    || matches!(
+                        *kind,
+                        T::FLOAT4 | T::FLOAT8 | T::TIMESTAMP | T::DATE | T::TIME | T::BPCHAR
+                    ))
         };
         let mut params: Vec<_> = types.enumerate().filter(is_narrow).collect();
         if !params.is_empty() {
-            let casts = sql::flows(text, Dialect::Postgres)
-                .into_iter()
-                .filter(|flow| flow.is_cast);
-            let casts: std::collections::HashSet<_> = casts.map(|cast| cast.index).collect();
-            params.retain(|(index, _)| !casts.contains(index));
+            let flows = sql::flows(text, Dialect::Postgres);
+            let all = |is_one: fn(&Flow) -> bool| -> HashSet<_> {
+                flows
+                    .iter()
+                    .filter(|flow| is_one(flow))
+                    .map(|flow| flow.index)
+                    .collect()
+            };
+            let casts = all(|flow| flow.is_cast);
+            // The server refuses to compare an identifier with a text.
+            let kept = all(|flow| !matches!(flow.path.fate, Fate::Compared(_) | Fate::Listed));
+            params.retain(|(index, kind)| {
+                !casts.contains(index) && (kept.contains(index) || !is_identifier(kind))
+            });
         }
         NarrowParams {
             params: params.into(),
@@ -68,16 +86,47 @@ impl NarrowParams {
         self.params.is_empty()
     }
 
-    /// Reports whether a wider type would keep more of one of these values. `is_utc` is about the session's time zone.
-    pub(crate) fn narrows(&self, values: &[ValueRef<'_>], is_utc: bool) -> bool {
+    /// Reports whether a wider type would keep more of one of these values.
+    pub(crate) fn narrows(&self, values: &[ValueRef<'_>], settings: &Settings) -> bool {
         self.params.iter().any(|(index, kind)| {
             let value = values.get(*index);
-            value.is_some_and(|value| narrows(value.untyped(), kind, is_utc))
+            value.is_some_and(|value| narrows(value.untyped(), kind, settings))
         })
     }
 }
 
-fn narrows(value: ValueRef<'_>, kind: &Type, is_utc: bool) -> bool {
+/// Reports whether it is a type for codes and keys, whose spelling counts once their column has become a text.
+fn is_identifier(kind: &Type) -> bool {
+    matches!(
+        *kind,
+        Type::INT2 | Type::INT4 | Type::INT8 | Type::NUMERIC | Type::UUID
+    )
+}
+
+/// Reports whether a string is known to be the same after a cast to this type and back. `007` would return from an integer as `7`.
+pub(crate) fn keeps_text(text: &str, kind: &Type) -> bool {
+    let has_digits = |part: &str| !part.is_empty() && part.bytes().all(|one| one.is_ascii_digit());
+    let is_plain_number = || {
+        let size = text
+            .strip_prefix('-')
+            .filter(|size| size.contains(|c| c > '0'))
+            .unwrap_or(text);
+        let (whole, fraction) = size.split_once('.').unwrap_or((size, "0"));
+        has_digits(whole) && has_digits(fraction) && (whole == "0" || !whole.starts_with('0'))
+    };
+    match *base(kind) {
+        Type::TEXT | Type::VARCHAR | Type::JSON => true,
+        Type::INT2 => is_plain_number() && text.parse::<i16>().is_ok(),
+        Type::INT4 => is_plain_number() && text.parse::<i32>().is_ok(),
+        Type::INT8 => is_plain_number() && text.parse::<i64>().is_ok(),
+        Type::NUMERIC => is_plain_number(),
+        Type::UUID => Uuid::try_parse(text)
+            .is_ok_and(|uuid| uuid.hyphenated().encode_lower(&mut Uuid::encode_buffer()) == text),
+        ref other => matches!(other.kind(), Kind::Enum(_)),
+    }
+}
+
+fn narrows(value: ValueRef<'_>, kind: &Type, settings: &Settings) -> bool {
     let is_single = |number: f64| f64::from(number as f32) == number || number.is_nan();
     let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
     // An offset, or the name of a zone.
@@ -96,12 +145,13 @@ fn narrows(value: ValueRef<'_>, kind: &Type, is_utc: bool) -> bool {
         }
         // The server would take the local time as one of the session's zone.
         (ValueRef::Timestamp(time), &Type::TIMESTAMP | &Type::DATE | &Type::TIME) => {
-            !is_utc || time.offset().local_minus_utc() != 0
+            !settings.is_utc() || time.offset().local_minus_utc() != 0
         }
         (ValueRef::Text(text), &Type::TIMESTAMP) => text.get(DATE_LENGTH..).is_some_and(has_zone),
         (ValueRef::Text(text), &Type::TIME) => has_zone(text),
         (ValueRef::Text(text), &Type::DATE) => text.len() > DATE_LENGTH,
         (ValueRef::Text(text), &Type::BPCHAR) => text.ends_with(' '),
+        (ValueRef::Text(text), kind) => is_identifier(kind) && !keeps_text(text, kind),
         _ => false,
     }
 }

@@ -85,6 +85,17 @@ const TO_BEGIN_CHECKED: &[Part] = &[
     Part::Own(CLOSE_COMPLETE_TAG),
     Part::Rows,
 ];
+/// The same if further runs follow.
+const TO_BEGIN_CHECKED_MANY: &[Part] = &{
+    let mut parts = [Part::Runs; TO_BEGIN_CHECKED.len()];
+    let last = parts.len() - 1;
+    parts
+        .split_at_mut(last)
+        .0
+        .copy_from_slice(TO_BEGIN_CHECKED.split_at(last).0);
+    parts
+};
+const TO_CHECKED_MANY: &[Part] = TO_BEGIN_CHECKED_MANY.split_at(3).1;
 const TO_CHECKED: &[Part] = TO_BEGIN_CHECKED.split_at(3).1;
 const TO_BEGIN_MANY: &[Part] = &[Part::Parsed, Part::Bound, Part::Rows, Part::Runs];
 /// The response to parsing and running a text in one request.
@@ -207,7 +218,11 @@ impl Response {
 
     /// Makes this the response to a prepared statement that is bound inside a savepoint.
     pub(crate) fn expect_check(&mut self) {
-        self.parts = TO_CHECKED;
+        self.parts = if self.parts == TO_MANY {
+            TO_CHECKED_MANY
+        } else {
+            TO_CHECKED
+        };
     }
 
     /// Reports whether that savepoint is set, and the statement is not bound.
@@ -224,6 +239,7 @@ impl Response {
     pub(crate) fn after_begin(mut self) -> Self {
         self.parts = match self.parts {
             [Part::Runs] => TO_BEGIN_MANY,
+            [Part::Own(_), .., Part::Runs] => TO_BEGIN_CHECKED_MANY,
             [Part::Own(_), ..] => TO_BEGIN_CHECKED,
             _ => TO_BEGIN_PREPARED,
         };
@@ -304,6 +320,8 @@ impl Response {
         let part = self.parts.first().filter(|_| self.error.is_none());
         if part == Some(&Part::Own(head.tag)) {
             self.go_on();
+            // The first of the runs is bound already.
+            self.takes_rows |= self.parts == TO_MANY;
             return Ok(());
         }
         if head.tag == COMMAND_COMPLETE_TAG {

@@ -5,7 +5,7 @@
 //! | `prepare` | prepares statements and forgets outdated ones; `types`: looks up those defined on the server |
 //! | `trust` | keeps an outdated statement from failing a transaction |
 //! | `declared` | prepares a text again for values that need their own types |
-//! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`, or many sets |
+//! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`; `sets`: with many sets |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
 //! | `pipeline` | the statements of several callers in one round trip |
 //! | `commit` | a COMMIT behind statements of the driver |
@@ -25,6 +25,7 @@ mod pipeline;
 mod prepare;
 mod reset;
 pub(super) mod run;
+mod sets;
 mod shared_sync;
 mod state;
 pub(super) mod steps;
@@ -180,6 +181,7 @@ impl PostgresSession {
         }
         self.channel.command_tag.clear();
         self.channel.stream.clear_weight();
+        self.doubts.runs.clear();
         Ok(())
     }
 
@@ -669,7 +671,8 @@ impl DeferredBegin for PostgresSession {
 
     fn begin_with(&mut self, sql: &str, is_repeated: bool) -> bool {
         self.doubts.is_repeated = is_repeated;
-        let is_known = (self.statements.get(sql)).is_some_and(|known| known.name.is_some());
+        let is_known = (self.statements.get(sql))
+            .is_some_and(|known| known.name.is_some() && !known.names_present);
         // Other settings would change how the text is read, and with that what was prepared for it.
         let is_due = is_known && self.follows_settings() && self.may_begin_later();
         self.transaction.set_due(is_due);

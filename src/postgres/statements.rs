@@ -11,12 +11,13 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::kind::Kind;
-use crate::postgres::message::{Described, SYNC_SIZE, Template};
-use crate::postgres::narrow_params::NarrowParams;
+use crate::postgres::message::{Described, Template};
+use crate::postgres::narrow_params::{NarrowParams, keeps_text};
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
+use crate::postgres::settings::Settings;
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, check_doubles, is_decimal_text};
@@ -54,6 +55,10 @@ pub(crate) struct Prepared {
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
     pub(crate) naming: u64,
+    /// How often its text has run at least, also by the statements that it has replaced.
+    pub(crate) runs: AtomicU64,
+    /// Whether it has a literal such as `'now'`, which holds for one transaction.
+    pub(crate) names_present: bool,
     /// The settings with which the server has read the times among its literals, if it may have any.
     pub(crate) time_style: Option<u64>,
     /// The start of its text, if it is a query that need not run for rows which are not read.
@@ -233,6 +238,8 @@ impl Prepared {
             is_quick: AtomicBool::new(false),
             trust: AtomicU64::new(0),
             naming: 0,
+            runs: AtomicU64::new(0),
+            names_present: false,
             time_style: None,
         })
     }
@@ -273,13 +280,11 @@ impl Prepared {
         Ok(Response::new(parts, requests.end()).of(self.kind.evidence()))
     }
 
-    /// Writes the messages that run a named statement with these parameters, without the Sync that ends a request.
+    /// Writes the messages that run a named statement with these parameters.
     pub(crate) fn write(&self, params: ParamsRef<'_>, out: &mut Vec<u8>) -> Result<()> {
         let values = self.bind(params)?;
         let types = self.params.iter();
-        (self.template).write(self.server, types, &values, out)?;
-        out.truncate(out.len().saturating_sub(SYNC_SIZE));
-        Ok(())
+        (self.template).write(self.server, types, &values, out)
     }
 
     /// Checks the columns that the server has described in the response to an unnamed statement.
@@ -304,18 +309,17 @@ impl Prepared {
 
     /// Reports whether its parameters' types drop a part of one of these values; see [`NarrowParams`].
     #[inline]
-    pub(crate) fn narrows(&self, params: ParamsRef<'_>, is_utc: bool) -> bool {
+    pub(crate) fn narrows(&self, params: ParamsRef<'_>, settings: &Settings) -> bool {
         !self.narrow.is_empty()
             && in_order(params, self.names.as_ref())
-                .is_ok_and(|values| self.narrow.narrows(&values, is_utc))
+                .is_ok_and(|values| self.narrow.narrows(&values, settings))
     }
 
-    /// Reports whether one of these values is a string that is read as another type. A column of text would get `007` as `7`.
+    /// Reports whether one of these values is a string that is read as another type, and may not be the same as a text again.
     pub(crate) fn parses(&self, params: ParamsRef<'_>) -> bool {
         let values = in_order(params, self.names.as_ref()).unwrap_or_default();
         values.iter().zip(&self.params).any(|(value, kind)| {
-            matches!(value.untyped(), ValueRef::Text(_))
-                && !matches!(*kind, Type::TEXT | Type::VARCHAR)
+            matches!(value.untyped(), ValueRef::Text(text) if !keeps_text(text, kind))
         })
     }
 

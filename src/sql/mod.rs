@@ -120,5 +120,5 @@ pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 pub(crate) use crate::sql::token::SCANNED;
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{Effect, may_end_transaction};
-pub(crate) use crate::sql::words::{index_condition, names};
+pub(crate) use crate::sql::words::{index_condition, names, names_present};
 pub(crate) use crate::sql::work::Work;

@@ -32,6 +32,16 @@ pub(crate) fn names(sql: &str, word: &str) -> bool {
     parts.any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
 }
 
+/// Reports whether PostgreSQL may read a literal of a text as the time at which it prepares that ("Special Date/Time Inputs").
+pub(crate) fn names_present(sql: &str, dialect: Dialect) -> bool {
+    const WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
+    WORDS.iter().any(|word| names(sql, word))
+        && Tokens::new(sql, dialect)
+            .filter(|token| token.kind == TokenKind::Text)
+            .flat_map(|token| token.text(sql).split(|c: char| !c.is_ascii_alphabetic()))
+            .any(|word| WORDS.iter().any(|one| one.eq_ignore_ascii_case(word)))
+}
+
 /// The tokens of one statement.
 pub(super) struct Statement<'a> {
     pub(super) sql: &'a str,

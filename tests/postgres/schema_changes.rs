@@ -343,3 +343,34 @@ fn an_error_in_the_check_frees_the_locks_of_its_transaction() {
     );
     connection.exec("COMMIT", ()).unwrap_err();
 }
+
+#[test]
+fn a_batch_follows_migrations_for_its_first_runs() {
+    let (_cluster, pool) = start();
+    for in_transaction in [false, true] {
+        let mut connection = pool.acquire().unwrap();
+        let sql = format!("INSERT INTO note (n) VALUES ($1) RETURNING *, {in_transaction}");
+        let mut batch = Batch::new();
+        batch.queue(&sql, [1]).unwrap();
+        let mut run = || {
+            if in_transaction {
+                connection.exec("BEGIN", ()).unwrap();
+            }
+            connection.send_batch(&batch).unwrap().close().unwrap();
+            if in_transaction {
+                connection.exec("COMMIT", ()).unwrap();
+            }
+            let name = "SELECT name FROM pg_prepared_statements WHERE statement = $1";
+            connection.query_row::<String>(name, [&sql]).unwrap()
+        };
+        for round in 0..6 {
+            pool.exec(
+                format!("ALTER TABLE note ADD {in_transaction}{round} int"),
+                (),
+            )
+            .unwrap();
+            run();
+        }
+        assert_eq!(run(), run());
+    }
+}

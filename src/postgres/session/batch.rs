@@ -1,8 +1,4 @@
-//! Batches: many statements in one round trip, or one statement with many sets of parameters.
-//!
-//! The sets are followed by a single Sync. A server responds to each Sync at once, which costs a system call, or two with
-//! the client's wake-up: often more than the INSERT itself. Without a Sync between the sets, an error ends them all, as
-//! it does in a transaction anyway.
+//! Batches: many statements in one round trip.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::iter::{repeat, repeat_n};
@@ -20,11 +16,10 @@ use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
-use crate::postgres::outcome::Evidence;
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::resumption::Resumption;
-use crate::postgres::response::{Progress, Response, TO_MANY, TO_TEXT};
+use crate::postgres::response::{Progress, Response, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::declared::Replacements;
@@ -38,8 +33,7 @@ use crate::postgres::statements::{
 };
 use crate::postgres::value::encode::check_doubles;
 use crate::sql::{Dialect, Placeholders, Text};
-use crate::value::ValueRef;
-use crate::value::params::{BatchItem, Params, ParamsRef, check_count};
+use crate::value::params::{BatchItem, Params, check_count};
 
 impl PostgresSession {
     pub(crate) fn begin_batch(
@@ -113,13 +107,16 @@ impl PostgresSession {
                 let checked = self.check_literals_of(&equal[0], kind, has_defined, call);
                 checked.map_err(|error| error.with_item(index))?;
             }
+            if kind.preparable {
+                self.forget_if_young(&equal[0].sql, equal.len());
+            }
             self.forget_if_doubted(&equal[0].sql);
+            self.forget_if_narrow(&equal[0].sql, equal);
             has_defined |= kind.facts.defines;
             kinds.extend(equal.iter().map(|item| (item, kind)));
         }
-        for (item, kind) in &kinds {
+        for (_, kind) in &kinds {
             self.note_sent(kind);
-            self.forget_if_narrow(&item.sql, &item.params);
         }
         Ok(kinds)
     }
@@ -454,66 +451,6 @@ impl PostgresSession {
                 failure.error.with_outcome(outcome)
             }
         }
-    }
-
-    /// Runs a statement with each of the sets. Returns `None`, having run nothing, if the statement has
-    /// to be sent in another way.
-    pub(crate) fn run_each(
-        &mut self,
-        sql: &Text<'_>,
-        sets: &[&[ValueRef<'_>]],
-        call: &Call<'_>,
-    ) -> Result<Option<ExecResult>> {
-        // On Picodata, each statement is a transaction of its own.
-        let [first, ..] = sets else { return Ok(None) };
-        if self.is_picodata() || !self.kind_of(sql)?.preparable {
-            return Ok(None);
-        }
-        let values = ParamsRef::Positional(first);
-        for set in sets {
-            self.forget_if_narrow(sql, ParamsRef::Positional(set));
-        }
-        self.forget_if_doubted(sql);
-        let was_known = self.statements.get(sql).is_some();
-        let prepared = self.look_up(sql, values, call)?;
-        let has_one_statement = self.statements.get(sql).is_some_and(|known| {
-            let types = |set| known.own_types.of(set);
-            sets.iter().all(|set| types(set).eq(types(first)))
-        });
-        if prepared.name.is_none() || !has_one_statement {
-            return Ok(None);
-        }
-        let done = self.run_sets(&prepared, sets, call).or_else(|failure| {
-            let again = self.renew(sql, &prepared, was_known, failure, values, call)?;
-            let done = self.run_sets(&again, sets, call);
-            done.map_err(|failure| self.error_of(sql, &again, failure))
-        });
-        let (response, count) = done?;
-        self.completed(&prepared.kind, &response, count).map(Some)
-    }
-
-    /// Runs a named statement with each of the sets. Returns the response, and the sum of the counts in it.
-    fn run_sets(
-        &mut self,
-        prepared: &Prepared,
-        sets: &[&[ValueRef<'_>]],
-        call: &Call<'_>,
-    ) -> Result<(Response, u64), Failure> {
-        self.drain(call).map_err(Failure::waiting)?;
-        self.note_sent(&prepared.kind);
-        let queued = self.queue_prepared(|requests| {
-            for (index, set) in sets.iter().enumerate() {
-                let written = prepared.write(ParamsRef::Positional(set), requests.messages);
-                written.map_err(|error| error.with_item(index))?;
-            }
-            message::sync(requests.messages)?;
-            let count = u32::try_from(sets.len()).unwrap_or(u32::MAX);
-            let evidence = Evidence::of(prepared.kind.atomicity, count);
-            Ok(Response::new(TO_MANY, requests.end()).of(evidence))
-        });
-        let mut response = queued.map_err(Failure::unsendable)?;
-        let count = self.finish(&mut response, call)?;
-        Ok((response, count))
     }
 }
 

@@ -16,8 +16,8 @@ use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{Prepared, ToDescribe, Typing, rewritten, style_of};
-use crate::sql::Text;
-use crate::value::params::{Params, ParamsRef};
+use crate::sql::{Text, names_present};
+use crate::value::params::{BatchItem, Params, ParamsRef};
 
 /// Generates the names of a session's prepared statements, which are unique among all sessions on all machines:
 /// behind a pooler that passes connections on, another session's statements may still exist.
@@ -231,6 +231,8 @@ impl PostgresSession {
         let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
         prepared.naming = self.naming();
+        prepared.runs = self.doubts.runs.remove(sql).unwrap_or(1).into();
+        prepared.names_present = !self.is_picodata() && names_present(sql, self.dialect);
         prepared.trust = self.level().into();
         prepared.time_style = sql
             .contains('\'')
@@ -340,23 +342,30 @@ impl PostgresSession {
         if known.naming != self.naming() && known.parses(params) {
             return true;
         }
-        if known.narrow.is_empty() {
-            return false;
-        }
-        let transaction = self.in_transaction().then(|| self.transactions_ended());
-        let is_locked = transaction.is_some() && transaction == known.narrow.transaction;
-        !is_locked && known.narrows(params, self.channel.settings.is_utc())
+        (known.names_present || !known.narrow.is_empty())
+            && !self.is_of_transaction(known)
+            && (known.names_present || known.narrows(params, &self.channel.settings))
     }
 
-    /// Forgets the statement of a text if it has to be prepared again for these values.
-    pub(crate) fn forget_if_narrow(&mut self, sql: &str, params: impl Params) {
+    /// Reports whether a statement was prepared in the open transaction, whose locks keep other sessions from outdating it.
+    pub(super) fn is_of_transaction(&self, known: &Prepared) -> bool {
+        self.in_transaction() && known.narrow.transaction == Some(self.transactions_ended())
+    }
+
+    /// Forgets the statement of a text if it has to be prepared again for the values of one of these runs.
+    pub(crate) fn forget_if_narrow(&mut self, sql: &str, runs: &[BatchItem]) {
         let known = self.statements.get(sql);
         let Some(known) = known.filter(|known| !known.narrow.is_empty()).cloned() else {
             return;
         };
-        // Sending the values reports what is wrong with them.
-        let must_check = params.with_values(|values| Ok(self.must_check_types(&known, values)));
-        if must_check.unwrap_or_default() {
+        let must_check = |run: &BatchItem| {
+            let found = run
+                .params
+                .with_values(|values| Ok(self.must_check_types(&known, values)));
+            // Sending the values reports what is wrong with them.
+            found.unwrap_or_default()
+        };
+        if runs.iter().any(must_check) {
             self.statements.remove(sql);
         }
     }

@@ -140,7 +140,12 @@ impl PostgresSession {
                 *response = sent;
                 (prepared, false)
             }
+            (None, Some(known)) if self.doubts_strings(&known, given.values()) => {
+                self.forget_if_young(sql, 1);
+                (self.look_up(sql, given.values(), call)?, false)
+            }
             (None, Some(known)) if !self.must_check_types(&known, given.values()) => {
+                known.note_reused();
                 (self.serving(sql, known, given.values(), call)?, true)
             }
             (None, _) => {
@@ -272,7 +277,7 @@ impl PostgresSession {
         self.note_sent(&prepared.kind);
         let first = response.next(&mut self.channel, call);
         let first = first.map_err(|failure| self.failed_request(failure, response))?;
-        self.note_bound(prepared);
+        self.note_bound(prepared, 1);
         if let Err(error) = prepared.check_columns(&response.columns) {
             // The statement has run, but its rows cannot be read.
             self.finish(response, call)?;
@@ -440,6 +445,7 @@ impl PostgresSession {
         let prepared = self.statements.get(sql).map(Arc::clone)?;
         let must_wait = !prepared.serves(params)
             || self.needs_check(&prepared)
+            || self.doubts_strings(&prepared, params)
             || self.must_check_types(&prepared, params)
             || prepared.kind.inserts_in_block && prepared.tier != self.tier
             || self.is_picodata()

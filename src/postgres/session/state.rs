@@ -1,5 +1,7 @@
 //! What a session remembers between calls, by the concern that changes it.
 
+use std::collections::HashMap;
+
 use crate::postgres::kind::Kind;
 use crate::sql::{Effect, Facts, SessionEffect};
 
@@ -109,6 +111,8 @@ pub(super) struct Doubts {
     pub(super) renamed_in: Option<u64>,
     /// Whether the transaction that is due runs again by itself if its first statement is outdated.
     pub(super) is_repeated: bool,
+    /// The `runs` of the statements that the current call is about to prepare.
+    pub(super) runs: HashMap<Box<str>, u64>,
 }
 
 impl Doubts {

@@ -4,6 +4,9 @@
 //! *checked*: bound inside a savepoint, which is released before it runs. That takes no further round trip and no transaction id, but
 //! two commands. A statement is spared them once it has run [`RUNS`] times since the session's last reason for doubt: a rollback, an
 //! outdated statement, or a change of the schemas in which names are found. Only from then on would psycopg reuse one.
+//!
+//! That check cannot serve a batch, whose later statements run after an error. Nor does it see a string that is read as the old type of
+//! its column, and then cast to the new one. For those, a text is prepared again for each of its first runs, in a round trip.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,10 +20,19 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::{RELEASE, UNDO};
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::Prepared;
+use crate::value::params::ParamsRef;
 
 const RUNS: u64 = 6;
 /// A statement's trust is the level of its session at its last run, plus its runs at that level.
 const LEVEL: u64 = RUNS + 1;
+
+impl Prepared {
+    #[inline]
+    pub(super) fn note_reused(&self) {
+        self.runs
+            .store(self.runs.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+    }
+}
 
 impl PostgresSession {
     /// Returns the trust of a statement that is prepared now.
@@ -37,9 +49,9 @@ impl PostgresSession {
     }
 
     #[inline]
-    pub(super) fn note_bound(&self, prepared: &Prepared) {
+    pub(super) fn note_bound(&self, prepared: &Prepared, runs: usize) {
         let (level, trust) = (self.level(), prepared.trust.load(Ordering::Relaxed));
-        let trust = (trust.max(level) + 1).min(level + RUNS);
+        let trust = (trust.max(level) + runs as u64).min(level + RUNS);
         prepared.trust.store(trust, Ordering::Relaxed);
     }
 
@@ -60,14 +72,38 @@ impl PostgresSession {
         self.greeting.in_hot_standby.is_some() && !known.kind.facts.is_own
     }
 
-    /// Forgets the statement of a text if it was prepared under other settings. For requests that bind many times.
+    fn is_young(&self, known: &Prepared) -> bool {
+        known.runs.load(Ordering::Relaxed) < RUNS
+            && !self.is_picodata()
+            && !known.kind.facts.is_own
+            && !self.is_of_transaction(known)
+    }
+
+    /// Reports whether the first statement of a text is too young to read one of these values as another type than text.
+    #[inline]
+    pub(super) fn doubts_strings(&self, known: &Prepared, params: ParamsRef<'_>) -> bool {
+        self.is_young(known) && known.parses(params)
+    }
+
+    /// Has a text prepared for this number of runs, unless it has run often.
+    pub(super) fn forget_if_young(&mut self, sql: &str, runs: usize) {
+        let before = match self.statements.get(sql).cloned() {
+            Some(known) if self.is_young(&known) => known.runs.load(Ordering::Relaxed),
+            None if !self.is_picodata() => 0,
+            _ => return,
+        };
+        self.statements.remove(sql);
+        *self.doubts.runs.entry(sql.into()).or_insert(before) += runs as u64;
+    }
+
+    /// Forgets the statement of a text if it was prepared under other settings, or for another time. For requests that bind many times.
     pub(super) fn forget_if_doubted(&mut self, sql: &str) {
-        let (naming, style) = (self.naming(), self.channel.settings.time_style);
-        let known = self.statements.get(sql);
-        let old = known.filter(|known| {
-            known.naming != naming || known.time_style.is_some_and(|own| own != style)
-        });
-        if old.cloned().is_some_and(|old| self.checks(&old)) {
+        if let Some(known) = self.statements.get(sql).cloned()
+            && !self.is_picodata()
+            && !known.kind.facts.is_own
+            && (known.naming != self.naming()
+                || self.must_check_types(&known, ParamsRef::Positional(&[])))
+        {
             self.statements.remove(sql);
         }
     }
