@@ -78,8 +78,12 @@ class Real(RealPicodata):
             found["instance"]["pgproto"]["advertise"] = self.listed[index]
         return found
 
+    def freeze(self, index: int) -> None:
+        # ALTER SYSTEM waits for all instances.
+        self.rows("ALTER SYSTEM SET governor_auto_offline_timeout = 3")
+        super().freeze(index)
+
     def await_state(self, index: int, state: str) -> None:
-        self.rows(f"ALTER SYSTEM SET governor_auto_offline_timeout = {3 if state == 'Offline' else 30}")
         self.wait_for_state(index, state)
 
     def lock_out(self, index: int) -> None:

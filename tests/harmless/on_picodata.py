@@ -93,6 +93,14 @@ def one_instance_locks_out(scene: Picodata) -> None:
     cluster.lock_out(LAST)
 
 
+def lockout_behind_haproxy(scene: Picodata) -> None:
+    cluster = scene.serve(*[BALANCER] * COUNT)
+    scene.haproxy(BALANCER, cluster.addresses())
+    scene.open(BALANCER, "500ms")
+    cluster.lock_out(LAST)
+    scene.run(4)
+
+
 def password_changes(scene: Picodata) -> None:
     """The pools have only the old one, and go on with the connections that they have."""
     cluster = scene.serve()
@@ -128,6 +136,7 @@ EVENTS: list[Callable[[Picodata], None]] = [
     haproxy_hides_instances,
     master_changes_behind_haproxy,
     one_instance_locks_out,
+    lockout_behind_haproxy,
     password_changes,
     migrations,
     restore,
