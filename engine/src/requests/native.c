@@ -38,8 +38,10 @@ static int attempt(struct client *client, struct raft_io_async_work *work)
 	struct handle *request = client->gateway->req;
 	struct cursor values = request->cursor;
 	struct tuple_decoder decoder = request->decoder;
-	int code = work->work(work);
 	const struct exec *exec = work->data;
+	const char *text = quorate_skip_blanks(sqlite3_sql(exec->stmt));
+	client->transaction.deletes |= sqlite3_strnicmp(text, "DELETE", 6) == 0 || sqlite3_strnicmp(text, "DROP", 4) == 0;
+	int code = work->work(work);
 	bool has_failed = exec->status != RAFT_OK || !IN(code, RAFT_OK, SQLITE_ROW, SQLITE_DONE);
 	if (has_failed && (quorate_explains(client, SQLITE_READONLY) || quorate_error_code(client->db) == SQLITE_BUSY_SNAPSHOT)) {
 		request->cursor = values;
@@ -68,10 +70,13 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
+	struct exec *exec = work->data;
 	if (!client->is_native) {
+		if (quorate_trusts_schema(exec->stmt)) {
+			quorate_follow_schema(client->db);
+		}
 		return attempt(client, work);
 	}
-	struct exec *exec = work->data;
 	struct request *request = &client->request;
 	sqlite3 *db = client->db;
 	bool is_query = quorate_is_query(client->gateway->req->type);
