@@ -146,21 +146,3 @@ fn two_ways_to_one_instance_do_not_lock_the_user_out() {
     });
     assert_eq!(cluster.auth_failures(USER), 3);
 }
-
-#[test]
-fn a_first_login_goes_on_to_one_more_host() {
-    let cluster = newest(3).start();
-    let url = url(USER, &cluster.addresses().join(","), ANEW);
-    cluster.lock_out(0, true);
-    let (pool, _) = open(&url);
-    comes_to_use(&cluster, &pool, &[1, 2]);
-    let mistyped = Pool::open(&url.replace(PASSWORD, "mistyped")).unwrap();
-    for _ in 0..3 {
-        assert_eq!(
-            mistyped.ping().unwrap_err().kind(),
-            ErrorKind::Authentication
-        );
-    }
-    let after = [1, 2].map(|index| cluster.counters(index).auth_failures);
-    assert_eq!(after, [1, 0]);
-}

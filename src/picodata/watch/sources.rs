@@ -17,7 +17,6 @@ use crate::picodata::refusals::{is_final, is_permanent_refusal};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Found, Memory, Reading, Watch};
 use crate::pool::driver::Attempt;
-use crate::postgres::login::Destination;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
@@ -139,11 +138,7 @@ impl Watch {
     /// Reads the topology of whichever cluster a given host leads to.
     fn meet(&self, host: &Arc<str>, call: &Call<'_>) -> Result<Answer> {
         let began = system::now();
-        let place = Destination {
-            has_second_chance: !self.cluster.is_known() && self.given().last() != Some(host),
-            ..(&**host).into()
-        };
-        let mut session = self.login().connect(place, Attempt::ALONE, call)?;
+        let mut session = (self.login()).connect((&**host).into(), Attempt::ALONE, call)?;
         if session.options.server == Server::Postgres && !has_topology(&mut session, call)? {
             return Ok(Err(self.plain(session)));
         }

@@ -17,7 +17,7 @@
 //! row count only for their addresses, by the same table, while the pool has others. Once the password has worked elsewhere, it cannot
 //! raise that instance's count, and is tried there again after a minute.
 //!
-//! Where the instance is not known, as behind a load balancer, a refused password gets one second chance. Both may have reached the same
+//! Behind a load balancer, a refused password gets one second chance. Both may have reached the same
 //! instance, so both are among the three times that it is sent.
 //!
 //! `Pool::reset` clears the refusals, and other credentials start with none. If a pool's password changes, the new one is tried at
