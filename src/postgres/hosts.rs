@@ -24,7 +24,9 @@ use crate::net::socket::Idle;
 use crate::net::traffic::Remote;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{CONNECT_TIME, PROMOTION_PAUSE, Pulse, is_silence, runs_calls};
+use crate::postgres::liveness::{
+    CONNECT_TIME, PROMOTION_PAUSE, Pulse, is_pooled, is_silence, runs_calls,
+};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -208,7 +210,8 @@ impl Hosts {
             let checked = log_in(host, dialer, is_routine, &call).and_then(|mut session| {
                 check_attrs(&mut session, attrs, &call)?;
                 check_attrs(&mut session, role, &call)?;
-                runs_calls(&mut session, silence, &call)
+                Ok(is_routine && is_pooled(&mut session, &call)?
+                    || runs_calls(&mut session, silence, &call)?)
             });
             checked.is_ok_and(|is_only_slow| !is_only_slow)
         };

@@ -109,6 +109,13 @@ pub(super) fn runs_calls(
     }
 }
 
+/// Reports whether a pooler is in between. A full one holds logins back, and its own process ids hide calls from [`runs_calls`].
+pub(super) fn is_pooled(session: &mut PostgresSession, call: &Call<'_>) -> Result<bool> {
+    let told = (session.greeting.key).map(|key| i32::from_be_bytes(key.process).to_string());
+    Ok(session.options.pooler.is_seen()
+        || session.ask_optional("SELECT pg_catalog.pg_backend_pid()", call)?? != told)
+}
+
 /// Reports whether an attempt to connect was made, and got no word from the server's machine. A closed port is one: a server that
 /// drains its connections still serves them.
 pub(crate) fn is_silence(error: &Error) -> bool {
