@@ -72,7 +72,7 @@ impl RecoveringSession {
         };
         let write = self.write_of_batch.as_deref().map(Text::new);
         let sql = write.as_ref().unwrap_or(sql);
-        let Some(mut timeout) = lease.wait_at_node(sql) else {
+        let Some(timeout) = lease.wait_at_node(sql) else {
             *contending = None;
             return Ok(());
         };
@@ -82,10 +82,6 @@ impl RecoveringSession {
             return Ok(());
         }
         let may_glance = write.is_none() && !facts.has_several();
-        if facts.has_several() && !facts.locks {
-            // At the node too, such a script waits for as long as its call lasts.
-            timeout = Duration::MAX;
-        }
         let own = contending.get_or_insert_with(|| Contending {
             contender: lease.contenders().enter(may_glance),
             may_leave: is_first && timeout > GLANCE && !(may_glance && facts.marks),

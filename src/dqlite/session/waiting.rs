@@ -139,8 +139,10 @@ impl DqliteSession {
         }
         let shares = u32::try_from(waiting.len()).unwrap_or(u32::MAX).max(1);
         let wait = (time_to_wait(Duration::MAX, deadline) / shares).min(self.setup.busy_timeout());
+        // The first may have waited in the pool already.
+        let mut left = self.end_of_waits.remaining();
         for index in waiting {
-            all[index].wait = Some(wait);
+            all[index].wait = Some(left.take().map_or(wait, |left| left.min(wait)));
         }
         all
     }
