@@ -6,7 +6,7 @@
 
 use std::collections::HashSet;
 
-use postgres_types::{Kind, Type};
+use postgres_types::Type;
 use uuid::Uuid;
 
 use crate::postgres::own_types::Declared;
@@ -114,15 +114,14 @@ pub(crate) fn keeps_text(text: &str, kind: &Type) -> bool {
         let (whole, fraction) = size.split_once('.').unwrap_or((size, "0"));
         has_digits(whole) && has_digits(fraction) && (whole == "0" || !whole.starts_with('0'))
     };
-    match *base(kind) {
-        Type::TEXT | Type::VARCHAR | Type::JSON => true,
+    match *kind {
         Type::INT2 => is_plain_number() && text.parse::<i16>().is_ok(),
         Type::INT4 => is_plain_number() && text.parse::<i32>().is_ok(),
         Type::INT8 => is_plain_number() && text.parse::<i64>().is_ok(),
         Type::NUMERIC => is_plain_number(),
         Type::UUID => Uuid::try_parse(text)
             .is_ok_and(|uuid| uuid.hyphenated().encode_lower(&mut Uuid::encode_buffer()) == text),
-        ref other => matches!(other.kind(), Kind::Enum(_)),
+        _ => false,
     }
 }
 

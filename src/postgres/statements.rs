@@ -12,7 +12,7 @@ use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::kind::Kind;
 use crate::postgres::message::{Described, Template};
-use crate::postgres::narrow_params::{NarrowParams, keeps_text};
+use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
@@ -20,7 +20,7 @@ use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
-use crate::postgres::value::encode::{BINARY, TEXT, check_doubles, is_decimal_text};
+use crate::postgres::value::encode::{BINARY, TEXT, base, check_doubles, is_decimal_text};
 use crate::sql::statement_cache::Cached;
 use crate::sql::{self, Dialect, ParameterList, Placeholders, Rewritten, Text};
 use crate::value::ValueRef;
@@ -55,6 +55,7 @@ pub(crate) struct Prepared {
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
     pub(crate) naming: u64,
+    pub(crate) level: u64,
     /// How often its text has run at least, also by the statements that it has replaced.
     pub(crate) runs: AtomicU64,
     /// Whether it has a literal such as `'now'`, which holds for one transaction.
@@ -238,6 +239,7 @@ impl Prepared {
             is_quick: AtomicBool::new(false),
             trust: AtomicU64::new(0),
             naming: 0,
+            level: 0,
             runs: AtomicU64::new(0),
             names_present: false,
             time_style: None,
@@ -315,11 +317,12 @@ impl Prepared {
                 .is_ok_and(|values| self.narrow.narrows(&values, settings))
     }
 
-    /// Reports whether one of these values is a string that is read as another type, and may not be the same as a text again.
-    pub(crate) fn parses(&self, params: ParamsRef<'_>) -> bool {
+    /// Reports whether one of these values is a string that is read as another type, and that `is_safe` does not clear.
+    pub(crate) fn parses(&self, params: ParamsRef<'_>, is_safe: fn(&str, &Type) -> bool) -> bool {
         let values = in_order(params, self.names.as_ref()).unwrap_or_default();
         values.iter().zip(&self.params).any(|(value, kind)| {
-            matches!(value.untyped(), ValueRef::Text(text) if !keeps_text(text, kind))
+            matches!(value.untyped(), ValueRef::Text(text) if !is_safe(text, kind))
+                && !matches!(*base(kind), Type::TEXT | Type::VARCHAR)
         })
     }
 

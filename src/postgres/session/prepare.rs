@@ -233,6 +233,7 @@ impl PostgresSession {
         prepared.naming = self.naming();
         prepared.runs = self.doubts.runs.remove(sql).unwrap_or(1).into();
         prepared.names_present = !self.is_picodata() && names_present(sql, self.dialect);
+        prepared.level = self.level();
         prepared.trust = self.level().into();
         prepared.time_style = sql
             .contains('\'')
@@ -339,7 +340,7 @@ impl PostgresSession {
         {
             return true;
         }
-        if known.naming != self.naming() && known.parses(params) {
+        if known.naming != self.naming() && known.parses(params, |_, _| false) {
             return true;
         }
         (known.names_present || !known.narrow.is_empty())
@@ -349,7 +350,10 @@ impl PostgresSession {
 
     /// Reports whether a statement was prepared in the open transaction, whose locks keep other sessions from outdating it.
     pub(super) fn is_of_transaction(&self, known: &Prepared) -> bool {
-        self.in_transaction() && known.narrow.transaction == Some(self.transactions_ended())
+        // A rollback to a savepoint frees locks, and raises the level.
+        self.in_transaction()
+            && known.level == self.level()
+            && known.narrow.transaction == Some(self.transactions_ended())
     }
 
     /// Forgets the statement of a text if it has to be prepared again for the values of one of these runs.

@@ -15,6 +15,7 @@ use crate::error::Result;
 use crate::net::call::Call;
 use crate::pool::driver::Session;
 use crate::postgres::error::{Cause, Failure};
+use crate::postgres::narrow_params::keeps_text;
 use crate::postgres::response::Response;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::{RELEASE, UNDO};
@@ -82,7 +83,7 @@ impl PostgresSession {
     /// Reports whether the first statement of a text is too young to read one of these values as another type than text.
     #[inline]
     pub(super) fn doubts_strings(&self, known: &Prepared, params: ParamsRef<'_>) -> bool {
-        self.is_young(known) && known.parses(params)
+        self.is_young(known) && known.parses(params, keeps_text)
     }
 
     /// Has a text prepared for this number of runs, unless it has run often.
@@ -119,7 +120,8 @@ impl PostgresSession {
     ) -> Result<Option<Arc<Prepared>>> {
         // The old type of a parameter does not take its value, or was dropped.
         let code = failure.error.sqlstate().unwrap_or_default();
-        let is_about_type = code.starts_with("22") || matches!(code, "42704" | "XX000");
+        let is_about_type =
+            code.starts_with("22") || matches!(code, "23502" | "23514" | "42704" | "XX000");
         let is_checked = response.is_in_check();
         let may_help = match is_checked {
             true => is_about_type || failure.cause == Cause::Stale,
