@@ -119,7 +119,7 @@ mod tests {
         let der = role.to_der().unwrap();
         assert_eq!(Role::from_der(&der), Ok(role));
         assert!((0..der.len()).all(|end| Role::from_der(&der[..end]).is_err()));
-        let mut random = fastrand::Rng::with_seed(quorate_testing::seed(91));
+        let mut random = fastrand::Rng::with_seed(crate::postgres::tests::basic::seed(91));
         for _ in 0..5000 {
             let mut other = der.clone();
             other[random.usize(2..der.len())] = *random.choice(b"\0,*ax\n\xff").unwrap();
