@@ -109,8 +109,8 @@ fn check_calls(url: &str) {
             let is_possible =
                 |name| name != "names" || style == "pyformat" || url.starts_with("dqlite");
             for (name, call) in CALLS.into_iter().filter(|(name, _)| is_possible(*name)) {
-                // The first rollback after a definition has the statements prepared again.
-                for _ in 0..2 {
+                // The first rollback after a definition has the statements prepared again, and a batch does for six runs.
+                for _ in 0..if name == "batch" { 3 } else { 2 } {
                     call(&pool, text).unwrap();
                 }
                 let cold = scanned();

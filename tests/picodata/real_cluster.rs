@@ -452,7 +452,7 @@ fn a_call_ends_by_its_deadline_and_the_pool_still_works() {
     let start = Instant::now();
     let error = connection.query_row::<(i64,)>(&slow, ()).unwrap_err();
     drop(connection);
-    is(&error, ErrorKind::Timeout, Outcome::Unknown);
+    is(&error, ErrorKind::Timeout, Outcome::Rejected);
     let handle = CancelHandle::new();
     let error = std::thread::scope(|scope| {
         let pool = cluster.pool.cancel_with(&handle);
