@@ -258,6 +258,15 @@ impl Postgres {
                 put(b'C', &[b"SELECT 0\0"], &mut session.output);
                 self.end(connection, network);
             }
+            b'Q' if Fields(body).text() == "SELECT pg_catalog.pg_backend_pid()" => {
+                let key = (connection as i32).to_be_bytes();
+                let (process, out) = (i32::from_be_bytes(key).to_string(), &mut session.output);
+                let length = (process.len() as u32).to_be_bytes();
+                put(b'T', &[&[0, 1], b"pid\0", &[0; 18]], out);
+                put(b'D', &[&[0, 1], &length, process.as_bytes()], out);
+                put(b'C', &[b"SELECT 1\0"], out);
+                self.end(connection, network);
+            }
             b'Q' => {
                 session.is_simple = true;
                 for sql in fields.text().split("; ") {
