@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import tracemalloc
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import pytest
 from quorate import sqlite3 as ours
@@ -58,6 +58,44 @@ def test_a_large_blob_is_received_as_it_is_read(db, tmp_path, own):
 
 
 @needs_engine
+def test_any_part_is_read_without_the_others(db, tmp_path):
+    db.execute("CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
+    blob = db.blobopen("t", "v", 1, readonly=True)
+    with closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
+        other.execute("UPDATE t SET v = 'new'")
+    tracemalloc.start()
+    try:
+        assert blob[-10:] == LARGE[-10:]
+        assert all(blob.read(50_000) == LARGE[at : at + 50_000] for at in range(0, len(LARGE), 50_000))
+        assert tracemalloc.get_traced_memory()[1] < len(LARGE) / 3
+    finally:
+        tracemalloc.stop()
+    assert db.execute("SELECT v FROM t").fetchall() == [("new",)]
+    assert blob[9_000_000:9_000_009] == LARGE[9_000_000:9_000_009]
+
+
+@pytest.mark.parametrize("link", ["", "CREATE TRIGGER g AFTER DELETE ON u BEGIN DELETE FROM t; END", "PRAGMA foreign_keys = 1"])
+def test_a_blob_expires_only_through_a_write_that_can_reach_it(db, tmp_path, link):
+    key = "REFERENCES u ON DELETE CASCADE" * ("foreign" in link)
+    db.executescript(f"CREATE TABLE u (n PRIMARY KEY); CREATE TABLE t (v, n {key}); {link}")
+    db.executescript("INSERT INTO u VALUES (1); INSERT INTO t VALUES ('old', 1)")
+    blob = db.blobopen("t", "v", 1, readonly=True)
+    with closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
+        other.execute("UPDATE t SET v = 'new'")
+    db.execute("DELETE FROM u")
+    with pytest.raises(ours.OperationalError, match="aborted") if link else nullcontext():
+        assert blob.read() == b"old"
+
+
+@needs_engine
+@pytest.mark.parametrize("check", ["", "CHECK (v NOT NULL)"])
+def test_a_write_leaves_the_counters(db, check):
+    db.executescript(f"CREATE TABLE t (v {check}); INSERT INTO t VALUES (x'01'), (x'02')")
+    db.blobopen("t", "v", 1).write(b"a")
+    assert (*db.execute("SELECT changes(), last_insert_rowid()").fetchone(), db.total_changes) == (2, 2, 2)
+
+
+@needs_engine
 @pytest.mark.parametrize("own", ["DROP TABLE u", "VACUUM", "BEGIN; INSERT INTO t VALUES (1); ROLLBACK", "ALTER TABLE t ADD w"])
 def test_a_blob_is_in_the_way_of_no_statement(db, own):
     db.executescript("CREATE TABLE u (v); CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
@@ -107,7 +145,7 @@ def test_a_write_follows_checks_and_generated_columns(db):
 @needs_engine
 def test_the_functions_of_the_node_check_their_arguments(db):
     db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (x'01'), (x'02'); BEGIN IMMEDIATE")
-    read = "SELECT quorate_blob_read('main', 't', 'v', rowid, ?, ?) FROM t"
+    read = "SELECT quorate_blob_read('main', 't', 'v', rowid, 0, ?, ?) FROM t"
     write = "quorate_blob_write('main', 't', 'v', 1, 1, {})"
     assert db.execute(read, (0, 2**40)).fetchall() == [(b"\1",), (b"\2",)]
     for bounds in ((-(2**63), 1), (2**32, 1), (0, -1)):

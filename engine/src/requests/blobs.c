@@ -3,11 +3,19 @@
  * No handle outlives its statement, so the lock, the commit and the snapshot of an open result are that statement's. The first four
  * arguments are the schema, the table, the column and the row id. */
 #include "requests/blobs.h"
+#include "requests/requests.h"
 
 #include <stdbool.h>
 #include <string.h>
 
 #define PLACE_ARGUMENTS 4
+
+/* The handles of a connection form a ring, with one member that has none. They leave it in any order. */
+struct kept {
+	struct kept *previous, *next;
+	sqlite3_blob *blob;
+	sqlite3_int64 number;
+};
 
 /* Returns NULL after it has set an error. */
 static sqlite3_blob *open_blob(sqlite3_context *context, sqlite3_value **arguments, bool writes)
@@ -33,25 +41,37 @@ static sqlite3_blob *open_blob(sqlite3_context *context, sqlite3_value **argumen
 	return blob;
 }
 
-static void close_blob(void *blob)
+static void release(void *argument)
 {
-	sqlite3_blob_close(blob);
+	struct kept *kept = argument;
+	kept->previous->next = kept->next;
+	kept->next->previous = kept->previous;
+	sqlite3_blob_close(kept->blob);
+	sqlite3_free(kept);
 }
 
-/* quorate_blob_read(place, offset, count) returns as many of these bytes as there are. While its place is constant it keeps the handle,
- * which knows the pages of the value. */
-static void read_part(sqlite3_context *context, int count, sqlite3_value **arguments)
+/* Returns NULL after it has set an error. */
+static struct kept *keep(sqlite3_context *context, sqlite3_value **arguments)
 {
-	(void)count;
-	bool is_kept = true;
-	for (int i = 0; i < PLACE_ARGUMENTS; i++) {
-		is_kept &= sqlite3_get_auxdata(context, i) != NULL;
+	struct kept *ring = sqlite3_user_data(context), *kept = sqlite3_malloc(sizeof *kept);
+	if (kept == NULL) {
+		sqlite3_result_error_nomem(context);
+		return NULL;
 	}
-	sqlite3_blob *blob = is_kept ? sqlite3_get_auxdata(context, 0) : open_blob(context, arguments, false);
+	sqlite3_blob *blob = open_blob(context, arguments, false);
 	if (blob == NULL) {
-		return;
+		sqlite3_free(kept);
+		return NULL;
 	}
-	sqlite3_int64 offset = sqlite3_value_int64(arguments[4]), size = sqlite3_value_int64(arguments[5]);
+	*kept = (struct kept){ ring, ring->next, blob, sqlite3_value_int64(arguments[PLACE_ARGUMENTS]) };
+	ring->next->previous = kept;
+	ring->next = kept;
+	return kept;
+}
+
+static void return_bytes(sqlite3_context *context, sqlite3_blob *blob, sqlite3_value **range)
+{
+	sqlite3_int64 offset = sqlite3_value_int64(range[0]), size = sqlite3_value_int64(range[1]);
 	sqlite3_int64 left = offset < 0 ? 0 : sqlite3_blob_bytes(blob) - offset;
 	size = size < left ? size : left;
 	size = size < 0 ? 0 : size;
@@ -64,8 +84,40 @@ static void read_part(sqlite3_context *context, int count, sqlite3_value **argum
 		sqlite3_free(bytes);
 		sqlite3_result_error_code(context, code);
 	}
+}
+
+/* quorate_blob_read(place, number, offset, count) returns as many of these bytes as there are. While its place is constant it keeps the
+ * handle, which knows the pages of the value. */
+static void read_part(sqlite3_context *context, sqlite3_value **arguments)
+{
+	bool is_kept = true;
+	for (int i = 0; i < PLACE_ARGUMENTS; i++) {
+		is_kept &= sqlite3_get_auxdata(context, i) != NULL;
+	}
+	struct kept *kept = is_kept ? sqlite3_get_auxdata(context, 0) : keep(context, arguments);
+	if (kept == NULL) {
+		return;
+	}
+	return_bytes(context, kept->blob, &arguments[PLACE_ARGUMENTS + 1]);
 	for (int i = 0; i < PLACE_ARGUMENTS && !is_kept; i++) {
-		sqlite3_set_auxdata(context, i, blob, i == 0 ? close_blob : NULL);
+		sqlite3_set_auxdata(context, i, kept, i == 0 ? release : NULL);
+	}
+}
+
+/* Without the place, it reads through the handle that a parked query has kept under this number, or returns NULL. */
+static void read_blob(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	if (count == PLACE_ARGUMENTS + 3) {
+		return read_part(context, arguments);
+	}
+	if (count != 3) {
+		return sqlite3_result_error(context, "wrong number of arguments to function quorate_blob_read()", -1);
+	}
+	const struct kept *ring = sqlite3_user_data(context);
+	for (const struct kept *kept = ring->next; kept != ring; kept = kept->next) {
+		if (kept->number == sqlite3_value_int64(arguments[0])) {
+			return return_bytes(context, kept->blob, &arguments[1]);
+		}
 	}
 }
 
@@ -123,9 +175,22 @@ static void write_part(sqlite3_context *context, int count, sqlite3_value **argu
 	}
 }
 
+/* quorate_set_changes(count) takes back what the statement of such a write has done to changes(). */
+static void set_changes(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	(void)count;
+	quorate_set_changes(sqlite3_context_db_handle(context), sqlite3_value_int64(arguments[0]));
+}
+
 /* Without them, a client uses plain SQL. */
 void quorate_blobs_begin(sqlite3 *db)
 {
-	sqlite3_create_function(db, "quorate_blob_read", 6, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, read_part, NULL, NULL);
+	struct kept *ring = sqlite3_malloc(sizeof *ring);
+	if (ring == NULL) {
+		return;
+	}
+	*ring = (struct kept){ .previous = ring, .next = ring };
+	sqlite3_create_function_v2(db, "quorate_blob_read", -1, SQLITE_UTF8 | SQLITE_DIRECTONLY, ring, read_blob, NULL, NULL, release);
+	sqlite3_create_function(db, "quorate_set_changes", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_changes, NULL, NULL);
 	sqlite3_create_function(db, "quorate_blob_write", 9, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, write_part, NULL, NULL);
 }

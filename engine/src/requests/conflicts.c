@@ -3,6 +3,7 @@
  * SQLite tells the kind of a statement only to the authorizer, and a program that was kept may be outdated. So its text is prepared once
  * more. */
 #include "node.h"
+#include "requests/blobs.h"
 #include "requests/requests.h"
 
 #include <limits.h>
@@ -381,7 +382,7 @@ static bool may_use_snapshot(const char *sql)
 			return false;
 		}
 	}
-	return *sql != '\0';
+	return *sql != '\0' && strcmp(sql, READ_OPEN_BLOB) != 0;
 }
 
 bool quorate_renew_snapshot(struct client *client, const char *sql)

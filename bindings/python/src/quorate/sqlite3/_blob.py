@@ -1,7 +1,7 @@
 """Access to parts of a value, as with sqlite3's `blobopen`.
 
-A blob is an open result whose rows are the parts of its value. So it has one version, and holds no lock. The parts are
-received when they are needed, and kept. The engine reads and writes them through SQLite's own blobs: see its `blobs.c`.
+A blob is an open result whose rows are the parts of its value. So it has one version, and holds no lock. While that result is
+parked on the engine, any part is read through its blob of SQLite: see `blobs.c`. Otherwise its rows are received, and kept.
 
 Other servers, and values that SQLite does not open, need `substr` and an UPDATE of the whole value. A table on which that would
 have other effects is refused.
@@ -13,11 +13,12 @@ import operator
 import os
 import re
 import sys
+import weakref
 from collections.abc import Iterable
 from typing import Any, NoReturn, SupportsIndex, overload
 
-from quorate._errors import Error
-from quorate._statements import quoted
+from quorate._errors import Error, mark_unknown
+from quorate._statements import quoted, read
 from quorate.sqlite3._exceptions import NotSupportedError, OperationalError, ProgrammingError, translated
 from quorate.sqlite3._session import Session
 
@@ -27,6 +28,8 @@ _LARGEST = 2**31 - 1
 # In bytes: the parts in which a value is received, those of `substr`, which loads all of it each time, and how much
 # of it a write compares.
 _PART, _SUBSTRING, _CHECKED = 1 << 16, 1 << 24, 1 << 16
+# The driver receives so many bytes of a result before it parks the rest.
+_UNPARKED = 1 << 20
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
@@ -66,7 +69,16 @@ class Blob:
     _last_write = range(0)
     _obstacle: str | None = None
     """Why an UPDATE cannot stand for a write."""
-    _epoch: int
+    _number = 0
+    """Names the blob on the node, as long as that may be open."""
+    _window = 0, b""
+    """The parts that were last read from that, with their offset."""
+    _hashes: dict[int, int]
+    """Those of all such parts, by their offsets."""
+    _is_linked: bool
+    """Whether a statement may change the table without naming it."""
+    _has_written = False
+    """Whether the connection may have changed the table since the last read."""
     _is_in_doubt = False
     """Whether the connection has written since the whole value was last seen."""
 
@@ -78,6 +90,12 @@ class Blob:
         if self._is_closed:
             raise ProgrammingError("Cannot operate on a closed blob.")
 
+    def _note(self, sql: str) -> None:
+        """The connection runs a statement that may change something."""
+        self._is_linked = self._is_linked or not read(sql, True).writes
+        if self._is_linked or re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
+            self._has_written = True
+
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
         # SQLite knows the length of a blob without reading it.
@@ -87,7 +105,7 @@ class Blob:
     def _select(self) -> tuple[str | None, int, bytearray]:
         """Begin to read the stored value. Return its type, which is None without a row, its length and its first part."""
         column, row = f"one.{self._column}", f"{self._table} AS one WHERE one._rowid_ = {self._row}"
-        size, length, part = _PART, f"octet_length({column})", f"quorate_blob_read(?, ?, ?, ?, part.at, {_PART})"
+        size, length, part = _PART, f"octet_length({column})", f"quorate_blob_read(?, ?, ?, ?, ?, part.at, {_PART})"
         if not self._is_native:
             size, whole = _SUBSTRING, f"CAST({column} AS BLOB)"
             length = f"iif(typeof({column}) = 'blob', length({column}), length({whole}))"
@@ -97,8 +115,9 @@ class Blob:
             f"UNION ALL SELECT at + {size}, size FROM part WHERE at + {size} < size) "
             f"SELECT typeof({column}) AS a, part.size AS b, part.at AS c, {part} AS d FROM part CROSS JOIN {row}"
         )
+        self._number = int.from_bytes(os.urandom(7), "little") * self._is_native
         try:
-            self._rest = _run(self._session, sql, *self._names * self._is_native)
+            self._rest = _run(self._session, sql, *(*self._names, self._number) * self._is_native)
         except Error as error:
             if error.code != _ERROR or not self._is_native:
                 raise
@@ -138,23 +157,40 @@ class Blob:
         """Go on with the stored value, if that has all bytes that were received so far."""
         self._is_in_doubt = True
         kind, length, value = self._select()
-        has_size = (kind, length) == (self._type, self._length) and self._receive(value, max(end, len(self._value)))
-        if not has_size or not value.startswith(self._value):
-            self._rest = None
+        end = min(length, max(end, len(self._value), *(at + _PART for at in self._hashes)))
+        is_same = (kind, length) == (self._type, self._length) and self._receive(value, end) and value.startswith(self._value)
+        if not is_same or any(hash(bytes(value[at : at + _PART])) != one for at, one in self._hashes.items()):
+            self._rest, self._number = None, 0
             raise _failure("query aborted", _ABORT)
         self._value, self._is_in_doubt = value, False
+
+    def _read_parked(self, start: int, end: int) -> bytes | None:
+        low, window = self._window
+        if not low <= start <= end <= low + len(window):
+            low = start - start % _PART
+            # The node knows this text.
+            [(window,)] = _ask(self._session, "SELECT quorate_blob_read(?, ?, ?)", self._number, low, end - low + -end % _PART)
+            if window is None:
+                self._number = 0
+                return None
+            self._hashes.update((low + at, hash(window[at : at + _PART])) for at in range(0, len(window), _PART))
+            self._window = low, window
+        return window[start - low : end - low]
 
     def _read(self, start: int, count: int) -> bytes:
         if count <= 0:
             return b""
-        has_written = self._epoch != self._session._epoch
+        has_written, end = self._has_written, start + count
         if self._is_in_doubt and not has_written:
-            self._reload(start + count)
-        self._load(self._length if has_written else start + count)
-        data = bytes(memoryview(self._value)[start : start + count])
+            self._reload(end)
+        is_far = self._number and not has_written and end > max(len(self._value), _UNPARKED) and count <= _SUBSTRING
+        if is_far and (data := self._read_parked(start, end)):
+            return data
+        self._load(self._length if has_written else end)
+        data = bytes(memoryview(self._value)[start:end])
         if has_written:
             # A program that writes between all its reads does not receive the whole value each time.
-            self._epoch, self._is_in_doubt = self._session._epoch, True
+            self._has_written, self._is_in_doubt = False, True
             if self._stored_part(start, count) != [(data,)]:
                 raise _failure("query aborted", _ABORT)
         return data
@@ -163,7 +199,7 @@ class Blob:
         rest = f"AS part FROM {self._table} {self._where()}"
         try:
             if self._is_native:
-                return _ask(self._session, f"SELECT quorate_blob_read(?, ?, ?, ?, ?, ?) {rest}", *self._names, start, count)
+                return _ask(self._session, f"SELECT quorate_blob_read(?, ?, ?, ?, 0, ?, ?) {rest}", *self._names, start, count)
         except Error as error:
             if error.code != _ERROR:
                 raise
@@ -174,20 +210,28 @@ class Blob:
             raise _failure("attempt to write a readonly database", _READONLY)
         if not data:
             return
-        blobs = [blob for blob in list(self._session._blobs) if blob._place() == self._place()]
+        blobs = [blob for one in self._session._blobs.copy() if (blob := one()) is not None and blob._place() == self._place()]
         for blob in blobs:
             blob._load(self._length)
         # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
         written, checked = range(start, start + len(data)), self._last_write
         if not checked or start in checked or checked.start in written:
-            checked = written if self._is_in_doubt or self._epoch != self._session._epoch else range(0)
+            checked = written if self._is_in_doubt or self._has_written else range(0)
         low = checked.start
         old = bytes(self._value[low : low + min(len(checked), _CHECKED)])
-        if not (self._is_native and self._writes_in_place and self._overwrite(low, old, start, data)):
+        [(changes,)] = _ask(self._session, "SELECT changes()") if self._is_native else [(None,)]
+        is_in_place = self._is_native and self._writes_in_place and self._overwrite(low, old, start, data)
+        if not is_in_place:
             self._update(low, old, start, data)
         self._last_write = written
         for blob in blobs:
-            blob._value[start : start + len(data)] = data
+            blob._value[start : start + len(data)], blob._hashes = data, {}
+        try:
+            if changes not in (None, 0 if is_in_place else 1):
+                _ask(self._session, "SELECT quorate_set_changes(?)", changes)
+        except Error as error:
+            mark_unknown(error)
+            raise
 
     def _overwrite(self, *arguments: object) -> bool:
         """Return false if SQLite does not open the value."""
@@ -257,8 +301,8 @@ class Blob:
     def close(self) -> None:
         """Close the blob. Closing again does nothing."""
         self._session._open()
-        self._is_closed, self._value = True, bytearray()
-        self._session._blobs.discard(self)
+        self._is_closed, self._value, self._window = True, bytearray(), (0, b"")
+        self._session._blobs.discard(weakref.ref(self))
         if self._rest:
             with translated:
                 self._rest.close()
@@ -337,7 +381,7 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         blob._writes_in_place = not _has_conditions(session, schema, table)
     blob._table, blob._column, blob._row = f"{quoted(schema)}.{quoted(table)}", quoted(column), row
     blob._session, blob._is_closed, blob._is_read_only, blob._position = session, False, is_read_only, 0
-    blob._epoch, blob._names = session._epoch, (schema, table, column, row)
+    blob._hashes, blob._names, blob._is_linked = {}, (schema, table, column, row), _is_linked(session, schema, table)
     kind, blob._length, blob._value = blob._select()
     if kind is None:
         raise _failure(f"no such rowid: {row}")
@@ -347,7 +391,7 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         raise NotSupportedError(blob._obstacle)
     blob._type = kind
     blob._load(0 if blob._is_native else blob._length)
-    session._blobs.add(blob)
+    session._blobs.add(weakref.ref(blob, session._blobs.discard))
     return blob
 
 
@@ -366,6 +410,16 @@ def _check_column(session: Session, schema: str, table: str, column: str) -> Non
         raise _failure(f'no such column: "{column}"')
     if hides_rowid:
         raise NotSupportedError(f"blobopen cannot find the rows of {table}, which has a column _rowid_: use substr")
+
+
+def _is_linked(session: Session, schema: str, table: str) -> bool:
+    """Return whether a trigger, a foreign key or a module may write to a table, or its name has several spellings."""
+    links = (
+        "type = 'trigger' AND instr(lower(sql), lower(?1)) OR tbl_name = ?1 COLLATE NOCASE AND instr(lower(sql), 'references') "
+        "OR rootpage = 0 AND ?1 LIKE name || '%' OR ?1 LIKE 'sqlite%'"
+    )
+    sql = f"SELECT 1 FROM {quoted(schema)}.sqlite_master WHERE {links} UNION SELECT 1 FROM temp.sqlite_master WHERE {links}"
+    return not re.fullmatch(r"\w+", table) or bool(_ask(session, sql, table))
 
 
 def _has_conditions(session: Session, schema: str, table: str) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar
-from weakref import WeakSet
+from weakref import ref
 
 import quorate
 import quorate._errors as errors
@@ -55,9 +55,7 @@ class Session:
         self._is_promised = False
         # The threads on which the module is calling the connection's `commit` or `rollback`.
         self._finishing: set[int] = set()
-        self._blobs: WeakSet[Any] = WeakSet()
-        # Counts the calls that may have changed the value of an open blob.
-        self._epoch = 0
+        self._blobs: set[ref[Any]] = set()
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
         native, thread = self._native, self._thread
@@ -101,7 +99,8 @@ class Session:
     def _end(self, word: str) -> None:
         native, was_promised, self._owes_begin, self._is_promised = self._open(), self._is_promised, False, False
         if native.in_transaction:
-            self._epoch += word == "ROLLBACK"
+            if word == "ROLLBACK":
+                self._warn_blobs(word)
             self._tell(word)
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
@@ -189,7 +188,7 @@ class Session:
     def _send(self, execute: Execute, text: Text, parameters: object) -> None:
         sql = text.sql
         if text.may_change:
-            self._epoch += 1
+            self._warn_blobs(sql)
         if self._owes_begin or self._is_promised:
             self._begin_owed(sql)
         if self._progress is not None:
@@ -203,6 +202,11 @@ class Session:
         except errors.Error as error:
             self._follow_rollback(error, sql)
             raise
+
+    def _warn_blobs(self, sql: str) -> None:
+        for reference in self._blobs and self._blobs.copy():
+            if (blob := reference()) is not None:
+                blob._note(sql)
 
     def _receive(self, sql: str, fetch: Callable[..., T], *arguments: object) -> T:
         """Make a call that may wait for the rows of a statement."""
@@ -226,6 +230,7 @@ class Session:
             return
         # The node keeps the transaction of a write that it has not begun, which the program cannot know.
         if is_interrupted or _is_undone(native):
+            self._warn_blobs("ROLLBACK")
             # If the rollback fails, the transaction ends with its connection.
             with suppress(errors.Error):
                 native.rollback()
