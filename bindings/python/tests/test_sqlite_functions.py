@@ -271,6 +271,17 @@ def test_a_progress_handler_ends_an_endless_query(module: Any, columns: str) -> 
         pool.submit(use).result()
 
 
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_a_progress_handler_for_each_instruction_stops_short_statements(module: Any) -> None:
+    with closing(module.connect(":memory:")) as db:
+        db.set_progress_handler(lambda: 1, 1)
+        for sql in ("SELECT 1", "CREATE TABLE t (n)") * 20:
+            with pytest.raises(module.OperationalError, match="interrupted"):
+                db.execute(sql)
+        db.set_progress_handler(None, 1)
+        assert db.execute("SELECT * FROM sqlite_master").fetchall() == []
+
+
 def test_a_connection_that_its_function_refers_to_is_collected(monkeypatch: pytest.MonkeyPatch) -> None:
     collected, send = threading.Event(), socket.socket.sendall
 

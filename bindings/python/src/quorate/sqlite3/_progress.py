@@ -16,6 +16,8 @@ T = TypeVar("T")
 # The order of magnitude of SQLite's speed.
 _INSTRUCTIONS_PER_MILLISECOND = 100_000
 _LONGEST_INTERVAL = 60_000
+# Those of the shortest statement: Init, Goto and one more.
+_FEWEST_INSTRUCTIONS = 3
 
 
 class Progress:
@@ -25,12 +27,12 @@ class Progress:
         self._turn, self._handler = native._turn, handler
         # In milliseconds.
         self._interval = min(max(1, instructions // _INSTRUCTIONS_PER_MILLISECOND), _LONGEST_INTERVAL)
-        self._due = 0.0
+        self._due, self._sees_all = 0.0, instructions <= _FEWEST_INSTRUCTIONS
         self._turn.accept_errands()
 
     def restart(self) -> None:
         """Begin the interval of a new statement."""
-        self._due = monotonic() + self._interval / 1000
+        self._due = 0.0 if self._sees_all else monotonic() + self._interval / 1000
 
     def during(self, call: Callable[..., T], *arguments: Any) -> T:
         """Make a call of the connection, which the handler may cancel."""
@@ -38,7 +40,7 @@ class Progress:
             outer = self._turn.watch
             try:
                 self._turn.watch = self._look
-                self._ask_again()
+                self._look() if self._sees_all and not self._due and outer is None else self._ask_again()
                 return call(*arguments)
             finally:
                 self._turn.watch = outer
@@ -48,6 +50,7 @@ class Progress:
 
     def _look(self) -> None:
         if monotonic() >= self._due:
+            self._due = monotonic()
             try:
                 stops = bool(self._handler())
             except Exception as error:
@@ -56,5 +59,5 @@ class Progress:
             if stops:
                 self._turn.cancel()
                 return
-            self.restart()
+            self._due = monotonic() + self._interval / 1000
         self._ask_again()
