@@ -183,6 +183,19 @@ pool, by_name = quorate.Pool(sys.argv[1]), ByName()
     assert saved(dqlite) == ["kept"]
 
 
+@pytest.mark.parametrize(("setup", "db"), [("db = quorate.connect(url)", "db"), ("", "quorate.connect(url)")])
+def test_a_late_finalizer_names_its_connection_in_inner_code(dqlite: str, setup: str, db: str) -> None:
+    program = f"""
+        import sys, quorate
+        class Store:
+            def __del__(self):
+                print(*({db}.execute("SELECT ?", (n,)).fetchone()[0] for n in (1, 2)), flush=True)
+        url, store, sys.excepthook = sys.argv[1], Store(), lambda *_: None
+        {setup}
+    """
+    assert programs.run(program, dqlite, timeout=300) == "1 2\n"
+
+
 def test_an_object_is_finalized_before_those_that_it_holds(dqlite: str) -> None:
     program = """
         import sys, quorate

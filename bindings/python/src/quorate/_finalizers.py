@@ -6,8 +6,9 @@ modules and the built-ins were emptied, when no driver in Python can work. So ju
 connection are run, and Python runs none twice. The order is Python's: an object comes before those that it holds, and within a
 cycle the garbage collector's list decides.
 
-Python's own turn cannot serve instead. It never comes for the module of a daemon thread, and it finds the names of a kept
-module set to None. Programs of release 0.4 write in both cases.
+Python's own turn cannot serve instead, whatever the driver. There the finalizer itself lacks `len` and the other built-ins, the
+names of a module object that was kept are None, and for the module of a daemon thread it never comes. Programs of release 0.4
+write in all three cases. Objects that Python finalizes in time are gone before this looks for any.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from ctypes import PYFUNCTYPE, py_object, pythonapi
-from types import FrameType, FunctionType, GeneratorType, ModuleType
+from types import CodeType, FrameType, FunctionType, GeneratorType, ModuleType
 from typing import cast
 
 from quorate._owner import Owner
@@ -45,12 +46,26 @@ def _names_of(one: object) -> dict[str, object]:
     return cast(FunctionType, _finalizer_of(type(one))).__globals__
 
 
+def _names_in(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for inner in code.co_consts:
+        if type(inner) is CodeType:
+            yield from _names_in(inner)
+
+
+def _opens(one: object) -> bool:
+    """Return whether a finalizer can open a connection or a pool with this."""
+    if type(one) is FunctionType:
+        return one.__name__ == "connect" and str(one.__module__).partition(".")[0] == "quorate"
+    return type(one) is type and issubclass(one, Owner)
+
+
 def _used_by(one: object) -> Iterator[object]:
     """Yield what an object refers to. Of a module, that is only what a function of the program names."""
     if type(one) is FunctionType:
         yield from (one.__closure__, one.__defaults__, one.__kwdefaults__)
         if _is_of_program(one):
-            names = one.__code__.co_names
+            names = list(_names_in(one.__code__))
             for value in map(one.__globals__.get, names):
                 yield from map(vars(value).get, names) if type(value) is ModuleType else (value,)
     elif type(one) is GeneratorType and one.gi_frame:
@@ -87,14 +102,14 @@ class _Graph:
 
     def __init__(self, roots: list[object], referents: Callable[[object], Iterable[object]]) -> None:
         self._roots, self._referents = roots, referents
-        self._objects = {id(one): one for one in roots}
+        self.objects = {id(one): one for one in roots}
         self._holders: defaultdict[int, list[int]] = defaultdict(list)
         seen: set[int] = set()
         self._finished = [node for one in reversed(roots) for node in _walk(id(one), self._follow, seen)]
 
     def _follow(self, node: int) -> Iterator[int]:
-        for one in filter(gc.is_tracked, list(self._referents(self._objects[node]))):
-            self._objects[id(one)] = one
+        for one in filter(gc.is_tracked, list(self._referents(self.objects[node]))):
+            self.objects[id(one)] = one
             self._holders[id(one)].append(node)
             yield id(one)
 
@@ -118,15 +133,13 @@ def run(is_alone: bool) -> None:
     objects = gc.get_objects()
     kinds = {id(kind): kind for kind in map(type, objects)}
     own = {key for key, kind in kinds.items() if issubclass(kind, Owner)}
-    if not own:
-        return
     chosen = {key for key, kind in kinds.items() if _is_of_program(_finalizer_of(kind))}
     owners = [one for one in objects if id(type(one)) in own]
     generators = (one for one in objects if is_alone and type(one) is GeneratorType)
     waiting = {id(one) for one in generators if _is_program(_names_of(one).get("__name__", "quorate"))}
     roots = [one for one in objects if id(type(one)) in chosen or id(one) in waiting]
     uses = _Graph(roots, _used_by)
-    users = uses.leading_to(owners)
+    users = uses.leading_to((*owners, *filter(_opens, uses.objects.values())))
     if is_alone:
         modules = {id(_names_of(one)) for one in roots if id(one) in users}
         users |= uses.leading_to(one for one in roots if id(_names_of(one)) in modules)
