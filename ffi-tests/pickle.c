@@ -214,6 +214,7 @@ static void plain(void)
     OK(quorate_connection_query_plain(connection, &asked, &rows, &error));
     CHECK(buffer[0] == ')' && HAS("[\1\0\0\0)\1i\7\0\0\0"));
     quorate_rows_free(rows);
+    CHECK(quorate_connection_complete(connection, NULL, NULL) == QUORATE_STATUS_MISUSE);
     /* The result is no statement. */
     CHECK(quorate_connection_query_plain(connection, &asked, &rows, NULL) == QUORATE_STATUS_MISUSE);
 }

@@ -4081,7 +4081,8 @@ quorate_status quorate_connection_query_marshal(const struct quorate_connection 
  * statement, as `quorate_connection_query_marshal` takes it.
  *
  * If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
- * instead. It has the same items, and its first byte is `)`.
+ * instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_connection_query_local` is
+ * worth trying the next time.
  *
  * Since 0.5.0.
  */
@@ -4092,7 +4093,8 @@ quorate_status quorate_connection_query_plain(const struct quorate_connection *c
 
 /**
  * Like `quorate_connection_query_plain`, for an event loop: it waits for nothing, and calls no callback. It runs only a
- * query that the local pages of an embedded database answer within some milliseconds.
+ * query that the local pages of an embedded database answer within some milliseconds, and only with the same `query`
+ * structure as the connection's last such call. Other threads wait for it, so it needs no lock of the caller.
  *
  * Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
  *
@@ -4102,6 +4104,19 @@ quorate_status quorate_connection_query_local(const struct quorate_connection *c
                                               const struct quorate_pickled_query *query,
                                               struct quorate_rows **out_rows,
                                               struct quorate_error **out_error);
+
+/**
+ * For the interrupt callback of a handle with a grace period: completes the `quorate_connection_query_plain` that is
+ * waiting beneath it, so that the callback can use the connection. That call has its `out_rows` at once, and returns its
+ * result after the callback. Its timeout still applies. `cancel` takes the place of its handle, unless that has fired.
+ *
+ * Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless that call waits for the engine's answer to a prepared statement.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_connection_complete(const struct quorate_connection *connection,
+                                           const struct quorate_cancel *cancel,
+                                           struct quorate_error **out_error);
 
 /**
  * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.

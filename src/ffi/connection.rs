@@ -50,6 +50,10 @@ impl quorate_connection {
     pub(super) fn enter(&self) -> FfiResult<Inside<'_>> {
         self.shared.enter()
     }
+
+    pub(super) fn shared(&self) -> &Arc<SharedConnection> {
+        &self.shared
+    }
 }
 
 /// The result of a statement without rows.

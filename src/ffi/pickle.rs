@@ -38,6 +38,7 @@ use crate::ffi::pickle::answer::Pickle;
 use crate::ffi::pickle::marshal::with_statement;
 use crate::ffi::pickle::plain::Plain;
 use crate::ffi::pickle::sets::Sets;
+use crate::ffi::pickle::waiting::{Sent, take_over};
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::Inside;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
@@ -51,6 +52,7 @@ mod answer;
 mod marshal;
 mod plain;
 mod sets;
+mod waiting;
 
 /// A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
 /// that differ: for a query that returns at once, passing the arguments costs a binding more than the rest of the call.
@@ -137,7 +139,8 @@ pub unsafe extern "C" fn quorate_connection_query_marshal(
 /// statement, as `quorate_connection_query_marshal` takes it.
 ///
 /// If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
-/// instead. It has the same items, and its first byte is `)`.
+/// instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_connection_query_local` is
+/// worth trying the next time.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_query_plain(
     connection: *const quorate_connection,
@@ -146,12 +149,18 @@ pub unsafe extern "C" fn quorate_connection_query_plain(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, Out(out_rows, "out_rows"), || {
-        query_plain(borrow(connection, "connection")?, whole(query)?, false)
+        query_plain(
+            borrow(connection, "connection")?,
+            whole(query)?,
+            out_rows,
+            false,
+        )
     })
 }
 
 /// Like `quorate_connection_query_plain`, for an event loop: it waits for nothing, and calls no callback. It runs only a
-/// query that the local pages of an embedded database answer within some milliseconds.
+/// query that the local pages of an embedded database answer within some milliseconds, and only with the same `query`
+/// structure as the connection's last such call. Other threads wait for it, so it needs no lock of the caller.
 ///
 /// Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
 #[unsafe(no_mangle)]
@@ -162,50 +171,99 @@ pub unsafe extern "C" fn quorate_connection_query_local(
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, Out(out_rows, "out_rows"), || {
-        query_plain(borrow(connection, "connection")?, whole(query)?, true)
+        query_plain(
+            borrow(connection, "connection")?,
+            whole(query)?,
+            out_rows,
+            true,
+        )
+    })
+}
+
+/// For the interrupt callback of a handle with a grace period: completes the `quorate_connection_query_plain` that is
+/// waiting beneath it, so that the callback can use the connection. That call has its `out_rows` at once, and returns its
+/// result after the callback. Its timeout still applies. `cancel` takes the place of its handle, unless that has fired.
+///
+/// Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless that call waits for the engine's answer to a prepared statement.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_complete(
+    connection: *const quorate_connection,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let connection = borrow(connection, "connection")?;
+        connection.shared().check_process()?;
+        take_over(connection, cancel.as_ref().map(|cancel| &cancel.handle))
     })
 }
 
 /// # Safety
 ///
-/// The pointers of `query` are NULL, or valid for their lengths.
+/// The arguments are valid until this returns. The pointers of `query` are NULL, or valid for their lengths.
 unsafe fn query_plain(
-    connection: &quorate_connection,
-    query: &quorate_pickled_query,
+    connection: &'static quorate_connection,
+    query: &'static quorate_pickled_query,
+    out_rows: *mut *mut quorate_rows,
     is_local: bool,
 ) -> FfiResult<*mut quorate_rows> {
     let not_local = || Error::new(ErrorKind::Unsupported, "the statement needs the server");
-    let mut inside = connection.enter()?;
-    // SAFETY: guaranteed by the caller.
-    let (buffer, bounds) = unsafe {
-        (
-            slice_mut(query.buffer, query.buffer_len, "buffer")?,
-            bounds(query.timeout_ms, query.cancel)?,
-        )
-    };
-    Pickle::new(buffer)?;
-    if is_local && inside.is_reading() {
+    let mut inside = connection.shared().enter_for(is_local)?;
+    let address = std::ptr::from_ref(query).addr();
+    if is_local && (inside.is_reading() || inside.last_query != address) {
         return Err(not_local().into());
     }
-    let mut start = |sql: &str, params: ParamsRef<'_>| -> FfiResult<()> {
+    inside.last_query = address;
+    // SAFETY: guaranteed by the caller.
+    let buffer = || unsafe { slice_mut(query.buffer, query.buffer_len, "buffer") };
+    // SAFETY: guaranteed by the caller.
+    let bounds = unsafe { bounds(query.timeout_ms, query.cancel) }?;
+    Pickle::new(buffer()?)?;
+    let start = |sql: &str, params: ParamsRef<'_>| {
         let connection = inside.begin(&bounds)?;
-        if is_local && !connection.answer_locally(sql, params) {
-            return Err(not_local().into());
+        let awaited = match is_local {
+            true if connection.answer_locally(sql, params) => None,
+            true => return Err(not_local().into()),
+            false => connection.send_for_handlers(sql, params)?,
+        };
+        if awaited.is_none() {
+            connection.start_query(sql, params)?;
         }
-        Ok(connection.start_query(sql, params)?)
+        Ok(awaited)
     };
-    if query.sql.is_null() {
-        with_statement(buffer, true, |sql, params| {
-            start(sql, ParamsRef::Positional(params))
-        })?;
-    } else {
-        // SAFETY: guaranteed by the caller.
-        unsafe {
-            let sql = text(query.sql, query.sql_len, "sql")?;
-            with_params(query.params, query.params_len, |params| start(sql, params))?;
+    // SAFETY: guaranteed by the caller.
+    let Some(awaited) = unsafe { with_query(query, start) }? else {
+        return first_rows(&mut inside, query.max_rows, buffer()?, true);
+    };
+    let sent = Sent {
+        inside,
+        query,
+        out_rows,
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { sent.wait(connection, awaited, bounds.cancel) }
+}
+
+/// Calls `run` with the statement of a query, which is in its buffer if it has no SQL string.
+///
+/// # Safety
+///
+/// The pointers of `query` are NULL, or valid for their lengths.
+unsafe fn with_query<R>(
+    query: &quorate_pickled_query,
+    run: impl FnOnce(&str, ParamsRef<'_>) -> FfiResult<R>,
+) -> FfiResult<R> {
+    // SAFETY: guaranteed by the caller.
+    unsafe {
+        if query.sql.is_null() {
+            let buffer = slice(query.buffer.cast_const(), query.buffer_len, "buffer")?;
+            return with_statement(buffer, true, |sql, params| {
+                run(sql, ParamsRef::Positional(params))
+            });
         }
+        let sql = text(query.sql, query.sql_len, "sql")?;
+        with_params(query.params, query.params_len, |params| run(sql, params))
     }
-    first_rows(&mut inside, query.max_rows, buffer, true)
 }
 
 /// Returns a query that has all its members.
@@ -244,7 +302,8 @@ fn first_rows(
         })?;
     }
     if let Some(plain) = plain.filter(|_| !has_refused) {
-        plain.end(inside.is_done(), result);
+        let is_local = inside.connection()?.was_brief_and_local();
+        plain.end(inside.is_done(), is_local, result);
     } else {
         let mut pickle = Pickle::new(buffer)?;
         pickle.begin(&columns);

@@ -18,7 +18,7 @@ use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use crate::api::pool::Pool;
 use crate::connection::Connection;
@@ -63,6 +63,8 @@ pub(super) struct State {
     batch: Option<(HandleId, BatchProgress)>,
     transaction: HandleId,
     savepoints: u32,
+    /// The address of the structure of the last `quorate_connection_query_plain`.
+    pub(super) last_query: usize,
     /// The bounds of all calls together, if they are parts of one call.
     overall_bounds: Option<(Option<Deadline>, Option<CancelHandle>)>,
 }
@@ -96,13 +98,36 @@ impl SharedConnection {
     /// Locks the connection for the calling thread. Fails if another thread uses it.
     #[inline(always)]
     pub(super) fn enter(self: &Arc<Self>) -> FfiResult<Inside<'_>> {
-        match self.state.try_hold() {
+        self.enter_for(false)
+    }
+
+    /// Like [`enter`](Self::enter). Other threads wait for a call that `is_brief`, which must never block.
+    #[inline(always)]
+    pub(super) fn enter_for(self: &Arc<Self>, is_brief: bool) -> FfiResult<Inside<'_>> {
+        match self.hold(if is_brief { BRIEF } else { HELD }) {
             Some(state) => Ok(Inside {
                 shared: self,
                 state: Some(state),
             }),
             None => Err(self.refused()),
         }
+    }
+
+    #[inline(always)]
+    fn hold(&self, kind: u8) -> Option<Held<'_, State>> {
+        loop {
+            match self.state.try_hold_as(kind) {
+                Err(BRIEF) if self.wait_briefly() => {}
+                held => return held.ok(),
+            }
+        }
+    }
+
+    /// Returns false in a forked child, which lacks the other thread.
+    #[cold]
+    fn wait_briefly(&self) -> bool {
+        std::thread::yield_now();
+        self.pool.check_process().is_ok()
     }
 
     #[cold]
@@ -134,7 +159,7 @@ impl SharedConnection {
         if self.pool.check_process().is_err() {
             return;
         }
-        if let Some(state) = self.state.try_hold() {
+        if let Some(state) = self.hold(HELD) {
             let mut inside = Inside {
                 shared: self,
                 state: Some(state),
@@ -204,7 +229,7 @@ impl<'a> Inside<'a> {
             return;
         }
         while self.shared.has_abandoned.load(Ordering::SeqCst) {
-            match self.shared.state.try_hold() {
+            match self.shared.hold(HELD) {
                 Some(state) => self.state = Some(state),
                 None => return,
             }
@@ -438,16 +463,21 @@ impl State {
     }
 }
 
+// The states of an `Exclusive`.
+const FREE: u8 = 0;
+const HELD: u8 = 1;
+const BRIEF: u8 = 2;
+
 /// A lock that no thread waits for: if another one holds it, it is refused.
 ///
 /// Its guard is a single pointer, which a function returns in a register. That of a [`Mutex`](crate::lock::Mutex) goes
 /// through memory, which costs a call for one value more than the lock itself.
 struct Exclusive<T> {
-    is_held: AtomicBool,
+    holder: AtomicU8,
     value: UnsafeCell<T>,
 }
 
-// SAFETY: only the thread that has set `is_held` has a guard, and only a guard leads to the value.
+// SAFETY: only the thread that has set `holder` has a guard, and only a guard leads to the value.
 unsafe impl<T: Send> Sync for Exclusive<T> {}
 
 /// The access to the value, until it is dropped. It is like a `&mut T`, so threads can share it only if `T` allows that.
@@ -456,25 +486,23 @@ struct Held<'a, T>(&'a Exclusive<T>, PhantomData<&'a mut T>);
 impl<T> Exclusive<T> {
     fn new(value: T) -> Self {
         Exclusive {
-            is_held: AtomicBool::new(false),
+            holder: AtomicU8::new(FREE),
             value: UnsafeCell::new(value),
         }
     }
 
-    /// Returns `None` if another thread holds the value.
+    /// Fails with the `kind` of another thread that holds the value.
     #[inline(always)]
-    fn try_hold(&self) -> Option<Held<'_, T>> {
-        let taken =
-            (self.is_held).compare_exchange(false, true, Ordering::SeqCst, Ordering::SeqCst);
-        // Not `then_some`: a guard that is made in vain would release the lock of the other thread.
-        taken.is_ok().then(|| Held(self, PhantomData))
+    fn try_hold_as(&self, kind: u8) -> Result<Held<'_, T>, u8> {
+        let taken = (self.holder).compare_exchange(FREE, kind, Ordering::SeqCst, Ordering::SeqCst);
+        taken.map(|_| Held(self, PhantomData))
     }
 }
 
 impl<T> Drop for Held<'_, T> {
     #[inline(always)]
     fn drop(&mut self) {
-        self.0.is_held.store(false, Ordering::SeqCst);
+        self.0.holder.store(FREE, Ordering::SeqCst);
     }
 }
 
@@ -507,7 +535,7 @@ mod tests {
         let add = |times| {
             for _ in 0..times {
                 loop {
-                    if let Some(mut count) = count.try_hold() {
+                    if let Ok(mut count) = count.try_hold_as(HELD) {
                         let before = *count;
                         thread::yield_now();
                         *count = before + 1;
@@ -522,8 +550,8 @@ mod tests {
                 scope.spawn(|| add(1000));
             }
         });
-        assert_eq!(count.try_hold().as_deref(), Some(&4000));
-        let held = count.try_hold();
-        assert!(held.is_some() && count.try_hold().is_none());
+        assert_eq!(count.try_hold_as(HELD).ok().as_deref(), Some(&4000));
+        let held = count.try_hold_as(BRIEF);
+        assert!(held.is_ok() && count.try_hold_as(HELD).err() == Some(BRIEF));
     }
 }

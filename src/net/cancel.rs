@@ -185,6 +185,11 @@ impl CancelHandle {
         }
     }
 
+    /// Reports whether the interrupt function is put off, which is for the sake of signal handlers.
+    pub(crate) fn has_grace(&self) -> bool {
+        (self.state.ask.as_ref()).is_some_and(|ask| !ask.grace.lock().length.is_zero())
+    }
+
     /// Notes that the host begins a call, and so has had the chance to handle earlier signals.
     pub(crate) fn begin_grace(&self) {
         if let Some(ask) = &self.state.ask {

@@ -586,6 +586,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "depends on the statements: steps.c",
     ),
     (
+        "quorate_connection_complete",
+        "the model has no signal handlers: pickle.c, and Python's test_reentry.py",
+    ),
+    (
         "quorate_connection_query_local",
         "the model has no embedded database: pickle.c, and Python's test_gevent.py",
     ),

@@ -90,7 +90,7 @@ impl DqliteSession {
                 if rows.len() - Header::SIZE <= self.channel.max_message as usize =>
             {
                 self.channel.stream.supply(rows);
-                local.asked = None;
+                (local.asked, local.has_read) = (None, true);
                 local.shared.count.fetch_add(1, Ordering::Relaxed);
                 self.savepoints.expect(None);
                 self.ahead.note_submitted(*stmt, 0);

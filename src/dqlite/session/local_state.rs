@@ -55,6 +55,8 @@ pub(super) struct Local {
     has_queried: bool,
     /// Whether that query has gone to the node for this reason alone, until the session has taken note.
     pub(super) was_spared: bool,
+    /// Whether the reader has answered a query, until the connection has taken note.
+    pub(super) has_read: bool,
     openings: Attempts,
     pub(super) request: Vec<u8>,
     pub(super) asked: Option<Question>,
@@ -68,6 +70,7 @@ impl Local {
             reader: None,
             has_queried: false,
             was_spared: false,
+            has_read: false,
             openings: Attempts::default(),
             request: Vec::new(),
             asked: None,

@@ -68,10 +68,10 @@ impl<'b> Plain<'b> {
     }
 
     /// Writes the part after the rows.
-    pub(super) fn end(mut self, done: bool, result: ExecResult) {
+    pub(super) fn end(mut self, done: bool, is_local: bool, result: ExecResult) {
         self.out.set_length(self.count_at, self.rows);
         self.truth(done);
-        self.integer(0);
+        self.truth(done && is_local);
         self.integer(i64::try_from(result.rows_affected).unwrap_or(i64::MAX));
         self.integer(result.last_insert_id);
     }

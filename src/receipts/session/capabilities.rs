@@ -54,6 +54,15 @@ impl SingleWriter for ReceiptSession {
         false
     }
 
+    fn has_read_locally(&mut self) -> bool {
+        false
+    }
+
+    fn get_ready(&mut self, _: &Text<'_>, _: ParamsRef<'_>, _: &Call<'_>) -> Result<()> {
+        // Only the call itself knows what goes with a receipt.
+        Ok(())
+    }
+
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))

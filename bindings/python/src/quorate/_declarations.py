@@ -605,6 +605,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_query_marshal": (c_int32, [c_void_p, POINTER(PickledQuery), c_void_p, c_uint32, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_connection_query_plain": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_connection_query_local": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_connection_complete": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_rows_again": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_pickle": (c_int32, [c_void_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
     "quorate_connection_exec_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
