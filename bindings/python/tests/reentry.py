@@ -47,6 +47,10 @@ class Run:
     def call_point(self) -> None:
         assert self.db.execute("SELECT 'outer'").fetchone() == ("outer",)
 
+    def call_local(self) -> None:
+        for number in range(2):
+            assert self.db.execute("SELECT 0 + ?", (number,)).fetchall() == [(number,)]
+
     def call_scan(self) -> None:
         assert self.db.execute(SERIES.format(100)).fetchall() == series(100)
 

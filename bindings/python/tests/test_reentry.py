@@ -53,10 +53,13 @@ class Stop(BaseException):
     pass
 
 def handle(_, frame):
-    if frame.f_code is not _interrupt._check_signals.__code__:
+    is_refused = "dqlite" not in url or call is CALLS[2]
+    if is_refused and frame.f_code is not _interrupt._check_signals.__code__:
         signal.setitimer(signal.ITIMER_REAL, 0.05)
         return
-    for action in (lambda: db.execute("SELECT 1"), lambda: db.execute("INSERT INTO waits VALUES (1)"), db.commit, db.rollback):
+    actions = (lambda: db.execute("SELECT 1"), lambda: db.execute("INSERT INTO waits VALUES (1)"), db.commit, db.rollback)
+    # The engine's queries are those of the next test.
+    for action in actions if is_refused else ():
         try:
             action()
             sys.exit("a call ran on top of another")
@@ -84,9 +87,127 @@ other.execute("DROP TABLE waits")
 @needs_engine
 @pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
 @pytest.mark.timed
-def test_a_handler_during_a_long_wait_can_only_close(module, database, request, tmp_path):
+def test_a_handler_can_close_during_an_endless_wait(module, database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
     assert programs.run(WAITS, module, url, timeout=300) == "0\n" * 3
+
+
+COMPLETES = """
+import importlib, itertools, sys, warnings, quorate
+from quorate import _interrupt
+module, url = importlib.import_module(sys.argv[1]), sys.argv[2]
+warnings.simplefilter("ignore", quorate.UncommittedWarning)
+quorate._session._GRACE = 0.001
+SLOW = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300000) SELECT {} FROM n WHERE i > {}"
+CALLS = {
+    SLOW.format("count(*)", 0): [(300000,)],
+    SLOW.format("i", 299000): list(zip(range(299001, 300001))),
+    "INSERT INTO outer_rows " + SLOW.format("i", 299999): [],
+}
+def write():
+    db.execute("INSERT INTO waits VALUES (1)")
+ACTIONS = {
+    lambda: db.execute("SELECT 7").fetchall().index((7,)): 0,
+    lambda: db.commit(): 1,
+    lambda: (write(), db.commit()): 2,
+    lambda: (db.rollback(), write(), db.commit()): 1,
+    lambda: (db.commit(), db.close(), sys.exit()): 1,
+}
+def handle(_, frame):
+    if frame.f_code is _interrupt._check_signals.__code__:
+        handled.append(action)
+        action()
+    else:
+        signal.setitimer(signal.ITIMER_REAL, 0.002)
+
+signal.signal(signal.SIGALRM, handle)
+other = quorate.connect(url, autocommit=True, busy_timeout=200)
+other.executescript("CREATE TABLE waits (n); CREATE TABLE outer_rows (n)")
+for sql, action in itertools.product(CALLS, ACTIONS):
+    db, handled = module.connect(url), []
+    write()
+    # With so short a grace period, the handler would meet the round trip that prepares it.
+    db.execute(sql).close()
+    try:
+        signal.setitimer(signal.ITIMER_REAL, 0.002)
+        cursor = db.execute(sql)
+        assert (cursor.fetchall() if cursor.description else []) == CALLS[sql]
+    except SystemExit:
+        pass
+    db.close()
+    assert handled and other.execute("DELETE FROM waits").rowcount == ACTIONS[action]
+print(*other.execute("SELECT count(*) FROM outer_rows").fetchone())
+"""
+
+
+@needs_engine
+@pytest.mark.parametrize("module", ["quorate.sqlite3", "quorate"])
+@pytest.mark.timed
+def test_a_handler_completes_the_statement_that_it_has_interrupted(module, tmp_path):
+    assert programs.run(COMPLETES, module, f"dqlite://{tmp_path}/app", timeout=300) == "6\n"
+
+
+@needs_engine
+@pytest.mark.parametrize(("rows", "first"), [(0, "db.interrupt()"), (3000, "None")])
+@pytest.mark.timed
+def test_a_handler_commits_beside_an_endless_query(rows, first, tmp_path):
+    program = f"""
+        import sys
+        from quorate import sqlite3
+        db = sqlite3.connect(sys.argv[1])
+        db.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
+        signal.signal(signal.SIGALRM, lambda *_: ({first}, db.commit(), db.close(), sys.exit()))
+        signal.setitimer(signal.ITIMER_REAL, 1)
+        db.execute("WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n WHERE i < {rows}").fetchall()
+    """
+    programs.run(program, str(tmp_path / "db"), timeout=300)
+    with closing(ours.connect(tmp_path / "db")) as db:
+        assert db.execute("SELECT n FROM t").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("database", ["dqlite", "picodata"])
+def test_a_generator_finds_its_rows_written(database, request, table):
+    def rows(*numbers):
+        for number in numbers:
+            yield number, db.execute(f"SELECT count(*) FROM {table}").fetchone()[0]
+            if number == 2:
+                db.commit()
+
+    with quorate.connect(request.getfixturevalue(database)) as db:
+        db.execute(f"CREATE TABLE {table} (n INTEGER UNIQUE, earlier INTEGER)")
+        with pytest.raises(quorate.IntegrityError):
+            db.executemany(f"INSERT INTO {table} VALUES (?, ?)", rows(1, 2, 3, 2))
+        db.rollback()
+        assert db.executemany(f"INSERT INTO {table} VALUES (?, ?)", rows(4, 5)).rowcount == 2
+        assert db.execute(f"SELECT * FROM {table} ORDER BY n").fetchall() == [(1, 0), (2, 1), (4, 2), (5, 3)]
+
+
+@with_both
+@pytest.mark.parametrize("level", ["", None])
+def test_an_adapter_finds_the_rows_before_written(module, level):
+    class Count:
+        def __conform__(self, _):
+            return db.execute("SELECT count(*) FROM t").fetchone()[0]
+
+    with closing(module.connect(":memory:", isolation_level=level)) as db, db:
+        db.execute("CREATE TABLE t (n UNIQUE, earlier)")
+        with pytest.raises(module.IntegrityError):
+            db.executemany("INSERT INTO t VALUES (?, ?)", [(n, Count()) for n in (1, 2, 3, 1, 4)])
+        assert db.execute("SELECT * FROM t").fetchall() == [(1, 0), (2, 1), (3, 2)]
+
+
+@pytest.mark.parametrize("level", ["", None])
+def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch):
+    def write_and_handle(*arguments, write=quorate._many.Many.write):
+        write(*arguments)
+        with other:
+            other.execute("INSERT INTO t VALUES (0)")
+
+    monkeypatch.setattr("quorate._many.Many.write", write_and_handle)
+    db, other = ours.connect(tmp_path / "db", autocommit=True), ours.connect(tmp_path / "db", timeout=0, isolation_level=level)
+    with closing(db), closing(other):
+        db.execute("CREATE TABLE t (n)").executemany("INSERT INTO t VALUES (?)", [(1,), (2,)])
+        assert db.execute("SELECT n FROM t").fetchall() == [(0,), (1,), (2,)]
 
 
 def test_a_handler_runs_after_a_statement_within_the_grace_period(picodata):

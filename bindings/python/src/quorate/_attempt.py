@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from quorate._errors import Error, Outcome, mark_not_applied, mark_unknown
-from quorate._guests import Ticket, is_overtaken
+from quorate._guests import Ticket, attempting, is_overtaken
 from quorate._session import Session
 
 # The kinds of errors that a row may cause.
@@ -32,10 +32,14 @@ class Attempt:
         connection._unfinished_attempts += 1
         connection._undo_attempt = self._give_up
         try:
+            if self.is_alone:
+                attempting.add(connection)
             is_applied = self._try(write, obstacle)
         except Error:
             connection._undo_attempt = None
             raise
+        finally:
+            attempting.discard(connection)
         # After the exception of a signal handler, the next call gives up.
         connection._undo_attempt = None
         connection._unfinished_attempts -= 1

@@ -37,7 +37,8 @@ T = TypeVar("T")
 # Of the functions that can fail, these never wait. Any other one is assumed to.
 _NEVER_WAITS = re.compile(
     r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
-    r"|quorate_(connection_(in_transaction|node|query_local|renew_timeout|rows_again)|pool_(stat|endpoints)|arrow_stream_new)"
+    r"|quorate_(pool_(stat|endpoints)|arrow_stream_new)"
+    r"|quorate_connection_(complete|in_transaction|node|query_local|renew_timeout|rows_again)"
 )
 _MOST_THREADS = 100_000
 # In seconds. The pool may have counted on an idle thread that was just ending.
@@ -72,12 +73,16 @@ def install(cancel_connections: Callable[[], bool]) -> None:
         if answer is c_int32 and arguments[-1:] == [POINTER(c_void_p)] and not _NEVER_WAITS.fullmatch(name):
             setattr(library, name, partial(_call, getattr(library, name), cancel_connections))
     library.quorate_connection_query_plain = partial(_query, library.quorate_connection_query_plain)
+    library.quorate_connection_query_local = partial(_query_in_slice, library.quorate_connection_query_local)
+
+
+def _query_in_slice(query: Callable[..., int], *arguments: object) -> int:
+    return c.STATUS_UNSUPPORTED if monotonic() > getattr(_local, "slice_end", 0) else query(*arguments)
 
 
 def _query(on_thread: Callable[..., int], connection: object, query: object, out_rows: object, out_error: object) -> int:
     # A local query changes nothing, so after any failure the statement can take the usual way.
-    is_due = monotonic() > getattr(_local, "slice_end", 0)
-    if not is_due and not library.quorate_connection_query_local(connection, query, out_rows, None):
+    if not library.quorate_connection_query_local(connection, query, out_rows, None):
         return 0
     status = on_thread(connection, query, out_rows, out_error)
     _local.slice_end = monotonic() + _SLICE

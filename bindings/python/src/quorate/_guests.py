@@ -8,7 +8,8 @@ Such a guest may come between any two steps of Python code. Three rules keep it 
 3. A call that acts on what it has seen of the transaction passes a *ticket* to the library: a copy of the connection's address.
    A guest that changes the transaction sets the ticket to NULL. The library then does nothing, and the call looks again.
 
-While the library itself is running beneath, a guest is refused, and `close` takes effect when that call returns.
+If the library is waiting beneath for the answer to a statement, a guest first completes that statement. During any other wait
+it is refused. In both cases `close` takes effect when that call returns.
 """
 
 from __future__ import annotations
@@ -16,19 +17,24 @@ from __future__ import annotations
 from collections.abc import Callable
 from ctypes import byref, c_bool, c_void_p
 from functools import partial
+from time import monotonic
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
+from quorate import _interrupt
 from quorate._errors import Error, InterfaceError, Outcome, ProgrammingError
-from quorate._interrupt import invoke_interruptible
+from quorate._interrupt import invoke_interruptible, raise_pending
 from quorate._library import library
 from quorate._owner import ConnectionHandle, TransactionHandle
+from quorate._source import Source
 from quorate._unread import UnreadRows
 
 T = TypeVar("T")
 
 # How often a call looks again before it gives up.
 _MOST_TRIES = 100
+attempting: set[Guests] = set()
+"""The connections whose `Attempt` holds the write lock without the program's knowledge."""
 
 
 class Ticket(c_void_p):
@@ -50,7 +56,10 @@ def refusal(text: str) -> ProgrammingError:
 class Guests(UnreadRows):
     """The part of a connection that admits them."""
 
+    pool: Source
     _ticket: Ticket
+    _unsent: dict[int, Callable[[], None]]
+    """For each thread whose `executemany` is reading ahead, what sends those rows."""
     _may_write: bool
     _is_sealed = False
     """Whether the server would allow no other statement before the next one of the current call."""
@@ -71,8 +80,17 @@ class Guests(UnreadRows):
         status = library.quorate_connection_in_transaction(self._handle, byref(c_bool()), None)
         return self._is_sealed or status == c.STATUS_MISUSE
 
+    def _complete_statement(self) -> bool:
+        turn = self._turn
+        # A statement waits for its errand.
+        if self._is_sealed or turn.is_on_errand or library.quorate_connection_complete(self._handle, turn.handle, None):
+            return False
+        raise_pending()
+        turn.began = monotonic()
+        return True
+
     def _admit_guest(self) -> Callable[[], None]:
-        if self._refuses_guests():
+        if self._refuses_guests() and not self._complete_statement():
             raise refusal(
                 "the connection is waiting for the server in the call that this one has interrupted, and nothing was done; "
                 "use another connection, or set a flag and act when that call has returned"
@@ -109,6 +127,19 @@ class Guests(UnreadRows):
             leave()
             raise
         return leave
+
+    def _send_unsent(self) -> None:
+        if self._unsent and (send := self._unsent.get(_interrupt.get_ident())):
+            send()
+
+    def _clear_way(self) -> None:
+        """Before a write, undo the attempts that this thread has interrupted on other connections to the database."""
+        place = self.pool._url.partition("?")[0]
+        for other in attempting.copy():
+            is_near = other is not self and other.pool._url.partition("?")[0] == place
+            if is_near and other._turn.is_mine and not other._refuses_guests():
+                with other._turn:
+                    pass
 
     def _at_rest(self, function: Callable[..., T], *arguments: Any) -> T:
         """Call code of the program, which may leave rows open and change the transaction."""

@@ -264,7 +264,8 @@ class ConnectionLock:
         """The guests, by the ids of their frames."""
         self.afterwards: Callable[[], None] | None = None
         """Is run once, when the thread inside has left."""
-        self._is_whole = True
+        self.is_whole = True
+        """Whether no call is under way in a `with` block, and the last one has left nothing to repair."""
         self._process = os.getpid()
         self.owners: _hold.Owners = {}
         self._new_user(get_ident())
@@ -317,6 +318,11 @@ class ConnectionLock:
         return get_ident() in self.owners
 
     @property
+    def is_on_errand(self) -> bool:
+        """Whether the thread inside is running one."""
+        return self._errands is not None and self not in _held(_inside.locks)
+
+    @property
     def is_cancelled(self) -> bool:
         """Whether the call of the thread inside was cancelled."""
         return bool(_is_fired(self.handle))
@@ -333,13 +339,13 @@ class ConnectionLock:
         try:
             try:
                 take_lock()
-                if self.ready is not ready or not self._is_whole or thread not in owners:
+                if self.ready is not ready or not self.is_whole or thread not in owners:
                     return False
                 self.began = monotonic()
                 try:
                     step(first, second)
                 except BaseException as error:
-                    self._is_whole = False
+                    self.is_whole = False
                     self._leave(release, type(error), error, None)
                     raise
                 if self.ready is not ready or _raised:
@@ -385,7 +391,7 @@ class ConnectionLock:
         take_lock()
         if thread not in owners:
             self._wait(thread)
-        was_whole, self._is_whole, ready = self._is_whole, False, self.ready
+        was_whole, self.is_whole, ready = self.is_whole, False, self.ready
         self.began, self._holder = began, id(_getframe(1))
         if ready is None or not was_whole or ready[0] != thread or ready[3].gi_running:
             self._make_ready(thread)
@@ -472,7 +478,7 @@ class ConnectionLock:
     def _leave(self, release: Callable[[], object], kind: type[BaseException] | None, error: object, trace: object) -> None:
         thread, afterwards = get_ident(), None
         if thread in self.owners:
-            self._is_whole, self._holder = kind is None or issubclass(kind, Error), _RUN
+            self.is_whole, self._holder = kind is None or issubclass(kind, Error), _RUN
             afterwards, self.afterwards = self.afterwards, None
         release()
         try:

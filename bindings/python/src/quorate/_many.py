@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from ctypes import byref
+from functools import partial
 from io import BytesIO
 from itertools import chain, islice
 from operator import itemgetter
@@ -13,11 +14,13 @@ from pickle import Pickler
 from typing import Any, Union
 
 from quorate import _declarations as c
+from quorate import _interrupt
 from quorate._batch import Batch
 from quorate._errors import Error, Outcome, mark_unknown
 from quorate._guests import Ticket
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
+from quorate._query import PLAIN
 from quorate._row_outcomes import first_written
 from quorate._session import Session
 from quorate._statements import parameters, read
@@ -29,8 +32,6 @@ BATCH = 256
 _LARGE_BATCH = 1024
 # A round trip takes no further row once its values have about so many bytes.
 _PART_SIZE = 4 * 1024 * 1024
-# The types that the library reads from a pickle (src/ffi/pickle.rs).
-_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 # The parameters that are sent at once, and what is sent.
 _Part = tuple[list[Parameters], Union[Batch, bytes]]
 
@@ -46,6 +47,7 @@ class Many:
         """What the library knows of the round trips so far."""
         self._is_sending = False
         """Whether a round trip is under way, whose error has the outcome of all of them."""
+        self._is_first = True
         self._text = operation.encode()
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
 
@@ -64,8 +66,13 @@ class Many:
         connection, sets = self.connection, seq_of_parameters
         # No code of the program runs between the rows of a list.
         is_list = type(sets) in (list, tuple)
-        parts = self._parts(iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite))
-        current = next(parts, None)
+        parts = self._parts(iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite), not is_list)
+        try:
+            current = next(parts, None)
+        except BaseException as error:
+            if self._all.statements or self._is_sending:
+                self._failed(error, False)
+            raise
         if current is None:
             return
         with connection._inside():
@@ -75,9 +82,12 @@ class Many:
             was_loading = connection._is_loading
             try:
                 connection._is_loading = was_loading or own
-                connection._with_ticket(self._write_first, current)
+                if current[0]:
+                    connection._with_ticket(self._write_first, current)
+                self._is_first = False
                 while (current := self._next(parts)) is not None:
-                    connection._with_ticket(self._write, *current)
+                    if current[0]:
+                        connection._with_ticket(self._write, *current)
             except BaseException as error:
                 connection._is_loading = was_loading
                 connection._note_failure(error)
@@ -96,6 +106,15 @@ class Many:
         self.connection._prepare(ticket, self.operation)
         self.connection._may_write = True
         self._write(ticket, *part)
+
+    def _write_early(self, sets: list[Parameters]) -> bool:
+        connection = self.connection
+        # What the program writes is then committed by itself, and must not join a transaction of this call.
+        if connection._autocommit and not connection._has_transaction():
+            return False
+        part = self._packed(sets)
+        connection._with_ticket(self._write_first, part) if self._is_first else connection._with_ticket(self._write, *part)
+        return True
 
     def write(self, sets: list[Parameters], are_plain: bool, ticket: Ticket) -> None:
         """Run the statements in a transaction that the caller looks after."""
@@ -157,15 +176,22 @@ class Many:
         elif not self._send_pickled(ticket, part):
             self._send(ticket, self._queued(sets))
 
-    def _parts(self, sets: Iterator[Parameters]) -> Iterator[_Part]:
+    def _parts(self, sets: Iterator[Parameters], runs_program: bool = False) -> Iterator[_Part]:
         """Yield what each round trip sends."""
         pool = self.connection.pool
         size = pool._rows_in_flight or BATCH
         # If an error undoes everything, only the first error has to be reported.
         if pool.has_transactions and not self._answers_rows:
             size = max(size, _LARGE_BATCH)
-        while part := take(sets, size, []):
-            yield part, (None if self._answers_rows else _pickled(self._by_position(part))) or self._queued(part)
+        while True:
+            part: list[Parameters] = []
+            fill = partial(take, sets, size, part)
+            if not (read_ahead(self.connection, part, fill, self._write_early, True) if runs_program else fill()):
+                return
+            yield self._packed(part)
+
+    def _packed(self, sets: list[Parameters]) -> _Part:
+        return sets, (None if self._answers_rows else _pickled(self._by_position(sets))) or self._queued(sets)
 
     def _by_position(self, sets: list[Any]) -> list[Any]:
         """Return dicts as tuples, in the order in which SQLite numbers the names. What is wrong is left to `encode`."""
@@ -208,6 +234,43 @@ class Many:
         self._is_sending = False
 
 
+def read_ahead(
+    connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], bool], is_atomic: bool
+) -> bool:
+    """Have `fill` add sets to `part`, and return whether there are any. If the program uses the connection meanwhile, `write`
+    first gets those so far, which leave `part` unless it declines. With `is_atomic`, its error also stops that use."""
+    unsent, thread, sent, is_sending = connection._unsent, _interrupt.get_ident(), 0, False
+    failures: list[BaseException] = []
+
+    def send() -> None:
+        nonlocal sent, is_sending
+        with connection._turn:
+            if not failures and not is_sending:
+                try:
+                    is_sending = True
+                    if len(part) > sent and write(part[sent:]):
+                        sent = len(part)
+                except BaseException as error:
+                    failures.append(error)
+                finally:
+                    is_sending = False
+        if failures and (is_atomic or not isinstance(failures[0], Error)):
+            raise failures[0]
+
+    outer = unsent.get(thread)
+    try:
+        unsent[thread] = send
+        fill()
+        return bool(part)
+    finally:
+        unsent.pop(thread, None)
+        if outer is not None:
+            unsent[thread] = outer
+        del part[: None if failures else sent]
+        if failures:
+            raise failures.pop()
+
+
 def take(sets: Iterator[Parameters], most: int, part: list[Parameters]) -> list[Parameters]:
     """Move the sets of one round trip into `part`, and return it. It has two if there are two. Measuring each value would take
     longer than sending it, so the last of a few sets stands for them."""
@@ -226,7 +289,7 @@ def take(sets: Iterator[Parameters], most: int, part: list[Parameters]) -> list[
 
 def are_plain(sets: list[Any]) -> bool:
     """Return whether all are tuples of values that neither change nor need a conversion."""
-    return set(map(type, sets)) == {tuple} and _PLAIN.issuperset(map(type, chain.from_iterable(sets)))
+    return set(map(type, sets)) == {tuple} and PLAIN.issuperset(map(type, chain.from_iterable(sets)))
 
 
 def _pickled(sets: list[Any]) -> bytes | None:
@@ -237,7 +300,7 @@ def _pickled(sets: list[Any]) -> bytes | None:
         if not kinds <= {tuple, list}:
             return None
         sets = list(map(tuple, sets))
-    return _dumps(sets) if _PLAIN.issuperset(map(type, chain.from_iterable(sets))) else None
+    return _dumps(sets) if PLAIN.issuperset(map(type, chain.from_iterable(sets))) else None
 
 
 def _dumps(sets: list[Any]) -> bytes:

@@ -28,6 +28,9 @@ _NO_VALUES = (c.Value * 1)()
 
 # Longer texts and bytes are not copied for marshal. With so many parameters, the length of all still has 32 bits.
 _LARGE = 1 << 14
+_MOST_LOCAL = 256
+PLAIN = frozenset((type(None), bool, int, float, str, bytes))
+"""The types that the library reads from marshal and pickle (src/ffi/pickle.rs)."""
 
 
 def marshalled(operation: object, parameters: object) -> bytes | None:
@@ -89,20 +92,22 @@ class Query:
         """The same, once they are left to their reader."""
         self.dropped: str | None = None
         """The text of the last result that was dropped among its first rows."""
-        self._calls: list[_Call] = []
+        self.local: dict[str, bytes] = {}
+        """The texts for `_local`, each as it is marshalled before its parameters."""
+        self.calls: list[_Call] = []
         self._spare: Spare = []
         self._decoder = Decoder
 
     def keep_documents(self) -> None:
         """Leave the JSON of later results unparsed."""
-        self._decoder, self._calls, self._spare = DocumentKeeper, [], []
+        self._decoder, self.calls, self._spare = DocumentKeeper, [], []
 
     def run(
         self, connection: Any, operation: str, values: Any, timeout: int, cancel: CancelHandle | None
     ) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number
         of affected rows and the last row id."""
-        calls = self._calls
+        calls = self.calls
         try:
             call = calls.pop()
         except IndexError:
@@ -136,11 +141,15 @@ class Query:
             check_call(status, error)
         if not rest:
             try:
-                columns, rows, _, _, affected, rowid = loads(memory) if memory[0] == MARSHALLED else call.buffer.load()
+                columns, rows, _, is_local, affected, rowid = loads(memory) if memory[0] == MARSHALLED else call.buffer.load()
                 if columns:
                     whole = whole_of(columns)
                     if whole.readers:
                         rows = adapt(rows, whole.readers)
+                    elif is_local and type(values) is bytes:
+                        if len(self.local) >= _MOST_LOCAL:
+                            self.local.clear()
+                        self.local[operation] = dumps((operation, None), 2)[:-1]
                     self.rows = None
                     calls.append(call)
                     return whole, rows, affected, rowid

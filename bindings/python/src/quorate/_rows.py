@@ -5,8 +5,9 @@ from __future__ import annotations
 import sys
 from collections import deque
 from contextlib import suppress
-from ctypes import byref, c_bool, c_void_p
+from ctypes import byref, c_bool, c_size_t, c_void_p
 from functools import lru_cache
+from time import monotonic
 
 from quorate import _declarations as c
 from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of, runs
@@ -153,6 +154,14 @@ class Reader:
                 self._hold(found)
         first = self._held[0] if self._held else []
         return first if isinstance(first, list) else []
+
+    def poll(self, timeout: int) -> int:
+        """Return how many rows can be fetched at once, after a wait for some. It is 0 only if that time was too short."""
+        ready, began = c_size_t(), monotonic()
+        # The fetch reports an error.
+        if self._held is not None or library.quorate_rows_poll(self._handle, timeout, byref(ready), None):
+            return MAX_ROWS
+        return ready.value or (MAX_ROWS if monotonic() - began < timeout / 2000 else 0)
 
     def keep(self) -> Error | None:
         """Receive all remaining rows, for later calls of `fetch`. An error that ends them is kept in their place, and

@@ -16,7 +16,7 @@ from quorate._converters import Converters
 from quorate._documents import Parser
 from quorate._ending import LastCall
 from quorate._errors import InterfaceError, NotSupportedError, ProgrammingError, invoke
-from quorate._guests import Guests, Ticket, is_overtaken, refusal
+from quorate._guests import Guests, Ticket, attempting, is_overtaken, refusal
 from quorate._interrupt import ConnectionLock, check_call, invoke_interruptible
 from quorate._library import library, milliseconds
 from quorate._owner import ConnectionHandle, Owner, RowsHandle, TransactionHandle
@@ -66,7 +66,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         self._calls_back = False
         # The places for the handle of a transaction. The library has filled at most one, and freeing empties it.
         self._begun: list[TransactionHandle] = []
-        self._ticket = Ticket()
+        self._ticket, self._unsent = Ticket(), {}
         # The part of the session's `total_changes()` that is not the program's.
         self._uncounted_changes = 0
         # Whether the open transaction is that of an `executemany` in autocommit.
@@ -129,6 +129,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
     def in_transaction(self) -> bool:
         """Whether a transaction is open, or was lost and has yet to be rolled back."""
         self._check()
+        self._send_unsent()
         found: list[bool] = []
         if self._turn.run(_ask_transaction, self, found):
             return found[0]
@@ -146,6 +147,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         self._check()
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
+        self._send_unsent()
         with self._turn:
             self._with_ticket(self._begin_or_continue, mode)
 
@@ -170,6 +172,8 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
 
     def _begin(self, ticket: Ticket, mode: str | None) -> TransactionHandle:
         number, handle = number_of(mode or self.transaction_mode), TransactionHandle()
+        if attempting:
+            self._clear_way()
         self._forget_transaction(ticket)
         self._begun.append(handle)
         try:
@@ -254,6 +258,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         self._check()
         if self._blocks:
             raise ProgrammingError(f"a `transaction` block is open, which allows no {word.lower()}: leave the block instead")
+        self._send_unsent()
         with self._turn:
             if self._is_loading and self._turn.visits and word == "ROLLBACK":
                 raise refusal("a rollback would undo a part of the executemany that is running: raise an exception to end that")

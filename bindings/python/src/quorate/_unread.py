@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+import threading
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
+from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
 import quorate._errors as errors
+from quorate import _interrupt
+from quorate._errors import invoke
 from quorate._interrupt import ConnectionLock, invoke_interruptible
 from quorate._library import library
 from quorate._owner import ConnectionHandle, TransactionHandle
 from quorate._query import Query
-from quorate._rows import Reader
+from quorate._rows import MAX_ROWS, Reader
 from quorate._statements import Statement, selects_from_target
+
+# In milliseconds, well within the grace period of signal handlers.
+_POLL_TIME = 20
 
 
 class _Unread(NamedTuple):
@@ -30,6 +37,7 @@ class _Unread(NamedTuple):
 class UnreadRows:
     """The part of a connection that keeps or discards them."""
 
+    timeout: float | None
     _open: _Unread | None
     _parked: tuple[tuple[weakref.ref[Reader], str], ...] = ()
     """The results whose rest may still be on the node, with their queries."""
@@ -45,6 +53,8 @@ class UnreadRows:
         def inherited(self) -> bool: ...
         def _inside(self) -> ConnectionLock: ...
         def _timeout(self) -> int: ...
+        def _limit(self) -> float | None: ...
+        def _renew_rows(self, began: float | None) -> None: ...
         def _has_transaction(self) -> bool: ...
         def _read(self, operation: str) -> Statement: ...
         def _end_failed_transaction(self, operation: str, error: BaseException) -> bool: ...
@@ -107,6 +117,19 @@ class UnreadRows:
         if reader.needs_connection:
             self._keep_open_rows()
             reader.resume(self._timeout(), self._turn.handle)
+
+    def _await_rows(self, reader: Reader, began: float) -> int:
+        """Wait for rows in short calls, between which a signal handler can commit. Return how many to fetch."""
+        if not self._has_transaction() or threading.get_ident() != _interrupt._main.thread:
+            return MAX_ROWS
+        # The pool's timeout is for each wait.
+        began = monotonic() if self.timeout is None else began
+        while not (ready := reader.poll(_POLL_TIME)):
+            if (limit := self._limit()) is not None and monotonic() - began >= limit:
+                invoke(library.quorate_connection_renew_timeout, self._handle, 0)
+                return 1
+            self._renew_rows(began)
+        return ready
 
     def _end_cancelled_rows(self) -> None:
         """End rows whose call an exception has cancelled, so that the next statement does not fail for them."""

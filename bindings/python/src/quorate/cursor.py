@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-import datetime
-import decimal
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
 from functools import partial
-from itertools import repeat
 from time import monotonic
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
 from quorate._declarations import TIMEOUT_DEFAULT
-from quorate._documents import Unparsed, parsing
+from quorate._description import Description as Description
+from quorate._description import types_of
+from quorate._documents import parsing
 from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
-from quorate._guests import Ticket, is_overtaken, refusal
+from quorate._guests import Ticket, attempting, is_overtaken, refusal
 from quorate._library import shown
+from quorate._local import read_locally
 from quorate._many import BATCH as _BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
@@ -30,7 +30,6 @@ from quorate._values import Parameters, adapted, encode
 from quorate.arrow import ArrowRows
 from quorate.copying import Copying
 from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
-from quorate.types import DATETIME, NUMBER, STRING, TypeObject
 
 if TYPE_CHECKING:
     # Only the type of the public attribute `connection`. What a cursor needs of its connection is in Session.
@@ -39,21 +38,6 @@ if TYPE_CHECKING:
 # How many statements of executemany are sent to the server at once.
 BATCH = _BATCH
 _REPLACED = "the cursor was closed or has run another statement while its rows were being fetched"
-
-# polars would take the class alone for a number without decimals, or for a time without a time zone.
-_OF_SEVERAL: dict[type, TypeObject] = {decimal.Decimal: NUMBER, datetime.datetime: DATETIME}
-
-
-class Description(NamedTuple):
-    """One column of `Cursor.description`, with the field names of PEP 249."""
-
-    name: str
-    type_code: Any
-    display_size: None = None
-    internal_size: None = None
-    precision: None = None
-    scale: None = None
-    null_ok: None = None
 
 
 class Cursor(Owner, ArrowRows, Copying, Closing):
@@ -175,12 +159,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 if reader.has_rest and not reader.is_aside:
                     self._session._renew_rows(monotonic())
                 rows = reader.peek(self._step)
-        if self._session.pool._is_dqlite:
-            return repeat(STRING if not rows and reader.is_empty else None)
-        columns: Iterable[tuple[Any, ...]] = zip(*rows) if rows else repeat((), reader.columns)
-        found = ((type(one) for one in column if one is not None and type(one) is not Unparsed) for column in columns)
-        types = (next(kinds, declared) for kinds, declared in zip(found, reader.declared))
-        return (_OF_SEVERAL.get(kind, kind) for kind in types)
+        return types_of(reader, rows, self._session.pool._is_dqlite)
 
     def execute(self, operation: str, parameters: Parameters = ()) -> Cursor:
         """Run one statement; `?` is a parameter placeholder. Return the cursor itself.
@@ -196,13 +175,22 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         connection = self._session
         if self._closed or connection._handle is None:
             self._check()
+        if connection._unsent:
+            connection._send_unsent()
         if self._was_used:
             self._forget()
         self._was_used = True
+        is_simple = self._trace is None
+        if (converters := connection._converters) is not None or connection._parse_json is not None:
+            self._make, is_simple = None, is_simple and not (converters and converters.detect_types)
+        if is_simple and (found := read_locally(connection, operation, parameters)):
+            self._reader, self._rows, self._number = found
+            self._operation = operation
+            return self
         if connection._notify_handlers:
             connection._raise_missed()
-        if connection._converters is not None or connection._parse_json is not None:
-            self._make = None
+        if attempting and isinstance(operation, str) and connection._read(operation).command != "SELECT":
+            connection._clear_way()
         # Only an adapter of the program can apply to a value that marshal takes.
         values = None if adapters else marshalled(operation, parameters)
         if values is None:
@@ -334,6 +322,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """
         self._check()
+        self._session._send_unsent()
         self._forget()
         if not isinstance(operation, str):
             raise TypeError(f"a statement must be a str, not {shown(operation)}")
@@ -355,6 +344,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """
         self._check()
         text = _script.encode(script)
+        self._session._send_unsent()
         self._forget()
         with self._session._inside():
             if (self._session._transaction is None or self._session._is_implicit) and not self._session._blocks:
@@ -400,6 +390,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     self._session._resume_rows(reader)
                 else:
                     self._session._renew_rows(self._fetch_began)
+                    if self._session._may_write and reader.is_native:
+                        rows = min(rows, self._session._await_rows(reader, self._fetch_began))
                 found = reader.fetch(rows)
                 self._check_reader(reader)
                 self._rows = found

@@ -10,8 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import quorate
 from quorate import _script
+from quorate._decode import Row
 from quorate._errors import Error
 from quorate._library import shown
+from quorate._local import read_locally
+from quorate._rows import Whole
 from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
 from quorate.sqlite3._bindings import explain, with_prefixes
@@ -39,12 +42,14 @@ class Cursor:
     __column_names: tuple[str, ...] = ()
     __lastrowid: int | None = None
     __maker = _NO_MAKER
+    # After a local read, the driver's cursor is made only when it is needed.
+    __local: tuple[Whole, list[Row]] | None = None
 
     def __init__(self, connection: Connection, /) -> None:
         if not isinstance(getattr(connection, "_quorate", None), Session) or connection._quorate._native is None:
             raise TypeError(f"a cursor needs a connection of quorate.sqlite3, not {shown(connection)}")
         self.__native, self.__connection = quorate.Cursor(connection._quorate._open()), connection
-        self.__column_names, self.__lastrowid = (), None
+        self.__column_names, self.__lastrowid, self.__local = (), None, None
         self.row_factory: Callable[[Any, Any], Any] | None = None
 
     @property
@@ -68,6 +73,10 @@ class Cursor:
         return -1 if self.__native is None else self.__native.rowcount
 
     def __open(self) -> quorate.Cursor:
+        if (local := self.__local) is not None:
+            made = quorate.Cursor(self.__connection._quorate._open())
+            made._reader, made._rows, made._make, made._was_used = local[0], local[1], None, True
+            self.__native, self.__local = made, None
         native = self.__native
         if native is None:
             raise ProgrammingError("Base Cursor.__init__ not called.")
@@ -87,8 +96,15 @@ class Cursor:
     def _quorate_execute(connection: Connection, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement on a new cursor, and return the cursor."""
         cursor, session = _new(Cursor), connection._quorate
-        cursor.__native = native = quorate.Cursor(session._open())
         cursor.__connection, cursor.row_factory = connection, connection.row_factory
+        opened = session._open()
+        is_watched = session._trace or session._progress or session._owes_begin or session._is_promised
+        is_simple = not is_watched and session._converters.are_idle and not session._callbacks.is_cut_off
+        if is_simple and (found := read_locally(opened, sql, parameters)):
+            whole, rows, _ = found
+            cursor.__local, cursor.__column_names, cursor.__lastrowid = (whole, rows), whole.names, session._last_rowid
+            return cursor
+        cursor.__native = native = quorate.Cursor(opened)
         return cursor.__run(session, native, sql, parameters)
 
     def __run(self, session: Session, native: quorate.Cursor, sql: str, parameters: Parameters) -> Cursor:
@@ -152,6 +168,10 @@ class Cursor:
 
     def fetchone(self) -> Any:
         """Return the next row, or None if there are no more."""
+        if (local := self.__local) and self.row_factory is None:
+            session = self.__connection._quorate
+            if session._open() and session._converters.are_idle and local is self.__local:
+                return local[1].pop(0) if local[1] else None
         try:
             # `next` would enter the interpreter once more.
             return Cursor.__next__(self)

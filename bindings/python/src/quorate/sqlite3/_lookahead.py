@@ -10,7 +10,8 @@ from opcode import opname
 from types import CodeType, FunctionType, GeneratorType
 from typing import Any
 
-BUILT_IN = frozenset((type(None), bool, int, float, str, bytes))
+from quorate._query import PLAIN
+
 _SAMPLES: tuple[Any, ...] = ([], (), set(), frozenset(), deque(), {}, {}.keys(), {}.values(), {}.items())
 COLLECTIONS = frozenset(map(type, _SAMPLES))
 """Reading these runs no code of the program, and uses nothing up."""
@@ -52,7 +53,7 @@ def _only_computes(code: CodeType) -> bool:
 
 def _are_plain(values: list[Any], depth: int = 3) -> bool:
     """Return whether no operator or adapter of these values, or of their items, is one of the program."""
-    kinds = set(map(type, values)) - BUILT_IN
+    kinds = set(map(type, values)) - PLAIN
     if not kinds or not depth or not kinds <= {list, tuple, set, frozenset, deque, dict}:
         return not kinds
     nested = [one for one in values if type(one) in kinds]

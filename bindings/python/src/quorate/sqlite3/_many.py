@@ -22,10 +22,11 @@ from quorate import _many
 from quorate._adapters import adapters
 from quorate._attempt import Attempt
 from quorate._errors import Error, mark_unknown
+from quorate._query import PLAIN
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
-from quorate.sqlite3._lookahead import BUILT_IN, COLLECTIONS, is_unseen
+from quorate.sqlite3._lookahead import COLLECTIONS, is_unseen
 from quorate.sqlite3._session import Session
 from quorate.sqlite3._text import Text
 
@@ -45,7 +46,7 @@ class Many:
 
     def __init__(self, cursor: Cursor, session: Session, text: Text, check: Callable[[Any], Any]) -> None:
         self._cursor, self._session, self._text, self._check = cursor, session, text, check
-        self._rows, self._has_run = 0, False
+        self._rows, self._has_run, self._has_tried = 0, False, False
         self._interrupted: list[Parameters] = []
         # Whether the current part has only tuples of built-in values.
         self._are_plain = False
@@ -90,25 +91,35 @@ class Many:
             part: list[Parameters] = []
             try:
                 try:
-                    _many.take(rest, size, part)
+                    taken = len(_many.take(rest, size, part))
                 finally:
                     self._adapt(part)
             except Exception:
-                session._run(cursor, self._run_part, self._text, part) if part else session._promise_transaction()
+                if part:
+                    self._write(part)
+                elif not self._has_tried:
+                    session._promise_transaction()
                 raise
-            if not part:
+            if not taken:
                 return
             began = time.monotonic()
-            session._run(cursor, self._run_part, self._text, part)
+            if part:
+                self._write(part)
             fitting = len(part) * _PART_TIME / max(time.monotonic() - began, 1e-6)
             size = max(least, min(_PART, int(fitting)))
 
     def _adapt(self, part: list[Parameters]) -> None:
         """Replace each set with what is sent for it. After an error, only those before it are left."""
-        self._are_plain = _many.are_plain(part) and not any(kind in BUILT_IN for kind, _ in adapters)
+        self._are_plain = _many.are_plain(part) and not any(kind in PLAIN for kind, _ in adapters)
         if not self._are_plain:
             sql, given, part[:] = self._text.sql, part[:], []
-            part.extend(constant_set(self._cursor._adapted(self._check(one), sql), sql, True) for one in given)
+            sets = (constant_set(self._cursor._adapted(self._check(one), sql), sql, True) for one in given)
+            _many.read_ahead(self._cursor.connection, part, partial(part.extend, sets), self._write, False)
+
+    def _write(self, part: list[Parameters]) -> bool:
+        self._has_tried = True
+        self._session._run(self._cursor, self._run_part, self._text, part)
+        return True
 
     def _keep_interrupted(self) -> None:
         """Write the rows that an interrupt has undone. It needs a call of its own, which is not cancelled."""
