@@ -97,13 +97,14 @@ import importlib, itertools, sys, warnings, quorate
 from quorate import _interrupt
 module, url = importlib.import_module(sys.argv[1]), sys.argv[2]
 warnings.simplefilter("ignore", quorate.UncommittedWarning)
-quorate._session._GRACE = 0.001
-SLOW = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300000) SELECT {} FROM n WHERE i > {}"
+SLOW = "WITH RECURSIVE n (i) AS (SELECT ? UNION ALL SELECT i - 1 FROM n WHERE i > 1) SELECT {} FROM n WHERE i <= {}"
 CALLS = {
-    SLOW.format("count(*)", 0): [(300000,)],
-    SLOW.format("i", 299000): list(zip(range(299001, 300001))),
-    "INSERT INTO outer_rows " + SLOW.format("i", 299999): [],
+    SLOW.format("count(*)", 5): [(5,)],
+    SLOW.format("i", 1000): list(zip(range(1000, 0, -1))),
+    "INSERT INTO outer_rows " + SLOW.format("i", 1): [],
 }
+def rows_of(cursor):
+    return cursor.fetchall() if cursor.description else []
 def write():
     db.execute("INSERT INTO waits VALUES (1)")
 ACTIONS = {
@@ -115,27 +116,33 @@ ACTIONS = {
 }
 def handle(_, frame):
     if frame.f_code is _interrupt._check_signals.__code__:
+        # It comes again while this one waits.
+        signal.signal(signal.SIGALRM, lambda *_: db.execute("SELECT 1"))
+        signal.setitimer(signal.ITIMER_REAL, 0.01)
+        db.in_transaction
+        signal.setitimer(signal.ITIMER_REAL, 0)
         handled.append(action)
         action()
-    else:
-        signal.setitimer(signal.ITIMER_REAL, 0.002)
 
-signal.signal(signal.SIGALRM, handle)
 other = quorate.connect(url, autocommit=True, busy_timeout=200)
 other.executescript("CREATE TABLE waits (n); CREATE TABLE outer_rows (n)")
+steps = 500_000
 for sql, action in itertools.product(CALLS, ACTIONS):
-    db, handled = module.connect(url), []
-    write()
-    # With so short a grace period, the handler would meet the round trip that prepares it.
-    db.execute(sql).close()
-    try:
-        signal.setitimer(signal.ITIMER_REAL, 0.002)
-        cursor = db.execute(sql)
-        assert (cursor.fetchall() if cursor.description else []) == CALLS[sql]
-    except SystemExit:
-        pass
-    db.close()
-    assert handled and other.execute("DELETE FROM waits").rowcount == ACTIONS[action]
+    handled = []
+    while not handled:
+        db = module.connect(url)
+        write()
+        try:
+            signal.signal(signal.SIGALRM, handle)
+            signal.setitimer(signal.ITIMER_REAL, 0.05)
+            assert rows_of(db.execute(sql, (steps,))) == CALLS[sql]
+        except SystemExit:
+            pass
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        db.close()
+        # It has to outlast the grace period.
+        steps *= 1 if handled else 2
+    assert other.execute("DELETE FROM waits").rowcount == ACTIONS[action]
 print(*other.execute("SELECT count(*) FROM outer_rows").fetchone())
 """
 
@@ -144,7 +151,7 @@ print(*other.execute("SELECT count(*) FROM outer_rows").fetchone())
 @pytest.mark.parametrize("module", ["quorate.sqlite3", "quorate"])
 @pytest.mark.timed
 def test_a_handler_completes_the_statement_that_it_has_interrupted(module, tmp_path):
-    assert programs.run(COMPLETES, module, f"dqlite://{tmp_path}/app", timeout=300) == "6\n"
+    assert programs.run(COMPLETES, module, f"dqlite://{tmp_path}/app", timeout=300) == "3\n"
 
 
 @needs_engine

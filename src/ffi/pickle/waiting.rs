@@ -73,7 +73,11 @@ impl Sent {
         replace_innermost(outer);
         drop(running);
         match (waiting.sent.take(), waiting.result.take()) {
-            (Some(sent), _) => sent.read(None),
+            (Some(sent), _) => {
+                // A signal that has not interrupted the wait is handled after the second step, not amid it.
+                cancel.inspect(|cancel| cancel.begin_grace());
+                sent.read(None)
+            }
             (None, Some(result)) => result,
             (None, None) => Err(Failure::misuse("the statement was left unfinished")),
         }
@@ -82,6 +86,7 @@ impl Sent {
     fn read(mut self, cancel: Option<&CancelHandle>) -> FfiResult<*mut quorate_rows> {
         let (connection, query) = (self.inside.connection()?, self.query);
         if let Some(cancel) = cancel {
+            cancel.begin_grace();
             connection.pass_to(cancel);
         }
         // SAFETY: `wait` has not returned.

@@ -83,7 +83,9 @@ class Guests(UnreadRows):
     def _complete_statement(self) -> bool:
         turn = self._turn
         # A statement waits for its errand.
-        if self._is_sealed or turn.is_on_errand or library.quorate_connection_complete(self._handle, turn.handle, None):
+        if self._is_sealed or turn.is_on_errand:
+            return False
+        if turn.undisturbed(lambda cancel: library.quorate_connection_complete(self._handle, cancel, None)):
             return False
         raise_pending()
         turn.began = monotonic()
@@ -100,8 +102,10 @@ class Guests(UnreadRows):
             return partial(setattr, self, "_is_at_rest", True)
         query, ticket = self._query, self._ticket
         if self._handle is not None and (rows := query.rows and query.rows()):
+            set_aside = partial(invoke_interruptible, library.quorate_rows_set_aside, rows, self._timeout())
             try:
-                invoke_interruptible(library.quorate_rows_set_aside, rows, self._timeout(), self._turn.handle)
+                # An own node parks them. Another server may send them for ever.
+                self._turn.undisturbed(set_aside) if self.pool._runs_here else set_aside(self._turn.handle)
             except Error as error:
                 # Rows that have ended are in nobody's way.
                 if error.kind not in ("misuse", "null_pointer"):

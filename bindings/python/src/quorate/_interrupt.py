@@ -426,6 +426,19 @@ class ConnectionLock:
             invoke(library.quorate_cancel_set_grace, handle, self._grace)
         return handle
 
+    def undisturbed(self, call: Callable[[CancelHandle | None], object]) -> object:
+        """Make a call for a guest that is being admitted. As in sqlite3, further signal handlers wait for its end."""
+        usual = self.handle
+        if get_ident() == _main.thread:
+            self.handle = _main.asker().new_handle()
+            invoke(library.quorate_cancel_set_grace, self.handle, 2**32 - 1)
+            if self._errands:
+                self.ask_after(0)
+        try:
+            return call(self.handle)
+        finally:
+            self.handle = usual
+
     def _enter_again(self, thread: int) -> None:
         if _is_called_by(_getframe(2), self._holder) or (host := self._host()) is None:
             return

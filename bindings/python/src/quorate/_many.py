@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from ctypes import byref
@@ -241,9 +242,14 @@ def read_ahead(
     first gets those so far, which leave `part` unless it declines. With `is_atomic`, its error also stops that use."""
     unsent, thread, sent, is_sending = connection._unsent, _interrupt.get_ident(), 0, False
     failures: list[BaseException] = []
+    filling: Any = (fill() for _ in range(1))
 
     def send() -> None:
         nonlocal sent, is_sending
+        if not filling.gi_running:
+            # A signal handler has raised on the way out.
+            unsent.pop(thread, None)
+            return
         with connection._turn:
             if not failures and not is_sending:
                 try:
@@ -259,8 +265,8 @@ def read_ahead(
 
     outer = unsent.get(thread)
     try:
-        unsent[thread] = send
-        fill()
+        # No handler runs between the two.
+        deque(chain(map(unsent.__setitem__, (thread,), (send,)), filling), 0)
         return bool(part)
     finally:
         unsent.pop(thread, None)

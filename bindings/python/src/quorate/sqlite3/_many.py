@@ -111,7 +111,7 @@ class Many:
     def _adapt(self, part: list[Parameters]) -> None:
         """Replace each set with what is sent for it. After an error, only those before it are left."""
         self._are_plain = _many.are_plain(part) and not any(kind in PLAIN for kind, _ in adapters)
-        if not self._are_plain:
+        if part and not self._are_plain:
             sql, given, part[:] = self._text.sql, part[:], []
             sets = (constant_set(self._cursor._adapted(self._check(one), sql), sql, True) for one in given)
             _many.read_ahead(self._cursor.connection, part, partial(part.extend, sets), self._write, False)
