@@ -36,7 +36,6 @@ CAUSES = {
     "what sqlite3 refuses works: a cursor within its own call, a buffer with gaps, a list that changes": (
         r"test_recursive_cursor|non_contiguous_blob|test_bind_mutating_list"
     ),
-    "a short write ends before its progress handler stops it": r"ProgressTests.test_(cancel_operation|error_in_progress)",
     "`backup` copies `main`, in one step": r"BackupTests.test_(database_source_name|modifying_progress|progress)\b",
     "`iterdump` has other statements": r"DumpTests",
     "a text that is not UTF-8": r"test_error_msg_decode_error",

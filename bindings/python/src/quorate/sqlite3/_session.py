@@ -187,7 +187,7 @@ class Session:
 
     def _send(self, execute: Execute, text: Text, parameters: object) -> None:
         sql = text.sql
-        if text.may_change:
+        if self._blobs and text.may_change:
             self._warn_blobs(sql)
         if self._owes_begin or self._is_promised:
             self._begin_owed(sql)
@@ -204,7 +204,7 @@ class Session:
             raise
 
     def _warn_blobs(self, sql: str) -> None:
-        for reference in self._blobs and self._blobs.copy():
+        for reference in self._blobs.copy():
             if (blob := reference()) is not None:
                 blob._note(sql)
 
