@@ -178,12 +178,17 @@ def test_a_generator_finds_its_rows_written(database, request, table):
         for number in numbers:
             yield number, db.execute(f"SELECT count(*) FROM {table}").fetchone()[0]
             if number == 2:
-                db.commit()
+                try:
+                    db.commit()
+                except quorate.ProgrammingError as error:
+                    refusals.append(type(error.__cause__))
 
+    refusals = []
     with quorate.connect(request.getfixturevalue(database)) as db:
         db.execute(f"CREATE TABLE {table} (n INTEGER UNIQUE, earlier INTEGER)")
         with pytest.raises(quorate.IntegrityError):
             db.executemany(f"INSERT INTO {table} VALUES (?, ?)", rows(1, 2, 3, 2))
+        assert refusals == [quorate.IntegrityError]
         db.rollback()
         assert db.executemany(f"INSERT INTO {table} VALUES (?, ?)", rows(4, 5)).rowcount == 2
         assert db.execute(f"SELECT * FROM {table} ORDER BY n").fetchall() == [(1, 0), (2, 1), (4, 2), (5, 3)]

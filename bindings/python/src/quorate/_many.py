@@ -18,7 +18,7 @@ from quorate import _declarations as c
 from quorate import _interrupt
 from quorate._batch import Batch
 from quorate._errors import Error, Outcome, mark_unknown
-from quorate._guests import Ticket
+from quorate._guests import Ticket, refusal
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._query import PLAIN
@@ -260,8 +260,10 @@ def read_ahead(
                     failures.append(error)
                 finally:
                     is_sending = False
-        if failures and (is_atomic or not isinstance(failures[0], Error)):
+        if failures and not isinstance(failures[0], Error):
             raise failures[0]
+        if failures and is_atomic:
+            raise refusal("a row of the running executemany has failed, so this call was not made") from failures[0]
 
     outer = unsent.get(thread)
     try:
