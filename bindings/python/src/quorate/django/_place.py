@@ -46,7 +46,7 @@ def url_of_settings(settings: Mapping[str, Any], alias: str) -> str:
 
 def names_nodes(settings: Mapping[str, Any]) -> bool:
     """Return whether the database is on the nodes in HOST. That of `dqlite://./directory/database` is a dot."""
-    name = os.fspath(settings["NAME"])
+    name = os.fspath(settings["NAME"] or "")
     # Settings that serve several backends have a HOST in any case, and the first release of 0.3.0 went by NAME alone.
     is_complete = ":" in name or "/" in name or os.path.exists(os.path.join(name, "quorate-node.yaml"))
     return (settings.get("HOST") or ".") not in (".", "..") and not is_complete
