@@ -9,6 +9,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
@@ -173,10 +174,10 @@ def test_a_handler_commits_beside_an_endless_query(rows, first, tmp_path):
 
 
 @pytest.mark.parametrize("database", ["dqlite", "picodata"])
-def test_a_generator_finds_its_rows_written(database, request, table):
+def test_the_commit_of_a_generator_includes_its_rows(database, request, table):
     def rows(*numbers):
         for number in numbers:
-            yield number, db.execute(f"SELECT count(*) FROM {table}").fetchone()[0]
+            yield number, 0
             if number == 2:
                 try:
                     db.commit()
@@ -191,7 +192,39 @@ def test_a_generator_finds_its_rows_written(database, request, table):
         assert refusals == [quorate.IntegrityError]
         db.rollback()
         assert db.executemany(f"INSERT INTO {table} VALUES (?, ?)", rows(4, 5)).rowcount == 2
-        assert db.execute(f"SELECT * FROM {table} ORDER BY n").fetchall() == [(1, 0), (2, 1), (4, 2), (5, 3)]
+        assert db.execute(f"SELECT * FROM {table} ORDER BY n").fetchall() == [(1, 0), (2, 0), (4, 0), (5, 0)]
+
+
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_rows_join_no_transaction_of_their_generator(dqlite, table, autocommit):
+    def rows(*numbers):
+        for number in numbers:
+            yield (number,)
+            with db.transaction(force_rollback=number == 1):
+                db.execute("SELECT 1")
+
+    with quorate.connect(dqlite, autocommit=autocommit) as db:
+        db.execute(f"CREATE TABLE {table} (n UNIQUE)").executemany(f"INSERT INTO {table} VALUES (?)", rows(1, 2))
+        db.commit()
+        with pytest.raises(quorate.IntegrityError):
+            db.executemany(f"INSERT INTO {table} VALUES (?)", rows(3, 4, 3))
+        db.rollback()
+        assert db.execute(f"SELECT n FROM {table}").fetchall() == [(1,), (2,)]
+
+
+@needs_engine
+def test_rows_that_a_guest_has_set_aside_keep_their_timeout():
+    endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT zeroblob(1000) FROM n WHERE i < 5000"
+    with quorate.connect(":memory:", timeout=100) as db:
+        with db._turn:
+            cursor = db.cursor()
+            cursor._run(endless, ())
+            (lambda: db.execute("SELECT 1"))()
+        db.timeout, began = 1, time.monotonic()
+        with pytest.raises(quorate.OperationalError, match="deadline"):
+            cursor.fetchall()
+        db.timeout = None
+    assert time.monotonic() - began < 90
 
 
 @with_both

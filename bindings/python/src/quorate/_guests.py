@@ -2,7 +2,7 @@
 
 Such a guest may come between any two steps of Python code. Three rules keep it apart from the call beneath:
 
-1. It finds the connection at rest. The rows of that call are set aside in the library, which their reader does not notice, and
+1. It finds the connection at rest. The rows of that call are set aside in the library, where their reader finds them, and
    an `Attempt` is undone. When it leaves, its own rows are set aside.
 2. The library knows whether a transaction is open. Its handle is listed before the library fills it.
 3. A call that acts on what it has seen of the transaction passes a *ticket* to the library: a copy of the connection's address.
@@ -58,7 +58,7 @@ class Guests(UnreadRows):
 
     pool: Source
     _ticket: Ticket
-    _unsent: dict[int, Callable[[], None]]
+    _unsent: dict[int, Callable[[bool], None]]
     """For each thread whose `executemany` is reading ahead, what sends those rows."""
     _may_write: bool
     _is_sealed = False
@@ -106,6 +106,7 @@ class Guests(UnreadRows):
             try:
                 # An own node parks them. Another server may send them for ever.
                 self._turn.undisturbed(set_aside) if self.pool._runs_here else set_aside(self._turn.handle)
+                rows.is_aside = True
             except Error as error:
                 # Rows that have ended are in nobody's way.
                 if error.kind not in ("misuse", "null_pointer"):
@@ -132,9 +133,9 @@ class Guests(UnreadRows):
             raise
         return leave
 
-    def _send_unsent(self) -> None:
+    def _send_unsent(self, is_commit: bool = False) -> None:
         if self._unsent and (send := self._unsent.get(_interrupt.get_ident())):
-            send()
+            send(is_commit)
 
     def _clear_way(self) -> None:
         """Before a write, undo the attempts that this thread has interrupted on other connections to the database."""

@@ -48,7 +48,7 @@ class Many:
         """What the library knows of the round trips so far."""
         self._is_sending = False
         """Whether a round trip is under way, whose error has the outcome of all of them."""
-        self._is_first = True
+        self._is_first, self._begun_in = True, connection._transaction
         self._text = operation.encode()
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
 
@@ -110,8 +110,10 @@ class Many:
 
     def _write_early(self, sets: list[Parameters]) -> bool:
         connection = self.connection
-        # What the program writes is then committed by itself, and must not join a transaction of this call.
-        if connection._autocommit and not connection._has_transaction():
+        # The rows join no transaction that the generator has begun for itself.
+        transaction = connection._transaction
+        is_of_caller = transaction is not None and (transaction is self._begun_in or connection._is_implicit)
+        if not is_of_caller and (connection._autocommit or connection._has_transaction()):
             return False
         part = self._packed(sets)
         connection._with_ticket(self._write_first, part) if self._is_first else connection._with_ticket(self._write, *part)
@@ -239,16 +241,19 @@ def read_ahead(
     connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], bool], is_atomic: bool
 ) -> bool:
     """Have `fill` add sets to `part`, and return whether there are any. If the program uses the connection meanwhile, `write`
-    first gets those so far, which leave `part` unless it declines. With `is_atomic`, its error also stops that use."""
+    first gets those so far, which leave `part` unless it declines. With `is_atomic`, only a commit counts, and fails with
+    them: programs of `quorate.connect` rely on reading ahead."""
     unsent, thread, sent, is_sending = connection._unsent, _interrupt.get_ident(), 0, False
     failures: list[BaseException] = []
     filling: Any = (fill() for _ in range(1))
 
-    def send() -> None:
+    def send(is_commit: bool) -> None:
         nonlocal sent, is_sending
         if not filling.gi_running:
             # A signal handler has raised on the way out.
             unsent.pop(thread, None)
+            return
+        if is_atomic and not is_commit:
             return
         with connection._turn:
             if not failures and not is_sending:

@@ -67,6 +67,7 @@ class TransactionHandle(SureHandle):
 
 class RowsHandle(SureHandle):
     _free = library.quorate_rows_free
+    is_aside = False
 
 
 class BatchHandle(SureHandle):

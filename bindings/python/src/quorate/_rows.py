@@ -201,6 +201,11 @@ class Reader:
         return None
 
     @property
+    def has_left(self) -> bool:
+        """Like `is_aside`, also if a guest has done that."""
+        return self.is_aside or getattr(self._handle, "is_aside", False)
+
+    @property
     def needs_connection(self) -> bool:
         """Whether the next row is still on the node, after `set_aside`."""
         return self._held is None and bool(library.quorate_rows_needs_connection(self._handle))

@@ -147,7 +147,6 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         self._check()
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
-        self._send_unsent()
         with self._turn:
             self._with_ticket(self._begin_or_continue, mode)
 
@@ -258,7 +257,7 @@ class Session(Owner, Guests, Settings, Notifications, TransactionBlocks):
         self._check()
         if self._blocks:
             raise ProgrammingError(f"a `transaction` block is open, which allows no {word.lower()}: leave the block instead")
-        self._send_unsent()
+        self._send_unsent(word == "COMMIT")
         with self._turn:
             if self._is_loading and self._turn.visits and word == "ROLLBACK":
                 raise refusal("a rollback would undo a part of the executemany that is running: raise an exception to end that")

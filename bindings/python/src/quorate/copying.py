@@ -217,7 +217,6 @@ class Copying:
             raise TypeError(f"a statement must be a str, not {shown(statement)}")
         self._forget()
         connection = self._session
-        connection._send_unsent()
         with connection._inside():
             connection._keep_open_rows()
             alone = connection._with_ticket(connection._prepare, statement)

@@ -322,7 +322,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """
         self._check()
-        self._session._send_unsent()
         self._forget()
         if not isinstance(operation, str):
             raise TypeError(f"a statement must be a str, not {shown(operation)}")
@@ -344,7 +343,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         """
         self._check()
         text = _script.encode(script)
-        self._session._send_unsent()
         self._forget()
         with self._session._inside():
             if (self._session._transaction is None or self._session._is_implicit) and not self._session._blocks:
@@ -386,12 +384,12 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 if reader.is_cancelled:
                     reader.is_cancelled = False
                     self._session._turn.cancel()
-                if reader.is_aside:
-                    self._session._resume_rows(reader)
-                else:
+                if not reader.has_left:
                     self._session._renew_rows(self._fetch_began)
                     if self._session._may_write and reader.is_native:
                         rows = min(rows, self._session._await_rows(reader, self._fetch_began))
+                if reader.has_left:
+                    self._session._resume_rows(reader)
                 found = reader.fetch(rows)
                 self._check_reader(reader)
                 self._rows = found
