@@ -180,7 +180,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if self._was_used:
             self._forget()
         self._was_used = True
-        is_simple = self._trace is None and connection._query.local
+        is_simple: object = self._trace is None and connection._query.local
         if (converters := connection._converters) is not None or connection._parse_json is not None:
             self._make, is_simple = None, is_simple and not (converters and converters.detect_types)
         if is_simple and (found := read_locally(connection, operation, parameters)):
