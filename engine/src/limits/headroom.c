@@ -4,6 +4,7 @@
  * be read sets no limit. The files are those of Linux's Documentation/admin-guide/cgroup-v2.rst and cgroup-v1/memory.rst. */
 #include "chores.h"
 #include "limits/limits.h"
+#include "node.h"
 #include "requests/requests.h"
 
 #include <ctype.h>
@@ -35,7 +36,7 @@ static const struct hierarchy {
 	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes" },
 };
 
-static _Atomic int64_t claimed, credit;
+static _Atomic int64_t claimed, credit, kept_addresses;
 static _Atomic uint64_t credit_until;
 
 static int64_t least(int64_t one, int64_t other)
@@ -130,17 +131,51 @@ static struct amounts measure_addresses(void)
 
 uint64_t quorate_memory_size(void)
 {
-	return (uint64_t)least(measure_pages().size, measure_addresses().size);
+	return (uint64_t)measure_pages().size;
 }
 
-/* The heap keeps the addresses of what it has freed. With this much more than is left, only those can be given. */
+uint64_t quorate_address_size(void)
+{
+	return (uint64_t)measure_addresses().size;
+}
+
+void quorate_keep_addresses(uint64_t bytes)
+{
+	kept_addresses = (int64_t)bytes;
+}
+
+static int do_nothing(struct raft_io_async_work *work)
+{
+	(void)work;
+	return 0;
+}
+
+static void ignore_end(struct raft_io_async_work *work, int status)
+{
+	(void)work, (void)status;
+}
+
+/* libuv starts its threads with its first work, and aborts if there is no room for their stacks by then. */
+void quorate_start_pool(struct patches *patches)
+{
+	struct raft_io_async_work *work = &patches->limits.first_work;
+	if (work->work == NULL) {
+		work->work = do_nothing;
+		if (measure_addresses().size < UNLIMITED && patches->node->raft_io.async_work(&patches->node->raft_io, work, ignore_end) != 0) {
+			work->work = NULL;
+		}
+	}
+}
+
+/* The heap keeps the addresses of what it has freed, so a block may need no new ones. */
 static bool fits_addresses(struct amounts addresses, int64_t bytes)
 {
 	if (bytes <= addresses.room) {
 		return true;
 	}
-	void *volatile block = malloc((size_t)(bytes + RESERVE + addresses.size / RESERVE_FRACTION));
-	bool fits = block != NULL;
+	int64_t before = measure_addresses().room;
+	void *volatile block = malloc((size_t)bytes);
+	bool fits = block != NULL && before - measure_addresses().room <= (addresses.room > 0 ? addresses.room : 0);
 	free(block);
 	return fits;
 }
@@ -148,6 +183,14 @@ static bool fits_addresses(struct amounts addresses, int64_t bytes)
 bool quorate_has_addresses(uint64_t bytes)
 {
 	return bytes <= LARGE_WORK || fits_addresses(measure_addresses(), (int64_t)bytes);
+}
+
+/* The heap needs most of the addresses that a limit leaves. */
+bool quorate_may_map(uint64_t bytes)
+{
+	struct rlimit limit;
+	return getrlimit(RLIMIT_AS, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY ||
+	       (bytes <= limit.rlim_cur / 8 && (int64_t)bytes <= measure_addresses().room);
 }
 
 bool quorate_claim_memory(int64_t bytes)
@@ -163,6 +206,7 @@ bool quorate_claim_memory(int64_t bytes)
 		room = measure_pages().room;
 	}
 	struct amounts addresses = measure_addresses();
+	addresses.room -= least(kept_addresses, addresses.size / 4);
 	credit = (least(room, addresses.room) - wanted) / CREDIT_FRACTION;
 	credit_until = quorate_now() + CREDIT_TIME;
 	bool fits = wanted <= room && fits_addresses(addresses, bytes);
