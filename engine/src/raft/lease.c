@@ -438,8 +438,11 @@ void quorate_after_tick(struct raft *raft)
 		quorate_promotions_tick(raft->patches);
 		release(&raft->patches->lease, raft, true);
 		quorate_tidy_up(raft->patches);
-		quorate_quota_tick(raft->patches);
-		quorate_watch_silence(raft->patches);
+		/* A simulated node has neither databases nor connections. */
+		if (raft->patches->node->initialized) {
+			quorate_quota_tick(raft->patches);
+			quorate_watch_silence(raft->patches);
+		}
 		quorate_watch_tick(raft);
 	}
 }
