@@ -4109,7 +4109,7 @@ quorate_status quorate_connection_query_local(const struct quorate_connection *c
 /**
  * For the interrupt callback of a handle with a grace period: completes the `quorate_connection_query_plain` that is
  * waiting beneath it, so that the callback can use the connection. That call has its `out_rows` at once, and returns its
- * result after the callback. Its timeout still applies. `cancel` takes the place of its handle, unless that has fired.
+ * result after the callback. Its timeout still applies. `cancel` may be NULL, or replaces a handle that has not fired.
  *
  * Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless that call waits for the engine's answer to a prepared statement.
  *
