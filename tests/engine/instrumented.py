@@ -25,9 +25,11 @@ def variables_of(variant: str, reports: Path) -> dict[str, str]:
     """Each process writes a file of its own into `reports`, so a report counts also if its test has passed."""
     # With 2, the handlers of `quorate node` do not replace the sanitizer's.
     shared = f"log_path='{reports}/report':handle_segv=2:handle_sigbus=2:allocator_may_return_null=1"
+    # They guess the bounds of a loaded library's thread-local block from its address, and now and then get them wrong.
+    shared += ":intercept_tls_get_addr=0"
     if variant == "address":
         # A node that has run is never freed.
-        address = f"{shared}:detect_leaks=0:quarantine_size_mb=64:intercept_tls_get_addr=0:handle_sigill=2"
+        address = f"{shared}:detect_leaks=0:quarantine_size_mb=64:handle_sigill=2"
         return {"ENGINE_CC": "gcc", "LD_PRELOAD": runtime("asan"), "ASAN_OPTIONS": address}
     if variant == "thread":
         thread = f"{shared}:ignore_noninstrumented_modules=1:report_thread_leaks=0:report_signal_unsafe=0"
