@@ -194,6 +194,21 @@ bool quorate_may_map(uint64_t bytes)
 	       (bytes <= limit.rlim_cur / 8 && (int64_t)bytes <= measure_addresses().room);
 }
 
+static int64_t room_for(int64_t wanted)
+{
+	int64_t room = measure_pages().room;
+	if (wanted <= room || quorate_running == NULL || quorate_is_on_loop(quorate_running)) {
+		return room;
+	}
+	quorate_trim_heap();
+	return measure_pages().room;
+}
+
+bool quorate_has_pages(uint64_t bytes)
+{
+	return bytes <= 2 * LARGE_WORK || (int64_t)bytes <= measure_pages().room;
+}
+
 bool quorate_claim_memory(int64_t bytes)
 {
 	/* Others may not have touched what they were given. */
@@ -201,11 +216,7 @@ bool quorate_claim_memory(int64_t bytes)
 	if (quorate_now() < credit_until && atomic_fetch_sub(&credit, bytes) >= bytes) {
 		return true;
 	}
-	int64_t room = measure_pages().room;
-	if (wanted > room && quorate_running != NULL && !quorate_is_on_loop(quorate_running)) {
-		quorate_trim_heap();
-		room = measure_pages().room;
-	}
+	int64_t room = room_for(wanted);
 	struct amounts addresses = measure_addresses();
 	addresses.room -= least(kept_addresses, addresses.size / 4);
 	credit = (least(room, addresses.room) - wanted) / CREDIT_FRACTION;

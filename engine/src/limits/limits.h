@@ -56,6 +56,8 @@ void quorate_end_claim(int64_t bytes);
 bool quorate_has_room(uint64_t bytes);
 /* The same, for memory that takes the place of other memory: only its addresses are new. */
 bool quorate_has_addresses(uint64_t bytes);
+/* And for memory whose addresses the heap has already. */
+bool quorate_has_pages(uint64_t bytes);
 /* For a shared mapping that stays. */
 bool quorate_may_map(uint64_t bytes);
 #define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"

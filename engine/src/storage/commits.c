@@ -69,8 +69,9 @@ void quorate_make_entry(struct client *client)
 		quorate_encode_entry(db, &commit, &client->job.entry);
 	}
 	quorate_free_pages(&commit);
-	/* Raft copies the entry to write it, and gives up if it cannot. */
-	if (client->job.entry.base == NULL || !quorate_has_addresses(size)) {
+	quorate_memory_give_back(client);
+	/* Raft copies the entry to write it, and gives up if it cannot. It still has that copy while the pages are applied. */
+	if (client->job.entry.base == NULL || !quorate_has_addresses(size) || !quorate_has_pages(2 * size)) {
 		quorate_fail(client, VERDICT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
 	}
 }
