@@ -13,6 +13,7 @@ use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::contenders::{Contender, GLANCE, Place};
+use crate::pool::node_pool::Lease;
 use crate::pool::writers::time_to_wait;
 use crate::sql::{Dialect, Facts, Text, Writes, statements};
 use crate::value::params::{BatchItem, ParamsRef};
@@ -31,6 +32,25 @@ impl RecoveringSession {
         texts
             .find(|sql| lease.wait_at_node(&Text::new(sql)).is_some())
             .cloned()
+    }
+
+    /// Follows the first call after a checkout. If that was a BEGIN or a SAVEPOINT, the next one counts as the first too.
+    pub(super) fn note_opening(&mut self, sql: &Text<'_>, is_ok: bool) {
+        if self.opening.take().is_some() {
+            // If the call has stepped aside, the transaction is still one that the program ends by a statement.
+            self.lose_unbegun();
+            self.begun = Begun::No;
+        } else if is_ok
+            && self
+                .lease
+                .as_mut()
+                .is_some_and(Lease::has_blank_transaction)
+        {
+            let facts = self.texts().facts(sql);
+            if facts.is_begin() && !facts.locks && !facts.is_own {
+                (self.is_unused, self.opening) = (true, Some((**sql).into()));
+            }
+        }
     }
 
     /// Records that an attempt has succeeded. A batch was only sent, and keeps its place while its results are read.

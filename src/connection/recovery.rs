@@ -79,6 +79,8 @@ pub(super) struct RecoveringSession {
     pub(super) is_submitted: bool,
     /// Whether no call was made since the checkout, but for one that has begun a transaction.
     pub(super) is_unused: bool,
+    /// The text of the program that has begun that transaction, until the end of the next call.
+    pub(super) opening: Option<Box<str>>,
     /// Whether it was checked out for more than one call.
     pub(super) is_kept: bool,
     /// When the last attempt was sent.
@@ -120,6 +122,7 @@ impl RecoveringSession {
             inbox: None,
             is_submitted: false,
             is_unused: true,
+            opening: None,
             is_kept: false,
             sent: Moment::LONG_AGO,
             lease,
@@ -182,7 +185,11 @@ impl RecoveringSession {
         call: &Call<'_>,
         operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
+        let may_open = self.is_unused && self.is_kept && self.begun == Begun::No;
         let done = self.run_attempts(sql, call, operation);
+        if may_open {
+            self.note_opening(sql, done.is_ok());
+        }
         self.rest();
         done
     }

@@ -64,10 +64,12 @@ impl Connection {
             |session: &mut dyn Session, call: &Call<'_>| session.submit(text, params, call);
         let mut submission = self.submit_by(text, submit);
         if let (None, Some(deadline)) = (submission, self.next_call) {
+            let opening = self.session.opening.clone();
             let readied = self.run(&Text::none(), |session, call| {
                 (session.single_writer()).map_or(Ok(()), |one| one.get_ready(text, params, call))
             });
             (self.next_call, self.session.is_unused) = (Some(deadline), is_unused);
+            self.session.opening = opening;
             if let Err(error) = readied {
                 self.report_begin(sql, Some(params));
                 self.next_call = None;

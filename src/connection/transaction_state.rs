@@ -192,7 +192,8 @@ impl RecoveringSession {
             .deferred_begin()
             .is_some_and(|one| one.begin_with(sql, self.is_repeated))
         {
-            return match session.exec(&Text::begin(), ParamsRef::Positional(&[]), call) {
+            let begin = self.opening.as_deref().map_or_else(Text::begin, Text::new);
+            return match session.exec(&begin, ParamsRef::Positional(&[]), call) {
                 Ok(_) => {
                     self.begun = Begun::At(session.transactions_ended());
                     Ok(None)

@@ -12,7 +12,14 @@ use crate::common::wait_for;
 const INSERT: &str = "INSERT INTO t VALUES (1)";
 const WRITERS: usize = 40;
 
-const WRITES: [fn(&Pool) -> Result<()>; 7] = [
+const WRITES: [fn(&Pool) -> Result<()>; 9] = [
+    |pool| one_by_one(pool, &["BEGIN", INSERT, "ROLLBACK", INSERT]),
+    |pool| {
+        one_by_one(
+            pool,
+            &["SAVEPOINT s", INSERT, "ROLLBACK TO s", INSERT, "RELEASE s"],
+        )
+    },
     |pool| pool.send_batch(&batch())?.close(),
     |pool| {
         let mut transaction = pool.begin(TransactionMode::Deferred)?;
@@ -42,6 +49,13 @@ const SCRIPTS: [fn(&Pool) -> Result<()>; 2] = [
     |pool| pool.exec(format!("BEGIN; {INSERT}; COMMIT"), ()).map(drop),
     |pool| pool.exec(format!("SELECT 1; {INSERT}"), ()).map(drop),
 ];
+
+fn one_by_one(pool: &Pool, script: &[&str]) -> Result<()> {
+    let mut connection = pool.acquire()?;
+    script
+        .iter()
+        .try_for_each(|sql| connection.exec(*sql, ()).map(drop))
+}
 
 fn batch() -> Batch {
     let mut batch = Batch::new();
