@@ -6,7 +6,7 @@ use crate::postgres::outcome::{Atomicity, Evidence};
 use crate::postgres::picodata::hazards::UuidGuard;
 use crate::postgres::picodata::outcome::Reach;
 use crate::postgres::picodata::own_writes::{GlobalWrite, Tables};
-use crate::sql::{self, Dialect, Facts, Keyword, Writes};
+use crate::sql::{self, Dialect, Effect, Facts, Keyword, Writes};
 
 /// The facts of a text, and what they mean for its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +77,21 @@ impl Kind {
     /// Reports whether it may return rows, judging by its text.
     pub(crate) fn may_have_rows(&self) -> bool {
         self.facts.has_rows() || self.facts.keyword == Keyword::With
+    }
+
+    /// Reports whether it may run statements that its text does not show, other than those of a trigger or a view.
+    pub(crate) fn is_opaque(&self) -> bool {
+        let facts = &self.facts;
+        matches!(facts.writes, Writes::Perhaps | Writes::Other)
+            && !facts.is_own
+            && (facts.effect == Effect::None || facts.has_several())
+    }
+
+    /// Reports whether the text `sql` is a DO block of PostgreSQL that may change an existing table.
+    pub(crate) fn may_alter(&self, sql: &str) -> bool {
+        self.facts.keyword == Keyword::Do
+            && !self.preparable
+            && (sql::names(sql, "alter") || sql::names(sql, "drop"))
     }
 
     /// Reports whether it begins with ROLLBACK or ABORT.

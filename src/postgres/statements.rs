@@ -56,6 +56,7 @@ pub(crate) struct Prepared {
     pub(crate) trust: AtomicU64,
     pub(crate) naming: u64,
     pub(crate) level: u64,
+    pub(crate) opaque: u64,
     /// How often its text has run at least, also by the statements that it has replaced.
     pub(crate) runs: AtomicU64,
     /// Whether it has a literal such as `'now'`, which holds for one transaction.
@@ -240,6 +241,7 @@ impl Prepared {
             trust: AtomicU64::new(0),
             naming: 0,
             level: 0,
+            opaque: 0,
             runs: AtomicU64::new(0),
             names_present: false,
             time_style: None,

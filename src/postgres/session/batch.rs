@@ -182,6 +182,7 @@ impl PostgresSession {
             // The server refuses to run a prepared statement whose columns have changed, or which it has dropped. In
             // another schema, a table of the same name may have other columns.
             may_be_stale |= kind.facts.defines
+                || kind.may_alter(&item.sql)
                 || kind.rolls_back()
                 || kind.facts.drops_prepared
                 || (kind.facts.marks || !kind.preparable) && sets_search_path(&item.sql);

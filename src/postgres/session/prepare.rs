@@ -234,6 +234,7 @@ impl PostgresSession {
         prepared.runs = self.doubts.runs.remove(sql).unwrap_or(1).into();
         prepared.names_present = !self.is_picodata() && names_present(sql, self.dialect);
         prepared.level = self.level();
+        prepared.opaque = self.doubts.opaque;
         prepared.trust = self.level().into();
         prepared.time_style = sql
             .contains('\'')
@@ -348,11 +349,13 @@ impl PostgresSession {
             && (known.names_present || known.narrows(params, &self.channel.settings))
     }
 
-    /// Reports whether a statement was prepared in the open transaction, whose locks keep other sessions from outdating it.
+    /// Reports whether a statement was prepared in the open transaction, whose locks keep other sessions from outdating it, and
+    /// this one has called nothing that may have. A statement that calls a function itself would never be spared otherwise.
     pub(super) fn is_of_transaction(&self, known: &Prepared) -> bool {
         // A rollback to a savepoint frees locks, and raises the level.
         self.in_transaction()
             && known.level == self.level()
+            && (known.opaque == self.doubts.opaque || known.kind.is_opaque())
             && known.narrow.transaction == Some(self.transactions_ended())
     }
 

@@ -107,6 +107,8 @@ pub(super) struct Doubts {
     pub(super) count: u64,
     /// The part of `count` for changes of how names are found.
     pub(super) renames: u64,
+    /// The number of texts that may have changed a table without showing it, such as a DO block or the call of a function.
+    pub(super) opaque: u64,
     /// The transaction that has last changed how names are found. Its end may change that back.
     pub(super) renamed_in: Option<u64>,
     /// Whether the transaction that is due runs again by itself if its first statement is outdated.
@@ -123,6 +125,7 @@ impl Doubts {
 
     #[inline]
     pub(super) fn note_sent(&mut self, kind: &Kind, transaction: u64) {
+        self.opaque += u64::from(kind.is_opaque());
         if kind.facts.renames {
             self.renamed_in = Some(transaction);
             self.renames += 2;

@@ -74,10 +74,7 @@ impl PostgresSession {
     }
 
     fn is_young(&self, known: &Prepared) -> bool {
-        known.runs.load(Ordering::Relaxed) < RUNS
-            && !self.is_picodata()
-            && !known.kind.facts.is_own
-            && !self.is_of_transaction(known)
+        known.runs.load(Ordering::Relaxed) < RUNS && !self.is_picodata() && !known.kind.facts.is_own
     }
 
     /// Reports whether the first statement of a text is too young to read one of these values as another type than text.
