@@ -255,7 +255,10 @@ impl Backend for PicodataBackend {
             // If only calls read the topology, all of them might end before it is known.
             false => {
                 self.watch.login().check_ever_refused()?;
-                self.ensure_discovered(call)
+                match self.watch.was_refused() {
+                    true => Ok(()),
+                    false => self.ensure_discovered(call),
+                }
             }
         }
     }

@@ -18,6 +18,8 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::Socket;
 use crate::net::traffic::{Bell, Listener, Peer, Remote, Traffic, Weight};
 use crate::net::waker::Waker;
+use crate::pool::driver::Session;
+use crate::pool::node_pool::NodePool;
 use crate::pool::timer::{Alarm, Timer};
 use crate::thread;
 
@@ -72,6 +74,8 @@ pub(crate) struct Silence<'a> {
     /// Ends when the pool closes.
     call: Call<'a>,
     lookout: &'a Lookout,
+    /// The pool's only endpoint, if it has no other.
+    endpoint: Option<Arc<NodePool>>,
 }
 
 impl Silence<'_> {
@@ -135,6 +139,23 @@ impl Silence<'_> {
         self.connections().iter().any(|one| one.is_spared())
     }
 
+    /// Lends `ask` an idle session with the server, if there is one. What it receives does not end the silence.
+    pub(crate) fn with_idle<R>(&self, ask: impl FnOnce(&mut dyn Session) -> R) -> Option<R> {
+        let mut lease = self.endpoint.as_ref()?.take_idle_of(self.id)?;
+        let session = lease.session().ok()?;
+        let traffic = session.socket()?.replace_traffic(None);
+        let answer = ask(session);
+        if let Some(socket) = session.socket() {
+            socket.replace_traffic(traffic);
+        }
+        Some(answer)
+    }
+
+    /// Takes one of the pool's `pool_max_conns` places until the result is dropped, if one is free.
+    pub(crate) fn reserve(&self) -> Option<impl Sized + '_> {
+        self.endpoint.as_ref()?.queue.try_enter_below(u32::MAX)
+    }
+
     /// Returns the limits of one question to a server.
     pub(crate) fn within(&self, time: Duration) -> Call<'_> {
         self.call.at_most(Deadline::after(time))
@@ -196,6 +217,7 @@ impl Lookout {
     pub(super) fn cut_if_lost(
         &self,
         server: &ServerId,
+        endpoint: Option<Arc<NodePool>>,
         call: Call<'_>,
         await_loss: impl FnOnce(&Silence<'_>) -> Option<String>,
     ) -> Option<String> {
@@ -204,6 +226,7 @@ impl Lookout {
             id: server,
             call,
             lookout: self,
+            endpoint,
         };
         // A function of the user may panic, which the panic hook reports.
         let verdict = catch_unwind(AssertUnwindSafe(|| await_loss(&silence))).ok()??;

@@ -21,6 +21,7 @@ use crate::pool::capabilities::SingleWriter;
 use crate::pool::contenders::Contenders;
 use crate::pool::driver::Session;
 use crate::pool::inner::PoolInner;
+use crate::pool::lookout::ServerId;
 use crate::pool::multiplex::timings::Trial;
 use crate::pool::multiplex::waiting::Waiting;
 use crate::pool::opening::Openings;
@@ -337,6 +338,20 @@ impl NodePool {
         }
         permit.keep();
         Some(slot)
+    }
+
+    /// Checks out an idle connection to one server, without a ping.
+    pub(super) fn take_idle_of(self: &Arc<Self>, (node, remote): &ServerId) -> Option<Lease> {
+        let mut permit = self.queue.try_enter_with(|slot| {
+            slot.session.as_mut().is_some_and(|one| {
+                one.node() == Some(node) && one.socket().is_some_and(|to| to.remote == *remote)
+            })
+        })?;
+        let mut slot = permit.item.take()?;
+        self.is_sound(&mut slot, Moment::recent()).then(|| {
+            permit.keep();
+            Lease::new(Arc::clone(self), slot)
+        })
     }
 
     /// Checks out a connection that is open, in turn with the callers that wait for one. Returns `None` if one would have

@@ -106,6 +106,21 @@ impl<T> Queue<T> {
         Some(self.permit(&mut state))
     }
 
+    /// Like [`try_enter`](Queue::try_enter), with the newest idle item that `fits`.
+    pub(super) fn try_enter_with(
+        &self,
+        mut fits: impl FnMut(&mut T) -> bool,
+    ) -> Option<Permit<'_, T>> {
+        let mut state = self.state.lock();
+        if state.closed || state.inside >= self.permits(&state) || !state.waiting.is_empty() {
+            return None;
+        }
+        let at = state.idle.iter_mut().rposition(|one| fits(&mut one.item))?;
+        state.inside += 1;
+        let item = Some(state.idle.remove(at).item);
+        Some(Permit { queue: self, item })
+    }
+
     /// Returns a permit without an item, to create one, if no caller waits and there are fewer than `most` items,
     /// including those in use.
     pub(crate) fn try_enter_below(&self, most: u32) -> Option<Permit<'_, T>> {

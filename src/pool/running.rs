@@ -51,7 +51,11 @@ impl Inquirer for PoolInner {
             ..Call::until(Deadline::NONE)
         };
         let lookout = &self.cluster.lookout;
-        let verdict = lookout.cut_if_lost(server, call, |silence| self.backend.await_loss(silence));
+        let endpoints: Vec<_> = self.endpoints.lock().active.values().cloned().collect();
+        let only = <[_; 1]>::try_from(endpoints).ok().map(|[one]| one);
+        let verdict = lookout.cut_if_lost(server, only, call, |silence| {
+            self.backend.await_loss(silence)
+        });
         if let Some(verdict) = verdict {
             (self.config.logger).warn(format_args!("{}: {verdict}", server.0));
             self.signal.wake();

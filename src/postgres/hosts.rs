@@ -18,15 +18,12 @@ use crate::error::{Error, ErrorKind, NodeCause, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::address::Address;
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::net::dial::Dialer;
 use crate::net::socket::Idle;
 use crate::net::traffic::Remote;
 use crate::pool::driver::{Attempt, Session, read_rows};
 use crate::pool::lookout::Silence;
-use crate::postgres::liveness::{
-    CONNECT_TIME, PROMOTION_PAUSE, Pulse, is_pooled, is_silence, runs_calls,
-};
+use crate::postgres::liveness::{Acquaintance, CONNECT_TIME, Pulse, may_run_calls, runs_calls};
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::login::{Destination, Login};
 use crate::postgres::server::Server;
@@ -60,12 +57,10 @@ pub(crate) struct Hosts {
     first: Mutex<Option<(PostgresSession, Instant)>>,
 }
 
-/// What the last connection to a server has shown.
 struct Met {
     host: Box<str>,
     remote: Remote,
-    is_standby: bool,
-    login_time: Duration,
+    server: Acquaintance,
 }
 
 impl Hosts {
@@ -128,15 +123,17 @@ impl Hosts {
             .greeting
             .key
             .map(|key| i32::from_be_bytes(key.process));
-        let new = Met {
-            host: session.node().unwrap_or_default().into(),
-            remote: session.remote().clone(),
-            is_standby: session.greeting.in_hot_standby == Some(true),
-            login_time: session.login_time,
-        };
+        let (remote, host) = (session.remote().clone(), session.node().unwrap_or_default());
         let mut met = self.met.lock();
-        met.retain(|old| (&old.host, &old.remote) != (&new.host, &new.remote));
-        met.push_front(new);
+        let at = met
+            .iter()
+            .position(|old| *old.host == *host && old.remote == remote);
+        let before = at.and_then(|at| met.remove(at)).map(|old| old.server);
+        met.push_front(Met {
+            host: host.into(),
+            remote,
+            server: Acquaintance::of(&mut session, before),
+        });
         met.truncate(MOST_MET);
         Ok(session)
     }
@@ -154,26 +151,22 @@ impl Hosts {
         self.hosts.len() > 1 || self.hosts.iter().any(is_name)
     }
 
-    /// See [`Backend::await_loss`](crate::pool::driver::Backend::await_loss). A server is lost if it says nothing on a new
-    /// connection, and another one can do its work. Only a primary can do that of a primary.
-    ///
-    /// A server whose disk has stalled still greets. So a primary is also lost if there is another one, and a login hangs.
+    /// See [`Backend::await_loss`](crate::pool::driver::Backend::await_loss). A server is lost if it gives no sign of
+    /// life, and another one can do its work. Only a primary can do that of a primary.
     pub(crate) fn await_loss(&self, login: &Login, silence: &Silence<'_>) -> Option<String> {
         let (server, remote) = (silence.server, silence.remote());
-        let (is_standby, login_time) = (self.met.lock().iter())
+        let known = (self.met.lock().iter())
             .find(|one| *one.host == **server && one.remote == *remote)
-            .map_or((false, Duration::ZERO), |one| {
-                (one.is_standby, one.login_time)
-            });
+            .map(|one| one.server.clone())?;
         let time = CONNECT_TIME
             .saturating_add(login.allowance(false))
-            .max(2 * login_time);
-        let (limited, mut pulse) = (|| silence.within(time), Pulse::new(is_standby, time));
+            .max(2 * known.login_time);
+        let (limited, mut pulse) = (|| silence.within(time), Pulse::new(&known, silence, time));
         let attrs = match self.attrs {
             TargetSessionAttrs::PreferStandby => TargetSessionAttrs::Any,
             attrs => attrs,
         };
-        let role = match is_standby {
+        let role = match known.is_standby {
             true => TargetSessionAttrs::Any,
             false => TargetSessionAttrs::Primary,
         };
@@ -187,60 +180,41 @@ impl Hosts {
             dialers.retain(|one| remote.machine.is_none() || !is_same(one));
             dialers
         };
-        let log_in = |host: &str, dialer: &Dialer, is_routine: bool, call: &Call<'_>| {
-            let place = Destination {
-                dialer: Some(dialer),
-                ..Destination::unasked(host)
-            };
-            match is_routine {
-                // A standby that refuses the user must not stop the logins at its primary.
-                true => login.connect_unproven((place, ""), Attempt::ALONE, call),
-                false => login.connect(
-                    Destination {
-                        is_unasked: false,
-                        ..place
-                    },
-                    Attempt::ALONE,
-                    call,
-                ),
-            }
-        };
-        let can_replace = |host: &str, dialer: &Dialer, is_routine: bool| {
-            let call = limited();
-            let checked = log_in(host, dialer, is_routine, &call).and_then(|mut session| {
-                check_attrs(&mut session, attrs, &call)?;
-                check_attrs(&mut session, role, &call)?;
-                Ok(is_routine && is_pooled(&mut session, &call)?
-                    || runs_calls(&mut session, silence, &call)?)
-            });
+        let can_replace = |host: &str, dialer: &Dialer, pulse: &Pulse<'_>| {
+            let (call, place) = (
+                limited(),
+                Destination {
+                    dialer: Some(dialer),
+                    ..host.into()
+                },
+            );
+            let checked = login
+                .connect(place, Attempt::ALONE, &call)
+                .and_then(|mut session| {
+                    check_attrs(&mut session, attrs, &call)?;
+                    check_attrs(&mut session, role, &call)?;
+                    Ok(runs_calls(&mut session, silence, &call)?
+                        || may_run_calls(&mut session, &call)? && pulse.greets())
+                });
             checked.is_ok_and(|is_only_slow| !is_only_slow)
         };
-        let login_hangs = || {
-            let call = silence.within(time.max(PROMOTION_PAUSE));
-            log_in(server, &login.dialer_to(silence), true, &call)
-                .is_err_and(|error| is_silence(&error))
-        };
-        let mut next_search = Deadline::after(PROMOTION_PAUSE);
         while silence.lasts(pulse.pause) {
             if self.hosts.len() == 1 && others_at(server).is_empty() {
                 pulse.skip();
                 continue;
             }
-            let greets = pulse.beats(login, silence);
-            if greets && (is_standby || !next_search.has_passed()) {
+            if pulse.beats(login) {
                 continue;
             }
-            next_search = Deadline::after(PROMOTION_PAUSE);
             let mut hosts = self.in_order();
             hosts.sort_by_key(|host| host == server);
             let has_other = |host: &&Arc<str>| {
                 others_at(host)
                     .iter()
-                    .any(|dialer| can_replace(host, dialer, greets))
+                    .any(|dialer| can_replace(host, dialer, &pulse))
             };
             if let Some(other) = hosts.iter().find(has_other)
                 && !pulse.is_late()
-                && (!greets || login_hangs())
             {
                 self.slow.lock().push((Arc::clone(server), system::now()));
                 return Some(format!(

@@ -146,3 +146,48 @@ fn two_ways_to_one_instance_do_not_lock_the_user_out() {
     });
     assert_eq!(cluster.auth_failures(USER), 3);
 }
+
+#[test]
+fn a_pool_starts_although_one_host_has_locked_the_user_out() {
+    for (topology, locked, others) in [("on", 0, [1, 2]), ("off", 0, [1, 2]), ("off", 1, [0, 2])] {
+        let cluster = newest(3).start();
+        cluster.lock_out(locked, true);
+        let options = format!("{ANEW}&topology={topology}");
+        let pool = Pool::open(&url(USER, &cluster.addresses().join(","), &options)).unwrap();
+        std::thread::scope(|scope| {
+            for _ in 0..12 {
+                scope.spawn(|| pool.exec("SELECT 1", ()).unwrap());
+            }
+        });
+        comes_to_use(&cluster, &pool, &others);
+    }
+}
+
+#[test]
+fn the_first_call_with_a_mistyped_password_spares_a_host() {
+    for expected in [&[1, 0][..], &[1, 1, 0], &[1, 1, 0, 0]] {
+        let cluster = newest(expected.len()).start();
+        cluster.put_user(USER, "another", Method::Md5);
+        let pool = Pool::open(&url(USER, &cluster.addresses().join(","), "")).unwrap();
+        let fails = || {
+            assert_eq!(
+                pool.exec("SELECT 1", ()).unwrap_err().kind(),
+                ErrorKind::Authentication
+            )
+        };
+        fails();
+        let sent = (0..expected.len()).map(|index| cluster.counters(index).auth_failures);
+        assert_eq!(Vec::from_iter(sent), expected);
+        (0..5).for_each(|_| fails());
+        assert_eq!(cluster.auth_failures(USER), 2);
+    }
+}
+
+#[test]
+fn the_next_call_tries_the_last_host() {
+    let cluster = newest(2).start();
+    cluster.lock_out(0, true);
+    let pool = Pool::open(&url(USER, &cluster.addresses().join(","), "")).unwrap();
+    pool.exec("SELECT 1", ()).unwrap_err();
+    assert_eq!(used(&cluster, &pool), [1].into());
+}

@@ -1,6 +1,7 @@
 //! Several hosts in a connection string for PostgreSQL: a real primary, and a real standby that streams from it.
 
 use std::collections::BTreeMap;
+use std::io::{Read, Write};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -420,20 +421,105 @@ fn a_replaced_primary_is_left_only_if_its_logins_hang() {
     assert!(error.message().contains("can take its place"), "{error}");
 }
 
+/// Has a proxy answer the first request of each new connection with `greeting` and then hang, or close it if there is none.
+fn divert(proxy: &Proxy, greeting: &'static [u8]) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    proxy.set_target(&listener.local_addr().unwrap().to_string());
+    std::thread::spawn(move || {
+        let mut open = Vec::new();
+        for mut stream in listener.incoming().flatten() {
+            if stream.read(&mut [0; 1000]).is_ok() && !greeting.is_empty() {
+                stream.write_all(greeting).unwrap();
+                open.push(stream);
+            }
+        }
+    });
+}
+
 #[test]
-fn a_statement_goes_on_at_a_standby_that_its_proxy_drains() {
+fn a_standby_that_takes_no_logins_is_left_unless_an_idle_connection_answers() {
+    let pair = shared();
+    let run = |greeting, idle| {
+        let proxy = Proxy::start(&pair.standby.address());
+        let pool = open(&[proxy.address(), &pair.primary.address()], "");
+        let mut connection = pool.acquire().unwrap();
+        spread(&pool, idle);
+        divert(&proxy, greeting);
+        connection.exec(format!("SELECT pg_sleep({})", [20, 5][idle]), ())
+    };
+    std::thread::scope(|scope| {
+        for greeting in [&b""[..], b"N"] {
+            scope.spawn(move || run(greeting, 1).unwrap());
+            scope.spawn(move || {
+                let error = run(greeting, 0).unwrap_err();
+                assert!(error.message().contains("can take its place"), "{error}");
+            });
+        }
+    });
+}
+
+#[test]
+fn a_statement_goes_on_at_a_standby_that_its_proxy_begins_to_drain() {
     let pair = shared();
     let proxy = Proxy::start(&pair.standby.address());
     let pool = open(&[proxy.address(), &pair.primary.address()], "");
-    let mut connection = pool.acquire().unwrap();
-    let closing = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    proxy.set_target(&closing.local_addr().unwrap().to_string());
-    std::thread::spawn(move || {
-        for stream in closing.incoming() {
-            std::io::Read::read_exact(&mut stream.unwrap(), &mut [0; 8]).unwrap();
+    let call = std::thread::spawn(move || pool.exec("SELECT pg_sleep(6)", ()));
+    wait_for("signs of life", SOON, || {
+        (proxy.stats().connections > 5).then_some(())
+    });
+    divert(&proxy, b"");
+    call.join().unwrap().unwrap();
+}
+
+#[test]
+fn a_sign_of_life_keeps_away_from_the_limits_of_connections() {
+    let users = [
+        ("roomy", "", 3..=9),
+        ("limited", "", 2..=2),
+        ("single", "pool_max_conns=1", 1..=1),
+        ("clear", "allow_cleartext_password=true", 2..=2),
+    ];
+    let options = users
+        .iter()
+        .fold(PostgresOptions::new(), |all, (user, ..)| {
+            all.user(
+                user,
+                PASSWORD,
+                if *user == "clear" {
+                    Auth::Password
+                } else {
+                    Auth::Trust
+                },
+            )
+        });
+    let server = PostgresCluster::start(&options.setting("log_connections", "on"));
+    server.sql("ALTER ROLE limited CONNECTION LIMIT 4");
+    let (server, other) = (&server, Proxy::start(&server.address()));
+    let hosts = &format!("{},{}", server.address(), other.address());
+    std::thread::scope(|scope| {
+        for (user, more, expected) in users {
+            scope.spawn(move || {
+                let pool = Pool::open(&format!(
+                    "postgres://{user}:{PASSWORD}@{hosts}/postgres?{more}"
+                ))
+                .unwrap();
+                let mut connection = pool.acquire().unwrap();
+                let sessions = || {
+                    server
+                        .log()
+                        .matches(&format!("authorized: user={user} "))
+                        .count()
+                };
+                let before = sessions();
+                connection.exec("SELECT pg_sleep(5)", ()).unwrap();
+                assert!(
+                    expected.contains(&(1 + sessions() - before)),
+                    "{user}: {}",
+                    server.log()
+                );
+            });
         }
     });
-    connection.exec("SELECT pg_sleep(3)", ()).unwrap();
 }
 
 #[test]

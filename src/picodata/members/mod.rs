@@ -277,16 +277,22 @@ impl Members {
             is_there(one) || one.is_online() && found.is_some_and(|all| all.contains(&one.uuid))
         };
         let is_balancer = state.listed.values().filter(is_behind).count() > 1;
+        let place = match has_others && state.listed.is_empty() {
+            true => Destination::one_of_several(address),
+            false => Destination {
+                has_second_chance: is_balancer,
+                own_refusals: if has_others && is_of_one {
+                    OWN_REFUSALS
+                } else {
+                    0
+                },
+                ..(&**address).into()
+            },
+        };
         drop(state);
         let place = Destination {
-            has_second_chance: is_balancer,
             is_unasked: attempt.is_none(),
-            own_refusals: if has_others && is_of_one {
-                OWN_REFUSALS
-            } else {
-                0
-            },
-            ..(&**address).into()
+            ..place
         };
         let log_in = || self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
         let visit = match log_in() {

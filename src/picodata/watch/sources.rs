@@ -17,6 +17,7 @@ use crate::picodata::refusals::{is_final, is_permanent_refusal};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Found, Memory, Reading, Watch};
 use crate::pool::driver::Attempt;
+use crate::postgres::login::Destination;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
@@ -34,8 +35,26 @@ impl Watch {
     pub(in crate::picodata) fn connect_to_any(&self, call: &Call<'_>) -> Result<PostgresSession> {
         let hosts = self.members.seeds.clone();
         self.try_each(hosts, Vec::new(), NO_HOST, call, |host, call| {
-            self.login.connect((&**host).into(), Attempt::ALONE, call)
+            self.login.connect(
+                self.first_login(host, &self.members.seeds),
+                Attempt::ALONE,
+                call,
+            )
         })
+    }
+
+    fn first_login<'a>(&self, host: &'a str, all: &[Arc<str>]) -> Destination<'a> {
+        match !self.cluster.is_known() && all.iter().any(|other| **other != *host) {
+            true => Destination::one_of_several(host),
+            false => host.into(),
+        }
+    }
+
+    /// Reports whether a given host has refused the password. Only a call tries another one then.
+    pub(in crate::picodata) fn was_refused(&self) -> bool {
+        self.given()
+            .iter()
+            .any(|host| self.login().was_refused_at(host))
     }
 
     /// Returns the hosts that the program has given for reading the topology.
@@ -138,7 +157,8 @@ impl Watch {
     /// Reads the topology of whichever cluster a given host leads to.
     fn meet(&self, host: &Arc<str>, call: &Call<'_>) -> Result<Answer> {
         let began = system::now();
-        let mut session = (self.login()).connect((&**host).into(), Attempt::ALONE, call)?;
+        let mut session =
+            (self.login()).connect(self.first_login(host, self.given()), Attempt::ALONE, call)?;
         if session.options.server == Server::Postgres && !has_topology(&mut session, call)? {
             return Ok(Err(self.plain(session)));
         }
@@ -193,17 +213,22 @@ impl Watch {
     /// error of each server.
     fn try_each<R>(
         &self,
-        servers: Vec<Arc<str>>,
+        mut servers: Vec<Arc<str>>,
         mut causes: Vec<NodeCause>,
         fault: &str,
         call: &Call<'_>,
         visit: impl Fn(&Arc<str>, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
+        servers.sort_by_cached_key(|address| self.login().was_refused_at(address));
         let mut servers = servers.into_iter().peekable();
-        let mut refusal = None;
+        let (mut refusal, mut is_refused) = (None, false);
         while let Some(address) = servers.next() {
             // A slow login must not keep a pool from ever finding its servers.
             let is_last_chance = servers.peek().is_none() && !self.cluster.is_known();
+            if is_last_chance && is_refused {
+                // A program that starts again and again with a mistyped password must not lock the user out at every host.
+                break;
+            }
             let limit = SOURCE_TIMEOUT.saturating_add(self.login().allowance(is_last_chance));
             match visit(&address, &call.at_most(Deadline::after(limit))) {
                 Ok(found) => return Ok(found),
@@ -211,6 +236,7 @@ impl Watch {
                     if error.kind() == ErrorKind::Tls
                         || error.refuses_session() && self.login().may_try_others(&error) =>
                 {
+                    is_refused |= error.kind() != ErrorKind::Tls;
                     refusal.get_or_insert(error.with_node(&*address));
                 }
                 Err(error)

@@ -17,8 +17,8 @@
 //! row count only for their addresses, by the same table, while the pool has others. Once the password has worked elsewhere, it cannot
 //! raise that instance's count, and is tried there again after a minute.
 //!
-//! Behind a load balancer, a refused password gets one second chance. Both may have reached the same
-//! instance, so both are among the three times that it is sent.
+//! Where the instance is not known, behind a load balancer or among the given hosts, a refused password gets one second chance. Both may
+//! have reached the same instance, so both are among the three times that it is sent.
 //!
 //! `Pool::reset` clears the refusals, and other credentials start with none. If a pool's password changes, the new one is tried at
 //! once; on Picodata, no more than three are refused in a row.
@@ -96,8 +96,8 @@ struct State {
     places: HashMap<Box<str>, Refusal>,
     /// The number of addresses that have begun to refuse since the last login anywhere.
     in_a_row: u32,
-    /// Whether the next login is a second chance.
-    is_second_chance: bool,
+    /// The refusals by unknown instances since the last login that were given a second chance.
+    excused: u32,
 }
 
 struct Refusal {
@@ -108,7 +108,7 @@ struct Refusal {
     towards_lockout: u32,
     /// How many of `count` may have brought a lockout nearer, on any server.
     risky: u32,
-    /// 1 if these credentials were refused once before `count` began, and had a second chance.
+    /// How often these credentials were refused before `count` began, and had a second chance.
     excused: u32,
     when: Instant,
     /// The credentials that another address has accepted since.
@@ -139,7 +139,7 @@ impl Admission {
                 || admission
                     .state
                     .try_lock()
-                    .is_none_or(|state| !state.places.is_empty() || state.is_second_chance)
+                    .is_none_or(|state| !state.places.is_empty() || state.excused > 0)
         });
         let admission = match known.get(&credentials) {
             Some((of, admission)) if *of == process => return Arc::clone(admission),
@@ -166,7 +166,7 @@ impl Admission {
                     .map(|(address, one)| (address.clone(), copy(one)))
                     .collect(),
                 in_a_row: state.in_a_row,
-                is_second_chance: state.is_second_chance,
+                excused: state.excused,
             });
         Admission {
             trying: SingleFlight::default(),
@@ -238,6 +238,10 @@ impl Admission {
         }
     }
 
+    pub(crate) fn was_refused_at(&self, address: &str) -> bool {
+        self.state.lock().places.contains_key(address)
+    }
+
     /// Begins a login of a pool that was opened at this time.
     pub(crate) fn turn<'a>(&'a self, opened: Instant, attempt: Attempt<'a>) -> PasswordTurn<'a> {
         PasswordTurn {
@@ -247,6 +251,7 @@ impl Admission {
             attempt,
             place: None,
             has_second_chance: false,
+            sent: opened,
             turn: None,
             was_not_sent: false,
             is_being_checked: false,
@@ -267,7 +272,7 @@ impl Admission {
         let mut state = self.state.lock();
         state.admitted = None;
         let mut refusal = Refusal::after(state.refused.as_ref(), error, credentials, was_checked);
-        refusal.excused += u32::from(std::mem::take(&mut state.is_second_chance));
+        refusal.excused += std::mem::take(&mut state.excused);
         let refusal = state.refused.insert(refusal);
         self.is_refused.store(true, Ordering::Release);
         refusal.told()
@@ -294,6 +299,8 @@ pub(crate) struct PasswordTurn<'a> {
     /// The address, and how many addresses in a row may refuse the password each for itself.
     place: Option<(&'a str, u32)>,
     pub(super) has_second_chance: bool,
+    /// When the password was found fit to be sent.
+    sent: Instant,
     turn: Option<Turn<'a, ()>>,
     /// Whether the password was not sent, because a server refused it in the meantime.
     was_not_sent: bool,
@@ -336,6 +343,7 @@ impl<'a> PasswordTurn<'a> {
         // Until now, this thread was waiting for another one.
         (self.attempt.begins)();
         let (address, _) = self.place.unwrap_or_default();
+        self.sent = system::now();
         let checked = admission.check_at(address, self.opened, self.credentials);
         self.is_being_checked = checked.is_ok();
         checked.inspect_err(|_| self.was_not_sent = true)
@@ -366,7 +374,7 @@ impl<'a> PasswordTurn<'a> {
     fn note_admitted(&self) {
         self.admission.admitted();
         let mut state = self.admission.state.lock();
-        (state.in_a_row, state.is_second_chance) = (0, false);
+        (state.in_a_row, state.excused) = (0, 0);
         state.places.remove(self.place.unwrap_or_default().0);
         for refusal in state.places.values_mut() {
             refusal.proven = Some(self.credentials);
@@ -381,19 +389,28 @@ impl<'a> PasswordTurn<'a> {
         };
         let mut state = self.admission.state.lock();
         state.admitted = None;
-        if self.has_second_chance && !state.places.contains_key(address) {
-            return state.refused.is_none()
-                && state.in_a_row == 0
-                && !std::mem::replace(&mut state.is_second_chance, true);
+        if self.has_second_chance && own_refusals == 0 && !state.places.contains_key(address) {
+            let is_first = state.refused.is_none() && state.in_a_row == 0 && state.excused == 0;
+            state.excused += u32::from(is_first);
+            return is_first;
         }
         let before = state.places.remove(address);
         let refusal = Refusal::after(before.as_ref(), error.copy(), self.credentials, true);
         state.places.insert(address.into(), refusal);
         state.in_a_row += u32::from(before.is_none());
+        let may_excuse = match &before {
+            // Logins that were under way together bring the same news.
+            Some(one) if self.has_second_chance => {
+                state.excused < MAX_REFUSALS_PER_POOL || self.sent <= one.when
+            }
+            _ => state.excused == 0,
+        };
         let is_proven = before.is_some_and(|one| one.proven == Some(self.credentials));
-        state.refused.is_none()
-            && !state.is_second_chance
-            && (is_proven || state.in_a_row.max(1) <= own_refusals)
+        let is_own = state.refused.is_none()
+            && may_excuse
+            && (is_proven || state.in_a_row.max(1) <= own_refusals);
+        state.excused += u32::from(is_own && self.has_second_chance);
+        is_own
     }
 
     /// Records the result of the login before the next thread may try.

@@ -23,7 +23,6 @@ use crate::net::tls::is_own_limit;
 use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::Channel;
 use crate::postgres::encryption::Encryption;
-use crate::postgres::liveness::is_silence;
 use crate::postgres::login::admission::PasswordTurn;
 use crate::postgres::login::startup::{Key, StartUp, ended};
 use crate::postgres::options::ConnectOptions;
@@ -31,7 +30,6 @@ use crate::postgres::session::PostgresSession;
 
 // Codes that are sent in place of a protocol version (PostgreSQL's manual, "Message Formats").
 const SSL_REQUEST: u32 = 80_877_103;
-const GSSENC_REQUEST: u32 = 80_877_104;
 const CANCEL_REQUEST: u32 = 80_877_102;
 
 /// The SQLSTATE with which PostgreSQL and Picodata refuse a connection because it is not encrypted, or because it is.
@@ -238,7 +236,7 @@ pub(crate) fn start(
 }
 
 /// Connects a socket, and encrypts it if requested.
-fn dial(
+pub(super) fn dial(
     address: &str,
     options: &ConnectOptions,
     encryption: &Encryption,
@@ -285,7 +283,7 @@ fn has_no_tls(error: &Error) -> bool {
 
 /// Requests TLS from the server (manual, "SSL Session Encryption"). Returns false if it has none. The response is one
 /// byte; what follows it belongs to TLS.
-fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
+pub(super) fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
     let request = [8, SSL_REQUEST].map(u32::to_be_bytes).concat();
     let mut answer = [0];
     let count = write(socket, &request, call).and_then(|()| read(socket, &mut answer, call));
@@ -309,33 +307,6 @@ fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, Refused> {
     Err(Error::new(ErrorKind::Connect, text).into())
 }
 
-/// Has a server say anything, without a session: no login, no lock and no limit of connections stands in the way.
-///
-/// It is asked for GSSAPI encryption, since it logs no error if the client leaves after that answer, as it does after the one for TLS.
-/// Returns false if the other side closes the connection without a word. `socket` is a new one to `address`.
-pub(super) fn knock(
-    socket: &mut Socket,
-    address: &str,
-    options: &ConnectOptions,
-    call: &Call<'_>,
-) -> Result<bool> {
-    let request = [8, GSSENC_REQUEST].map(u32::to_be_bytes).concat();
-    match write(socket, &request, call).and_then(|()| read(socket, &mut [0], call)) {
-        Ok(1..) => return Ok(true),
-        Err(error) if error.kind() != ErrorKind::Disconnected => return Err(error),
-        _ => {}
-    }
-    // A proxy has no server behind it, or does not know the request.
-    let asked = match options.encryption.ways(address)?.0 {
-        Encryption::Never => request_tls(&mut options.dialer.dial(address, call)?, call).map(drop),
-        encryption => dial(address, options, &encryption, call).map(drop),
-    };
-    match asked.map_err(|refused| refused.error) {
-        Err(error) if error.kind() == ErrorKind::Connect && is_silence(&error) => Ok(false),
-        asked => asked.map(|()| true),
-    }
-}
-
 /// Asks the server to cancel the statement of the session with `key`. Does not wait for it.
 ///
 /// The outcome of an error is that of the request: with `Unknown`, it may still cancel a later statement.
@@ -354,7 +325,7 @@ pub(crate) fn send_cancel(
     Ok(CancelRequest::new(socket, options.pooler.is_seen()))
 }
 
-fn write(socket: &mut Socket, mut left: &[u8], call: &Call<'_>) -> Result<()> {
+pub(super) fn write(socket: &mut Socket, mut left: &[u8], call: &Call<'_>) -> Result<()> {
     while !left.is_empty() || socket.wants_write() {
         let written = if left.is_empty() {
             socket.try_flush().map(|()| 0)
@@ -373,7 +344,7 @@ fn write(socket: &mut Socket, mut left: &[u8], call: &Call<'_>) -> Result<()> {
 }
 
 /// Returns 0 at the end of the stream.
-fn read(socket: &mut Socket, buffer: &mut [u8], call: &Call<'_>) -> Result<usize> {
+pub(super) fn read(socket: &mut Socket, buffer: &mut [u8], call: &Call<'_>) -> Result<usize> {
     loop {
         match socket.try_read(buffer) {
             Ok(count) => return Ok(count),

@@ -4,12 +4,14 @@
 //! | --- | --- |
 //! | `connect` | opens a session at an address, over TLS or not, and sends the request to cancel a statement |
 //! | `startup` | exchanges the messages of the login: authentication, and what the server reports about itself |
+//! | `probe` | asks a server for a sign of life |
 //! | `scram` | computes the messages of SCRAM-SHA-256 |
 //! | `source` | gets the user and the password of a new connection |
 //! | `admission` | remembers whether servers have refused the user, and which thread may send a password next |
 
 pub(crate) mod admission;
 pub(crate) mod connect;
+pub(crate) mod probe;
 pub(crate) mod scram;
 mod source;
 pub(crate) mod startup;
@@ -34,7 +36,7 @@ use crate::postgres::encryption::Encryption;
 use crate::postgres::login::admission::{
     Admission, Fingerprint, PasswordTurn, is_counted_by_instance,
 };
-use crate::postgres::login::connect::{connect, knock};
+use crate::postgres::login::connect::connect;
 use crate::postgres::login::source::{Identity, Source};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
 use crate::postgres::picodata::bucket_counts::BucketCounts;
@@ -90,6 +92,15 @@ pub(crate) struct Destination<'a> {
 }
 
 impl<'a> Destination<'a> {
+    /// One of several given hosts, whose instances are not known.
+    pub(crate) fn one_of_several(address: &'a str) -> Self {
+        Destination {
+            own_refusals: 1,
+            has_second_chance: true,
+            ..address.into()
+        }
+    }
+
     pub(crate) fn unasked(address: &'a str) -> Self {
         Destination {
             is_unasked: true,
@@ -182,28 +193,9 @@ impl Login {
             .for_each_address(address, &call.at_most(own))
     }
 
-    /// Returns the dialer for the machine that keeps calls waiting.
-    pub(crate) fn dialer_to(&self, silence: &Silence<'_>) -> Dialer {
-        self.options.dialer.to(silence.remote().machine)
-    }
-
-    /// Opens a connection to that machine, on which nothing is said.
+    /// Opens a connection to the machine that keeps calls waiting, on which nothing is said.
     pub(crate) fn dial(&self, silence: &Silence<'_>, call: &Call<'_>) -> Result<Socket> {
-        self.dialer_to(silence).dial(silence.server, call)
-    }
-
-    /// Asks the server on that machine for a sign of life, over such a connection.
-    pub(crate) fn knock(
-        &self,
-        socket: &mut Socket,
-        silence: &Silence<'_>,
-        call: &Call<'_>,
-    ) -> Result<bool> {
-        let options = ConnectOptions {
-            dialer: self.dialer_to(silence),
-            ..self.options.clone()
-        };
-        knock(socket, silence.server, &options, call)
+        (self.options.dialer.to(silence.remote().machine)).dial(silence.server, call)
     }
 
     /// Opens a session, unless the server has refused the user before.
@@ -386,6 +378,11 @@ impl Login {
     /// Reports whether a refusal of the user concerns only the instance of Picodata that has sent it.
     pub(crate) fn may_try_others(&self, error: &Error) -> bool {
         is_counted_by_instance(error) && self.check_ever_refused().is_ok()
+    }
+
+    /// Reports whether Picodata has refused the password at an address, and has not accepted it there since.
+    pub(crate) fn was_refused_at(&self, address: &str) -> bool {
+        self.admission.was_refused_at(address)
     }
 
     pub(crate) fn own_writes(&self) -> &OwnWrites {

@@ -35,10 +35,33 @@ pub(crate) struct Key {
     pub(crate) secret: [u8; 4],
 }
 
+/// What a server asks of the user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Proof {
+    /// It trusts the user, a certificate or a Unix socket.
+    #[default]
+    None,
+    /// SCRAM or MD5, which it checks itself.
+    Hash,
+    /// The password itself, which it may pass on to LDAP, PAM or RADIUS.
+    Password,
+}
+
+impl Proof {
+    pub(super) fn of(request: u32) -> Self {
+        match request {
+            AUTH_OK => Proof::None,
+            AUTH_MD5 | AUTH_SASL => Proof::Hash,
+            _ => Proof::Password,
+        }
+    }
+}
+
 /// What a server has reported about itself before it was ready for the first time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Greeting {
     pub(crate) key: Option<Key>,
+    pub(crate) proof: Proof,
     /// Whether it has named the user of the session, as PostgreSQL does and Picodata does not (its `pgproto.rs`).
     names_user: bool,
     /// Whether it is a standby; reported since PostgreSQL 14.
@@ -54,11 +77,12 @@ impl Greeting {
         self.key.is_some() || self.names_user
     }
 
-    fn new(key: Option<Key>, settings: &Settings) -> Self {
+    fn new(key: Option<Key>, proof: Proof, settings: &Settings) -> Self {
         let is_on = |name: &str| settings.get(name).map(|value| value == b"on");
         let names = ["session_authorization", "is_superuser"];
         Greeting {
             key,
+            proof,
             names_user: names.iter().any(|name| settings.get(name).is_some()),
             in_hot_standby: is_on("in_hot_standby"),
             default_transaction_read_only: is_on("default_transaction_read_only"),
@@ -90,20 +114,9 @@ impl StartUp<'_, '_> {
     /// [`ErrorKind::Connect`] if the connection ends.
     pub(crate) fn run(&mut self) -> Result<Greeting> {
         let options = self.options;
-        let own = [
-            ("database", &options.database),
-            ("options", &options.options),
-            ("application_name", &options.application_name),
-        ];
-        let own = own
-            .iter()
-            .filter_map(|(name, value)| Some((*name, value.as_deref()?)));
-        let more = options.startup.iter().chain(&options.startup_parameters);
-        let more = more.map(|(name, value)| (name.as_str(), value.as_str()));
-        let parameters = [("client_encoding", "UTF8"), ("user", &options.user)];
-        let parameters = parameters.into_iter().chain(own).chain(more);
-        self.send(|out| frontend::startup_message(parameters, out))?;
-        self.authenticate()?;
+        self.send(|out| write_startup(options, options.application_name.as_deref(), out))?;
+        let (code, data) = self.request(self.call)?;
+        self.authenticate(code, &data)?;
         let mut key = None;
         loop {
             let head = self.next(self.call)?;
@@ -119,13 +132,12 @@ impl StartUp<'_, '_> {
             }
         }
         self.channel.logged_in();
-        Ok(Greeting::new(key, &self.channel.settings))
+        Ok(Greeting::new(key, Proof::of(code), &self.channel.settings))
     }
 
     /// Authenticates the user in the way that the server asks for.
-    fn authenticate(&mut self) -> Result<()> {
+    fn authenticate(&mut self, code: u32, data: &[u8]) -> Result<()> {
         let options = self.options;
-        let (code, data) = self.request(self.call)?;
         if let Some(admitted) = &options.require_auth {
             check_admitted(code, admitted)?;
         }
@@ -136,7 +148,7 @@ impl StartUp<'_, '_> {
         }
         let secret = options.password.clone().unwrap_or_else(|| Secret::new(""));
         let password = secret.expose().as_bytes();
-        let (code, _) = match (code, &*data) {
+        let (code, _) = match (code, data) {
             (AUTH_OK, []) => return Ok(()),
             (AUTH_CLEARTEXT, []) => self.prove(|out| frontend::password_message(password, out))?,
             (AUTH_MD5, [a, b, c, d]) => {
@@ -274,6 +286,27 @@ impl StartUp<'_, '_> {
             }
         }
     }
+}
+
+/// Writes the first message of a login.
+pub(super) fn write_startup(
+    options: &ConnectOptions,
+    application: Option<&str>,
+    out: &mut BytesMut,
+) -> std::io::Result<()> {
+    let own = [
+        ("client_encoding", Some("UTF8")),
+        ("user", Some(&*options.user)),
+        ("database", options.database.as_deref()),
+        ("options", options.options.as_deref()),
+        ("application_name", application),
+    ];
+    let own = own
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)));
+    let more = options.startup.iter().chain(&options.startup_parameters);
+    let more = more.map(|(name, value)| (name.as_str(), value.as_str()));
+    frontend::startup_message(own.chain(more), out)
 }
 
 /// Returns the error for a connection that ended during the login.
