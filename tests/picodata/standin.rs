@@ -136,25 +136,26 @@ fn a_malformed_option_closes_silently() {
 #[test]
 fn a_wrong_password_is_counted_and_blocks_the_user() {
     let cluster = PicodataCluster::start(2);
-    for attempt in 1..=5 {
-        let address = cluster.address(attempt % 2);
+    for attempt in 1..=4 {
+        let address = cluster.address(0);
         let (mut raw, frames) = PgRaw::connect(&address, USER, "wrong", &[]).unwrap();
         let error = &frames[1];
         assert_eq!(error.field(b'C').unwrap(), "28P01");
         assert_eq!(error.field_letters(), "SCM");
         assert_eq!(rest(&mut raw), b"");
         assert_eq!(cluster.auth_failures(USER), attempt as u64);
-        assert_eq!(cluster.is_blocked(USER), attempt == 5);
-        if attempt == 4 {
+        assert_eq!(cluster.is_blocked(USER), attempt == 4);
+        if attempt == 3 {
             connect(&cluster, 0);
-            (0..4).for_each(|_| drop(PgRaw::connect(&address, USER, "wrong", &[]).unwrap()));
+            (0..3).for_each(|_| drop(PgRaw::connect(&address, USER, "wrong", &[]).unwrap()));
         }
     }
+    connect(&cluster, 1);
     let (_, frames) = PgRaw::connect(&cluster.address(0), USER, PASSWORD, &[]).unwrap();
     assert_eq!(frames[1].field(b'C').unwrap(), "28P01");
     assert_eq!(
         cluster.counters(0).auth_failures + cluster.counters(1).auth_failures,
-        10
+        8
     );
     cluster.unblock(USER);
     connect(&cluster, 0);

@@ -9,7 +9,7 @@ use ring::{digest, hmac, pbkdf2};
 
 use super::error::PgError;
 
-/// A user with more failures than this is blocked.
+/// An instance blocks a user after so many failures (`auth_login_attempt_max`).
 const FAILURES: u64 = 4;
 
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
@@ -32,6 +32,8 @@ pub struct User {
     pub granted: Option<Vec<String>>,
     /// The number of failed logins since the last successful one.
     pub failures: u64,
+    /// The same at each instance, which blocks the user by itself.
+    pub failures_at: HashMap<usize, u64>,
 }
 
 impl User {
@@ -42,6 +44,7 @@ impl User {
             privileged: false,
             granted: None,
             failures: 0,
+            failures_at: HashMap::new(),
         }
     }
 
@@ -54,11 +57,11 @@ impl User {
     }
 
     pub fn is_blocked(&self) -> bool {
-        self.failures > FAILURES
+        self.failures_at.values().any(|count| *count >= FAILURES)
     }
 }
 
-/// The users of the cluster. A failed login on any instance counts.
+/// The users of the cluster.
 #[derive(Default)]
 pub struct Users(HashMap<String, User>);
 
@@ -76,13 +79,15 @@ impl Users {
     }
 
     /// Records the result of a login. A blocked user fails even with the right password.
-    pub fn finish(&mut self, name: &str, proven: bool) -> Result<(), PgError> {
+    pub fn finish(&mut self, name: &str, node: usize, proven: bool) -> Result<(), PgError> {
         let refusal = PgError::new("28P01", format!("authentication failed for user '{name}'"));
         let user = self.0.get_mut(name).ok_or_else(|| refusal.clone())?;
-        if proven && !user.is_blocked() {
-            user.failures = 0;
+        let here = user.failures_at.entry(node).or_default();
+        if proven && *here < FAILURES {
+            (user.failures, *here) = (0, 0);
             return Ok(());
         }
+        *here += 1;
         user.failures += 1;
         Err(refusal)
     }

@@ -288,6 +288,7 @@ impl PicodataCluster {
         self.server.call(move |world| {
             if let Some(user) = world.users.get_mut(&user) {
                 user.failures = 0;
+                user.failures_at.clear();
             }
         });
     }

@@ -324,12 +324,12 @@ impl Session {
                 let answer = message.into_password().map_err(|_| broken())?;
                 world
                     .users
-                    .finish(&self.user, answer.password == expected)?;
+                    .finish(&self.user, self.node, answer.password == expected)?;
             }
             Phase::Cleartext => {
                 let answer = message.into_password().map_err(|_| broken())?;
                 let proven = Some(answer.password) == password;
-                world.users.finish(&self.user, proven)?;
+                world.users.finish(&self.user, self.node, proven)?;
             }
             Phase::ScramFirst => {
                 let first = message.into_sasl_initial_response().map_err(|_| broken())?;
@@ -348,7 +348,9 @@ impl Session {
             Phase::ScramLast(scram) => {
                 let last = message.into_sasl_response().map_err(|_| broken())?;
                 let verifier = scram.finish(&last.data);
-                world.users.finish(&self.user, verifier.is_some())?;
+                world
+                    .users
+                    .finish(&self.user, self.node, verifier.is_some())?;
                 let verifier = verifier.unwrap_or_default();
                 self.say(Answer::Authentication(Authentication::SASLFinal(
                     verifier.into(),
