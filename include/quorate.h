@@ -2187,7 +2187,7 @@ quorate_status quorate_config_new(const char *url,
  *
  * - `busy_timeout` (default 5s): how long a statement waits while another connection holds the write lock; 0 is no wait, except on the engine behind transactions of less than 50 ms. A transaction that has read a table does not wait.
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
- * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/group-commit.md
+ * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/old-servers.md
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes

@@ -197,6 +197,8 @@ PARTS: dict[str, Callable[[Path, bool], str]] = {
     "certainty": certainty,
     "failover": failover,
 }
+# The page has no tables for these. They are printed, and measured only if they are named.
+PRINTED = {"scaling", "instructions", "certainty"}
 
 
 def around(page: Path, part: str) -> tuple[str, str]:
@@ -223,19 +225,21 @@ def source(part: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; all without one")
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)}; those of the page without one")
     parser.add_argument("--build", action="store_true", help="build the programs, and measure nothing")
     parser.add_argument("--built", action="store_true", help="take target/prefix and the program in Rust as they are")
     parser.add_argument("--trial", metavar="COPY", type=Path, help="take a rough look, and write it into this copy of the page")
     asked = parser.parse_args()
-    parts, page = asked.parts or list(PARTS), asked.trial or ROOT / "docs/performance.md"
+    parts = asked.parts or [part for part in PARTS if part not in PRINTED]
+    page = asked.trial or ROOT / "docs/performance.md"
     if not asked.parts and not os.environ.get("RQLITED"):
         print("the part writers is left out: it needs RQLITED", file=sys.stderr)
         parts.remove("writers")
     for part in parts:
         if part not in PARTS:
             parser.error(f"unknown part {part}")
-        around(page, part)
+        if part not in PRINTED:
+            around(page, part)
     os.environ["QUORATE_PROGRAM"] = str(PREFIX / "bin/quorate")
     # Everything is built before anything is measured.
     if not asked.built:
@@ -248,8 +252,11 @@ def main() -> None:
     clock = Clock()
     for part in [] if asked.build else parts:
         measured = PARTS[part](page, asked.trial is not None)
-        before, after = around(page, part)
-        page.write_text(f"{before}\n{measured}\n\n{source(part)}\n\n{after}", "utf-8")
+        if part in PRINTED:
+            print(f"{measured}\n\n{source(part)}")
+        else:
+            before, after = around(page, part)
+            page.write_text(f"{before}\n{measured}\n\n{source(part)}\n\n{after}", "utf-8")
         clock.done(part)
     if not asked.build and {"embedded", "workloads"} & set(parts):
         chart.draw(page)

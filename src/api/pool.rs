@@ -182,7 +182,7 @@ impl Pool {
     /// many of the parameters as it needs; with the other databases, such an SQL string cannot have parameters. The
     /// result is that of the last statement. A statement that does return rows runs too, and its rows are discarded.
     ///
-    /// With dqlite, concurrent writes share one commit; see docs/group-commit.md.
+    /// With dqlite, concurrent writes share one commit; see docs/dqlite.md.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-"""Each file of engine/src/requests calls only those before it. ARCHITECTURE.md describes them."""
+"""Each file of engine/src/requests calls only those before it. Its README.md describes them."""
 
 from __future__ import annotations
 

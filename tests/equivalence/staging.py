@@ -145,7 +145,7 @@ class Stage:
         return self._use(key, "last_insert_rowid")
 
     def use_changes(self, key: int, _: float | None) -> object:
-        # docs/receipts.md: after a commit, it counts the row of the receipt.
+        # docs/exactly-once.md: after a commit, it counts the row of the receipt.
         return self._use(key, "last_insert_rowid" if RECEIPTS in self.scene.features else "changes")
 
     def slow_read(self, size: int, timeout: float | None) -> object:

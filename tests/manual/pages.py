@@ -49,12 +49,12 @@ def faults_of(page: Path) -> Iterator[str]:
 
 
 def unknown_errors() -> Iterator[str]:
-    """Return the texts in the headings of the questions that no string of the source has."""
+    """Return the texts in the headings of the page of errors that no string of the source has."""
     sources = [*(ROOT / "src").rglob("*.rs"), *(ROOT / "bindings/python/src").rglob("*.py")]
     code = "\n".join(source.read_text("utf-8") for source in sources)
     # Without comments, and with the strings that continue on the next line in one piece.
     code = re.sub(r"\\\n\s*", "", re.sub(r"(?m)^\s*(//|# ).*", "", code))
-    for heading in re.findall(r"(?m)^### (.*)", prose(ROOT / "docs/questions.md")):
+    for heading in re.findall(r"(?m)^### (.*)", prose(ROOT / "docs/errors.md")):
         texts = [text.strip() for _, text in re.findall(r"(`+)(.+?)\1", heading)]
         yield from (text for text in texts or [heading] if text not in code)
 
@@ -70,7 +70,7 @@ def faults() -> Iterator[str]:
         yield from (f"{page.relative_to(ROOT)}: {fault}" for fault in faults_of(page))
     for page in set((ROOT / "docs").glob("*.md")) - {SUMMARY, *chapters()}:
         yield f"docs/SUMMARY.md lacks {page.name}"
-    yield from (f"docs/questions.md: the source has no error {text!r}" for text in unknown_errors())
+    yield from (f"docs/errors.md: the source has no error {text!r}" for text in unknown_errors())
     yield from (f"docs/errors.md and ErrorKind differ in {kind}" for kind in unlisted_kinds())
     if len((ROOT / "README.md").read_text("utf-8").splitlines()) > README_LINES:
         yield f"README.md has more than {README_LINES} lines"

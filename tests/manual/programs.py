@@ -52,7 +52,6 @@ PAGES = [
     Page("docs/failover.md", "python", "written\n"),
     Page("docs/exactly-once.md", "python", "written\n"),
     Page("docs/local-reads.md", "python", "True\n"),
-    Page("docs/group-commit.md", "python", r"100 rows\n\d+ of them shared a commit\n"),
     Page("docs/multiplexing.md", "python", r"sum: 39800\n\d+ statements shared a connection\n"),
     Page("docs/many-rows.md", "python", "3 rows\n"),
     Page("docs/logins.md", "python", "connected\n"),

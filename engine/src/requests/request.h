@@ -1,4 +1,4 @@
-/* A request: its states, its error, and all else that ends with it. ARCHITECTURE.md has the picture. */
+/* A request: its states, its error, and all else that ends with it. README.md has the picture. */
 #ifndef QUORATE_REQUEST_H
 #define QUORATE_REQUEST_H
 
