@@ -71,6 +71,9 @@ def perform(steps: list[Step], listen: Callable[[int], Listener], command: Calla
                 sessions[name] = pool, listener
             elif step.line.startswith("! "):
                 awaited = command(step.line[2:])
+                if step.line in ("! join", "! wait_until_balanced"):
+                    # After an idle minute, the pool's own ping would be recorded as a part of the next call.
+                    sessions["main"][0].ping()
             elif call := STEP.fullmatch(step.line):
                 pool, listener = sessions[call["session"] or "main"]
                 is_replay = isinstance(listener, Player)
