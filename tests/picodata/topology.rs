@@ -331,3 +331,11 @@ fn changes_of_a_hundred_instances_are_seen() {
     }
     pool.close().unwrap();
 }
+
+#[test]
+fn a_cluster_may_have_more_instances_than_a_result_has_rows() {
+    let cluster = PicodataCluster::start(3);
+    let pool = open(&cluster, "&options=sql_motion_row_max%3D2");
+    pool.ping().unwrap();
+    assert_eq!(pool.stats().instances, 3);
+}
