@@ -166,6 +166,15 @@ pub(crate) fn shutdown(socket: impl AsFd) {
     let _ = rustix::net::shutdown(socket, Shutdown::Both);
 }
 
+/// Ends what is sent on a connection. The simulation ends both directions.
+pub(crate) fn shutdown_writing(socket: impl AsFd) {
+    #[cfg(test)]
+    if let Some(system) = simulated() {
+        return system.shutdown(socket.as_fd());
+    }
+    let _ = rustix::net::shutdown(socket, Shutdown::Write);
+}
+
 /// Resets a connection. After a shutdown, the peer of a TCP connection can still write for a round trip.
 pub(crate) fn abort(socket: impl AsFd) {
     #[cfg(test)]

@@ -36,9 +36,11 @@ impl RecoveringSession {
 
     /// Follows the first call after a checkout. If that was a BEGIN or a SAVEPOINT, the next one counts as the first too.
     pub(super) fn note_opening(&mut self, sql: &Text<'_>, is_ok: bool) {
+        if self.begins() {
+            return;
+        }
         if self.opening.take().is_some() {
             // If the call has stepped aside, the transaction is still one that the program ends by a statement.
-            self.lose_unbegun();
             self.begun = Begun::No;
         } else if is_ok
             && self
@@ -146,6 +148,10 @@ impl RecoveringSession {
         if own.contender.has_lock_moved() {
             // It has given up its place in a queue that moves.
             own.end = Deadline::NONE;
+        }
+        if left <= timeout {
+            // At the node it would wait almost until its deadline, on a connection that the others need for their last attempts.
+            own.end = own.end.min(latest);
         }
         own.may_leave &= !latest.has_passed();
         Ok(())

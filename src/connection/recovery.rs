@@ -79,7 +79,7 @@ pub(super) struct RecoveringSession {
     pub(super) is_submitted: bool,
     /// Whether no call was made since the checkout, but for one that has begun a transaction.
     pub(super) is_unused: bool,
-    /// The text of the program that has begun that transaction, until the end of the next call.
+    /// The text of the program that has begun that transaction, for as long as it may have to be sent again.
     pub(super) opening: Option<Box<str>>,
     /// Whether it was checked out for more than one call.
     pub(super) is_kept: bool,
@@ -187,7 +187,7 @@ impl RecoveringSession {
     ) -> Result<R> {
         let may_open = self.is_unused && self.is_kept && self.begun == Begun::No;
         let done = self.run_attempts(sql, call, operation);
-        if may_open {
+        if may_open || self.opening.is_some() {
             self.note_opening(sql, done.is_ok());
         }
         self.rest();

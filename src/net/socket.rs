@@ -379,6 +379,15 @@ impl Socket {
         platform::socket::set_quickack(&self.raw, false)
     }
 
+    /// Tells the other side that nothing more is sent. A failure shows in the next read.
+    pub(crate) fn end_writing(&mut self) {
+        if let Some(tls) = &mut self.tls {
+            tls.send_close_notify();
+            let _ = tls.write_tls(&mut self.raw);
+        }
+        system::shutdown_writing(&self.raw);
+    }
+
     /// Checks an idle connection without waiting and without asking the server.
     pub(crate) fn idle(&mut self) -> Idle {
         if self.tls.is_some() {

@@ -255,10 +255,7 @@ impl Backend for PicodataBackend {
             // If only calls read the topology, all of them might end before it is known.
             false => {
                 self.watch.login().check_ever_refused()?;
-                match self.watch.was_refused() {
-                    true => Ok(()),
-                    false => self.ensure_discovered(call),
-                }
+                self.ensure_discovered(call)
             }
         }
     }

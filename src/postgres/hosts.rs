@@ -180,22 +180,24 @@ impl Hosts {
             dialers.retain(|one| remote.machine.is_none() || !is_same(one));
             dialers
         };
-        let can_replace = |host: &str, dialer: &Dialer, pulse: &Pulse<'_>| {
-            let (call, place) = (
-                limited(),
-                Destination {
-                    dialer: Some(dialer),
-                    ..host.into()
-                },
-            );
-            let checked = login
-                .connect(place, Attempt::ALONE, &call)
-                .and_then(|mut session| {
-                    check_attrs(&mut session, attrs, &call)?;
-                    check_attrs(&mut session, role, &call)?;
-                    Ok(runs_calls(&mut session, silence, &call)?
-                        || may_run_calls(&mut session, &call)? && pulse.greets())
-                });
+        let can_replace = |host: &str, dialer: &Dialer, pulse: &Pulse<'_>, is_routine: bool| {
+            let call = limited();
+            let place = Destination {
+                dialer: Some(dialer),
+                is_unasked: is_routine,
+                ..host.into()
+            };
+            let opened = match is_routine {
+                // A standby that refuses the user must not stop the logins at its primary.
+                true => login.connect_unproven((place, ""), Attempt::ALONE, &call),
+                false => login.connect(place, Attempt::ALONE, &call),
+            };
+            let checked = opened.and_then(|mut session| {
+                check_attrs(&mut session, attrs, &call)?;
+                check_attrs(&mut session, role, &call)?;
+                Ok(runs_calls(&mut session, silence, &call)?
+                    || may_run_calls(&mut session, &call)? && pulse.greets())
+            });
             checked.is_ok_and(|is_only_slow| !is_only_slow)
         };
         while silence.lasts(pulse.pause) {
@@ -203,7 +205,8 @@ impl Hosts {
                 pulse.skip();
                 continue;
             }
-            if pulse.beats(login) {
+            let beats = pulse.beats(login);
+            if beats && !pulse.needs_search() {
                 continue;
             }
             let mut hosts = self.in_order();
@@ -211,9 +214,10 @@ impl Hosts {
             let has_other = |host: &&Arc<str>| {
                 others_at(host)
                     .iter()
-                    .any(|dialer| can_replace(host, dialer, &pulse))
+                    .any(|dialer| can_replace(host, dialer, &pulse, beats))
             };
             if let Some(other) = hosts.iter().find(has_other)
+                && (!beats || pulse.hangs(login))
                 && !pulse.is_late()
             {
                 self.slow.lock().push((Arc::clone(server), system::now()));

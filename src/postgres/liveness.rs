@@ -4,7 +4,8 @@
 //!
 //! 1. An idle session of the pool is its *witness*. Its answer outweighs slow logins, and a proxy that drains the server.
 //! 2. A login is begun. That also finds a server that greets and then hangs, as with a stalled disk.
-//! 3. It is only made to greet, where a login could take a connection that somebody needs.
+//! 3. It is only made to greet, where a login could take a connection that somebody needs. A primary is asked for one all the same
+//!    once another host has become a primary.
 
 use std::error::Error as _;
 use std::io;
@@ -33,6 +34,8 @@ pub(crate) const CONNECT_TIME: Duration = Duration::from_secs(2);
 const FOR_STANDBY: (Duration, Duration) = (Duration::from_millis(400), Duration::from_millis(1100));
 /// How long the answer of a witness may take.
 const WITNESS_TIME: Duration = Duration::from_millis(500);
+/// The time between two searches for a new primary, while the old one is only made to greet.
+const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 /// How long a server is only made to greet, after a login was a burden to it.
 const RESPITE: Duration = Duration::from_secs(60);
 
@@ -87,8 +90,12 @@ pub(super) struct Pulse<'a> {
     /// The end of the first [`PAUSE`], and whether the server has answered since.
     settled: Deadline,
     has_answered: bool,
-    /// Whether a witness has not answered. That costs its connection, so no other one is asked.
+    /// Whether a witness has failed, which may have cost its connection. The next is asked only after a new connection has failed.
+    spares_witnesses: bool,
+    /// Whether one has not answered, and nothing else has since.
     has_lost_witness: bool,
+    has_only_greeted: bool,
+    next_search: Deadline,
     /// Whether the last question got no answer.
     is_silent: bool,
     probe: Probe<'a>,
@@ -108,7 +115,10 @@ impl<'a> Pulse<'a> {
             },
             settled: Deadline::after(PAUSE),
             has_answered: false,
+            spares_witnesses: false,
             has_lost_witness: false,
+            has_only_greeted: false,
+            next_search: Deadline::after(Duration::ZERO),
             is_silent: false,
             probe: Probe::new(silence.server, &server.options),
         }
@@ -130,11 +140,22 @@ impl<'a> Pulse<'a> {
         let dialling = silence.within(self.time.saturating_add(PAUSE - self.pause));
         let answering = silence.within(self.time.saturating_add(more));
         (self.pause, self.probe.unanswered) = (pause, None);
-        let (is_settled, witness) = (self.settled.has_passed(), self.ask_witness());
-        let reply = match witness {
+        let (is_settled, is_spared) = (self.settled.has_passed(), self.spares_witnesses);
+        self.has_only_greeted = false;
+        let mut witness = if is_spared { None } else { self.ask_witness() };
+        let mut reply = match witness {
             Some(true) => Ok(true),
-            _ => self.ask_anew(login, &dialling, &answering),
+            _ => self.ask_anew(login, false, &dialling, &answering),
         };
+        if is_spared && !matches!(reply, Ok(true)) {
+            witness = self.ask_witness();
+            reply = if witness == Some(true) {
+                Ok(true)
+            } else {
+                reply
+            };
+        }
+        self.has_lost_witness &= !matches!(reply, Ok(true));
         self.has_answered |= is_settled && matches!(reply, Ok(true));
         self.is_silent = match reply {
             Ok(true) => false,
@@ -168,12 +189,37 @@ impl<'a> Pulse<'a> {
                 },
             )
         })?;
-        self.has_lost_witness = asked.is_err();
-        asked.ok().map(|()| !is_on_disk)
+        self.spares_witnesses = asked.is_err();
+        // A refusal of the question is an answer too.
+        self.has_lost_witness = asked.is_err_and(|error| error.kind() != ErrorKind::Database);
+        (!self.has_lost_witness).then_some(!is_on_disk)
+    }
+
+    /// Reports whether it is time to look for a new primary, since this one may hang behind its greeting.
+    pub(super) fn needs_search(&mut self) -> bool {
+        let is_due =
+            self.has_only_greeted && !self.server.is_standby && self.next_search.has_passed();
+        if is_due {
+            self.next_search = Deadline::after(SEARCH_PAUSE);
+        }
+        is_due
+    }
+
+    /// Reports whether a login gets no answer.
+    pub(super) fn hangs(&mut self, login: &Login) -> bool {
+        let call = self.silence.within(self.time);
+        self.ask_anew(login, true, &call, &call)
+            .is_err_and(|error| is_silence(&error))
     }
 
     /// Asks on a new connection. Returns false if that is closed without a word.
-    fn ask_anew(&mut self, login: &Login, dialling: &Call<'_>, call: &Call<'_>) -> Result<bool> {
+    fn ask_anew(
+        &mut self,
+        login: &Login,
+        insists: bool,
+        dialling: &Call<'_>,
+        call: &Call<'_>,
+    ) -> Result<bool> {
         let Acquaintance {
             proof,
             options,
@@ -187,7 +233,11 @@ impl<'a> Pulse<'a> {
         let place = (is_due && *proof != Proof::Hash)
             .then(|| silence.reserve())
             .flatten();
-        let reply = if place.is_some() && *proof == Proof::Password {
+        // A hang fills the pool, and nothing else speaks against a standby.
+        let logs_in = insists
+            || is_due && (*proof == Proof::Hash || place.is_some() || self.server.is_standby);
+        self.has_only_greeted = !logs_in;
+        let reply = if logs_in && *proof == Proof::Password {
             let to = Destination {
                 dialer: Some(&options.dialer),
                 ..Destination::unasked(address)
@@ -199,7 +249,7 @@ impl<'a> Pulse<'a> {
             }
         } else {
             let socket = options.dialer.dial(address, dialling)?;
-            match place.is_some() || is_due && *proof == Proof::Hash {
+            match logs_in {
                 true => self.probe.begin_login(socket, call)?,
                 false => self.probe.knock(socket, call)?,
             }

@@ -164,7 +164,7 @@ fn a_pool_starts_although_one_host_has_locked_the_user_out() {
 }
 
 #[test]
-fn the_first_call_with_a_mistyped_password_spares_a_host() {
+fn a_mistyped_password_spares_a_host() {
     for expected in [&[1, 0][..], &[1, 1, 0], &[1, 1, 0, 0]] {
         let cluster = newest(expected.len()).start();
         cluster.put_user(USER, "another", Method::Md5);
@@ -175,19 +175,18 @@ fn the_first_call_with_a_mistyped_password_spares_a_host() {
                 ErrorKind::Authentication
             )
         };
-        fails();
+        (0..5).for_each(|_| fails());
         let sent = (0..expected.len()).map(|index| cluster.counters(index).auth_failures);
         assert_eq!(Vec::from_iter(sent), expected);
-        (0..5).for_each(|_| fails());
-        assert_eq!(cluster.auth_failures(USER), 2);
     }
 }
 
 #[test]
-fn the_next_call_tries_the_last_host() {
+fn the_next_attempt_begins_at_another_host() {
     let cluster = newest(2).start();
     cluster.lock_out(0, true);
-    let pool = Pool::open(&url(USER, &cluster.addresses().join(","), "")).unwrap();
-    pool.exec("SELECT 1", ()).unwrap_err();
-    assert_eq!(used(&cluster, &pool), [1].into());
+    let open = || Pool::open(&url(USER, &cluster.addresses().join(","), "")).unwrap();
+    let first = open();
+    first.exec("SELECT 1", ()).unwrap_err();
+    assert_eq!(used(&cluster, &open()), [1].into());
 }

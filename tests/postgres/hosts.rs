@@ -495,6 +495,7 @@ fn a_sign_of_life_keeps_away_from_the_limits_of_connections() {
     let server = PostgresCluster::start(&options.setting("log_connections", "on"));
     server.sql("ALTER ROLE limited CONNECTION LIMIT 4");
     let (server, other) = (&server, Proxy::start(&server.address()));
+    other.refuse(true);
     let hosts = &format!("{},{}", server.address(), other.address());
     std::thread::scope(|scope| {
         for (user, more, expected) in users {
@@ -520,6 +521,26 @@ fn a_sign_of_life_keeps_away_from_the_limits_of_connections() {
             });
         }
     });
+}
+
+#[test]
+fn a_server_that_greets_and_hangs_is_left_by_a_full_pool_without_a_password() {
+    let options = PostgresOptions::new()
+        .user(USER, PASSWORD, Auth::Trust)
+        .with_standbys();
+    let primary = PostgresCluster::start(&options);
+    let second = primary.start_standby();
+    let run = || {
+        let proxy = Proxy::start(&second.address());
+        let pool = open(&[proxy.address(), &primary.address()], "pool_max_conns=1");
+        let mut connection = pool.acquire().unwrap();
+        divert(&proxy, b"N");
+        let error = connection.exec("SELECT pg_sleep(20)", ()).unwrap_err();
+        assert!(error.message().contains("can take its place"), "{error}");
+    };
+    run();
+    second.promote();
+    run();
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Finds an instance that tells the topology: the one that did last time, or else the first that responds.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,18 +44,13 @@ impl Watch {
         })
     }
 
+    /// A refused password is tried at a second host only if that spares a third one. A program that starts again and again with a
+    /// mistyped password must not lock the user out everywhere.
     fn first_login<'a>(&self, host: &'a str, all: &[Arc<str>]) -> Destination<'a> {
-        match !self.cluster.is_known() && all.iter().any(|other| **other != *host) {
+        match !self.cluster.is_known() && BTreeSet::from_iter(all).len() > 2 {
             true => Destination::one_of_several(host),
             false => host.into(),
         }
-    }
-
-    /// Reports whether a given host has refused the password. Only a call tries another one then.
-    pub(in crate::picodata) fn was_refused(&self) -> bool {
-        self.given()
-            .iter()
-            .any(|host| self.login().was_refused_at(host))
     }
 
     /// Returns the hosts that the program has given for reading the topology.
@@ -221,14 +217,10 @@ impl Watch {
     ) -> Result<R> {
         servers.sort_by_cached_key(|address| self.login().was_refused_at(address));
         let mut servers = servers.into_iter().peekable();
-        let (mut refusal, mut is_refused) = (None, false);
+        let mut refusal = None;
         while let Some(address) = servers.next() {
             // A slow login must not keep a pool from ever finding its servers.
             let is_last_chance = servers.peek().is_none() && !self.cluster.is_known();
-            if is_last_chance && is_refused {
-                // A program that starts again and again with a mistyped password must not lock the user out at every host.
-                break;
-            }
             let limit = SOURCE_TIMEOUT.saturating_add(self.login().allowance(is_last_chance));
             match visit(&address, &call.at_most(Deadline::after(limit))) {
                 Ok(found) => return Ok(found),
@@ -236,7 +228,6 @@ impl Watch {
                     if error.kind() == ErrorKind::Tls
                         || error.refuses_session() && self.login().may_try_others(&error) =>
                 {
-                    is_refused |= error.kind() != ErrorKind::Tls;
                     refusal.get_or_insert(error.with_node(&*address));
                 }
                 Err(error)

@@ -399,6 +399,8 @@ impl<'a> PasswordTurn<'a> {
         state.places.insert(address.into(), refusal);
         state.in_a_row += u32::from(before.is_none());
         let may_excuse = match &before {
+            // Other threads have stopped waiting for this answer, and may have sent the password too.
+            _ if self.has_second_chance && system::elapsed(self.sent) >= PASSWORD_TIMEOUT => false,
             // Logins that were under way together bring the same news.
             Some(one) if self.has_second_chance => {
                 state.excused < MAX_REFUSALS_PER_POOL || self.sent <= one.when

@@ -27,7 +27,7 @@ const GSSENC_REQUEST: u32 = 80_877_104;
 /// name of more than 63 bytes it sends a notice before those, once it has opened the database.
 const NAME: &str = "quorate: checks that the server responds while a statement waits for it";
 
-/// The least time for the rest of an answer whose beginning has come.
+/// The least time for the rest of an answer whose beginning has come, and the most for the end of a login.
 const GRACE: Duration = Duration::from_millis(500);
 
 /// How a server has taken a question.
@@ -140,7 +140,7 @@ impl<'a> Probe<'a> {
             match (head.tag, channel.body(head).first_chunk()) {
                 (AUTHENTICATION_TAG, Some(code)) => match Proof::of(u32::from_be_bytes(*code)) {
                     Proof::None => {}
-                    Proof::Hash => return Reply::Alive,
+                    Proof::Hash => return leave(channel, call),
                     Proof::Password => break,
                 },
                 (ERROR_RESPONSE_TAG, _) => break,
@@ -158,6 +158,19 @@ impl<'a> Probe<'a> {
             }
         }
         Reply::Burdened
+    }
+}
+
+/// Waits until the server has ended a login too. With `auth_delay`, it keeps the connection's place for that long.
+fn leave(mut channel: Channel, call: &Call<'_>) -> Reply {
+    channel.stream.socket().end_writing();
+    let call = Call {
+        deadline: Deadline::after(GRACE),
+        ..*call
+    };
+    match read(channel.stream.socket(), &mut [0], &call) {
+        Err(error) if error.kind() == ErrorKind::Timeout => Reply::Burdened,
+        _ => Reply::Alive,
     }
 }
 
