@@ -28,6 +28,7 @@ use crate::net::call::Call;
 use crate::picodata::rights::Rights;
 use crate::pool::driver::Session;
 use crate::pool::driver::read_rows;
+use crate::postgres::picodata::outcome::is_over_limit;
 pub(super) use crate::postgres::picodata::tiers::literal;
 use crate::postgres::session::PostgresSession;
 use crate::topology::{Instance, InstanceState};
@@ -80,6 +81,22 @@ pub(crate) const SCHEMA: &str =
 
 /// The limit for the number of instances, since rows may arrive without end.
 pub(super) const MAX_INSTANCES: usize = 65_536;
+
+/// Like [`read_rows`], also if the limits for the program's statements are too low for the size of the cluster.
+pub(super) fn read_all(
+    session: &mut dyn Session,
+    query: &str,
+    call: &Call<'_>,
+    mut take: impl FnMut(&[ValueRef<'_>]),
+) -> Result<()> {
+    match read_rows(session, query, call, &mut take) {
+        Err(error) if is_over_limit(&error) => {
+            let query = format!("{query} OPTION (sql_motion_row_max = 0, sql_vdbe_opcode_max = 0)");
+            read_rows(session, &query, call, take)
+        }
+        read => read,
+    }
+}
 
 /// Returns the query for the distribution of a table's rows.
 pub(crate) fn table(name: &str) -> String {
@@ -314,7 +331,7 @@ pub(super) fn read_peers(
     call: &Call<'_>,
 ) -> Result<BTreeMap<u64, Address>> {
     let mut peers = BTreeMap::new();
-    optional(read_rows(session, PEERS, call, |row| {
+    optional(read_all(session, PEERS, call, |row| {
         if let [id, address] = row
             && peers.len() < MAX_INSTANCES
         {

@@ -5,9 +5,8 @@ use std::time::{Duration, Instant};
 use crate::error::{Error, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
-use crate::picodata::discovery::optional;
-use crate::pool::driver::{Session, read_rows};
-use crate::postgres::picodata::outcome::is_over_limit;
+use crate::picodata::discovery::{optional, read_all};
+use crate::pool::driver::Session;
 use crate::system;
 use crate::value::ValueRef;
 
@@ -44,17 +43,12 @@ impl Rights {
         session: &mut dyn Session,
         query: &str,
         call: &Call<'_>,
-        mut take: impl FnMut(&[ValueRef<'_>]),
+        take: impl FnMut(&[ValueRef<'_>]),
     ) -> Result<Option<Error>> {
         if let Some(known) = self.refusal(query) {
             return Ok(Some(known));
         }
-        let mut refused = optional(read_rows(session, query, call, &mut take))?;
-        if refused.as_ref().is_some_and(is_over_limit) {
-            // The limits for the program's statements are too low for the size of the cluster.
-            let query = format!("{query} OPTION (sql_motion_row_max = 0, sql_vdbe_opcode_max = 0)");
-            refused = optional(read_rows(session, &query, call, take))?;
-        }
+        let refused = optional(read_all(session, query, call, take))?;
         self.0.lock().extend(refused.as_ref().and_then(denial));
         Ok(refused)
     }

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::picodata::discovery::{decode_state, literal, text};
-use crate::pool::driver::{Session, read_rows};
+use crate::picodata::discovery::{decode_state, literal, read_all, text};
+use crate::pool::driver::Session;
 use crate::topology::InstanceState;
 
 /// The states of the instances that are online, each with its name, by the name of their replicaset.
@@ -53,7 +53,7 @@ impl Presence {
 
 fn online(query: &str, session: &mut dyn Session, call: &Call<'_>) -> Result<Online> {
     let mut online = Online::new();
-    read_rows(session, query, call, |row| {
+    read_all(session, query, call, |row| {
         let shown = |index| row.get(index).and_then(text).unwrap_or_default();
         let state = |index| row.get(index).and_then(decode_state);
         if state(2) == Some(InstanceState::Expelled) {
