@@ -17,9 +17,14 @@
 
 #define KIB INT64_C(1024)
 #define UNLIMITED (INT64_C(1) << 60)
-/* What stays for the log, for small statements and for the kernel: so many bytes, and a fraction of the limit. */
+/* With a quota, this stays for the log, for small statements and for the kernel: so many bytes, and a fraction of the limit. */
 #define RESERVE (24 * KIB * KIB)
 #define RESERVE_FRACTION 64
+/* Without one, work is refused only where it would end the process. A cgroup is also charged for the code that runs, and for the page
+ * tables of the heap and of the shared pages. */
+#define LEAST_RESERVE (KIB * KIB)
+#define FOR_CODE (3 * KIB * KIB)
+#define TABLE_FRACTION 256
 /* A fraction of the room is given out without another look, for so many milliseconds. */
 #define CREDIT_FRACTION 8
 #define CREDIT_TIME 100
@@ -67,7 +72,7 @@ static int64_t number_after(const char *text, const char *label, int64_t otherwi
 static void narrow(struct amounts *amounts, int64_t size, int64_t left)
 {
 	amounts->size = least(amounts->size, size);
-	amounts->room = least(amounts->room, left - RESERVE - size / RESERVE_FRACTION);
+	amounts->room = least(amounts->room, left - (kept_addresses > 0 ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE));
 }
 
 static void narrow_by_group(struct amounts *amounts, const struct hierarchy *kind, const char *folder, int64_t swap)
@@ -86,7 +91,7 @@ static void narrow_by_group(struct amounts *amounts, const struct hierarchy *kin
 						    : limit + number_after(text, "\ntotal_swap ", 0);
 		swap = least(swap, number_after(read_text(folder, kind->swap_limit, text), "\n", UNLIMITED) - taken);
 	}
-	narrow(amounts, limit, limit - used + swap);
+	narrow(amounts, limit, limit - used + swap - FOR_CODE - limit / TABLE_FRACTION);
 }
 
 static struct amounts measure_pages(void)

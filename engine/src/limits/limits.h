@@ -47,7 +47,7 @@ void quorate_start_pool(struct patches *patches);
 /* For any thread. These return the bytes that the process may use: of memory without swap, and of addresses by its rlimits. */
 uint64_t quorate_memory_size(void);
 uint64_t quorate_address_size(void);
-/* Has claims leave so many addresses. The heap does not give back what a statement has taken, and may have no large gap. */
+/* Has claims leave a reserve, and so many addresses: the heap keeps what a statement has taken, and may have no large gap. */
 void quorate_keep_addresses(uint64_t bytes);
 /* Reports whether it can take `bytes` more and live. If so, they count as taken until they are given to the next function. */
 bool quorate_claim_memory(int64_t bytes);
