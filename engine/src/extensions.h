@@ -39,6 +39,8 @@
 #define REQUEST_COPY 100
 /* Answers with the last entry that is applied, the last one on disk, the term, and the names of the databases. */
 #define COPY_STATE 0
+/* If this is its second number, the answer may lack the names. */
+#define WITHOUT_NAMES 1
 /* Answers with the number and the size of the database's pages, which the connection can read from now on as they are now. */
 #define COPY_PIN 1
 /* Answers with the pinned pages. */
@@ -48,6 +50,8 @@
 /* The body has pages before its name, each behind its number, ascending from page 1. They are what the connection's transaction
  * writes, which must be BEGIN IMMEDIATE, this request, and COMMIT (load.c). Without pages, it only asks whether the node can. */
 #define COPY_LOAD 4
+/* If this is its first number, it has no pages, and the transaction writes those of COPY_STAGE. */
+#define THE_STAGED 1
 /* Only with HAS_TURNS. The two numbers are the connection's last_insert_rowid() and changes() from now on. */
 #define COPY_COUNTERS 5
 /* Earlier releases answer these two with SQLITE_MISUSE (sessions.c). The first answers with a zero, and then for each connection that has
@@ -76,6 +80,11 @@
 #define COPY_FIRST_PIN 11
 /* Drops that pin, so that the next is the first, and answers with a zero. */
 #define COPY_UNPIN 12
+/* Has pages as COPY_LOAD does, which the connection keeps without a lock. In the first of such requests, the first number is the count of
+ * the pages of all; in the others it is 0. The answer is the XXH64 of the request's last page, with that of the one before as its seed. */
+#define COPY_STAGE 13
+/* 2,047 MiB of pages with their numbers. Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
+#define LARGEST_ENTRY 0x7ff00000
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
 
@@ -162,6 +171,8 @@
 
 /* Between nodes. */
 
+/* Terms that differ by this much are of different clusters (src/embedded/node/storage/terms.rs). */
+#define OTHER_HISTORY 500000
 /* 2^62. A previous index from here on names no entry: the heartbeat asks a voter to confirm the leader (lease.c). */
 #define NO_ENTRY 0x4000000000000000
 /* The term with which a node refuses its vote if the rest of its log has no entry that makes it a voter, and none that the candidate

@@ -127,9 +127,6 @@ void quorate_end_writing(struct sqlite3_file *file);
 int quorate_encode_rows(struct sqlite3_stmt *statement, struct buffer *buffer);
 int quorate_encode_value(struct tuple_encoder *encoder, struct value *value);
 
-/* load.c. Gives a COMMIT the pages of its client. With NULL, they are only dropped. */
-void quorate_take_load(struct sqlite3 *db, struct vfsTransaction *written);
-
 /* checksum.c. It calls byteCrc32 for at most eight bytes. */
 unsigned quorate_checksum(const void *data, size_t size, unsigned sum);
 

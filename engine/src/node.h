@@ -15,6 +15,8 @@ struct patches {
 	/* What dqlite_version() returns. */
 	char version[32];
 	bool has_exact_values;
+	/* databases.c: whether no client may open a database yet. */
+	atomic_bool is_withheld;
 	/* The milliseconds by which raft's clock is ahead. */
 	_Atomic uint64_t lead;
 	/* What another thread wants added to that, and the lease's `heard` before it decided so. */

@@ -180,6 +180,13 @@ limits limits-quick: debug-library
 	@scripts/install-deps.sh faults
 	$(PYTHON) -m pytest -q -p no:cacheprovider tests/limits $(PYTEST)
 
+# Clusters that meet, and restores into a live one: tests/recovery/README.md.
+.PHONY: recovery recovery-quick
+recovery: PYTEST = --long -s --earlier="$$(tests/released/build.sh 413025cf '$(RELEASE_BUILDS)')/quorate"
+recovery recovery-quick: debug-library
+	@scripts/install-deps.sh python
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/recovery $(PYTEST)
+
 c-test: ffi-test
 
 # Where the sources of the engine come from, and what is refused.

@@ -271,6 +271,19 @@ impl ClusterClient {
         self.on_node(address, Channel::is_before_1_12)
     }
 
+    /// Reports whether the leader runs the engine, and so does each other member that answers.
+    #[cfg(feature = "sqlite-store")]
+    pub(crate) fn runs_only_engine(&self) -> Result<bool> {
+        use crate::dqlite::identity::term;
+        let is_other = |node: &NodeInfo| {
+            matches!(
+                self.at_most(NODE_TIMEOUT).on_node(&node.address, term),
+                Ok(None)
+            )
+        };
+        Ok(self.on_leader(term)?.2.is_some() && !self.nodes()?.iter().any(is_other))
+    }
+
     /// Returns the first list of nodes that one of the nodes in `asked` has.
     fn nodes_of_any(&self, asked: &[NodeCause]) -> Option<Vec<NodeInfo>> {
         let has_answered = |cause: &&NodeCause| {

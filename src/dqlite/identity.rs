@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::dqlite::channel::Channel;
-use crate::dqlite::wire::extensions::{COPY_STATE, REQUEST_COPY};
+use crate::dqlite::wire::extensions::{COPY_STATE, REQUEST_COPY, WITHOUT_NAMES};
 use crate::dqlite::wire::request::Request;
 use crate::error::Result;
 use crate::lock::Mutex;
@@ -76,13 +76,18 @@ impl Members {
 /// Asks a node for its term. Returns `None` unless it runs this project's engine.
 pub(super) fn term(channel: &mut Channel, call: &Call<'_>) -> Result<Option<u64>> {
     channel.request(&Request::Client { id: 0 }, call)?;
+    term_after_welcome(channel, call)
+}
+
+/// Like [`term`], for a channel on which CLIENT was answered.
+pub(super) fn term_after_welcome(channel: &mut Channel, call: &Call<'_>) -> Result<Option<u64>> {
     if !channel.has_own_engine() {
         return Ok(None);
     }
     let state = Request::Copy {
         action: COPY_STATE,
         first: 0,
-        count: 0,
+        count: WITHOUT_NAMES,
         name: "",
     };
     channel.request(&state, call)?;

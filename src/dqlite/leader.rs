@@ -186,7 +186,7 @@ impl Lookup {
         let nodes = self
             .nodes(call.deadline)
             .map_err(|error| vec![cause("store", error)])?;
-        match nodes.as_slice() {
+        let found = match nodes.as_slice() {
             [] => Err(vec![cause(
                 "store",
                 Error::new(ErrorKind::Store, "the store lists no nodes"),
@@ -196,7 +196,13 @@ impl Lookup {
                 .probe(node, answer_timeout, call)
                 .map_err(|error| vec![cause(node, error)]),
             _ => self.probe_all(nodes, answer_timeout, call),
-        }
+        };
+        found.or_else(|causes| {
+            let asked: Vec<_> = causes.iter().map(|cause| cause.node.as_str()).collect();
+            self.prober
+                .move_on(&asked, answer_timeout, call)
+                .ok_or(causes)
+        })
     }
 
     /// Keeps the nodes of the cluster in memory, if they cannot be stored. Returns false if it has them already.

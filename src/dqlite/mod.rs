@@ -11,6 +11,7 @@ mod confirmation;
 #[doc(hidden)]
 pub mod copies;
 mod floor;
+pub(crate) mod history;
 mod identity;
 mod leader;
 mod outcome;

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::Confirmations;
+use crate::dqlite::history::Allegiance;
 use crate::dqlite::identity::{self, Identity, Members};
 use crate::dqlite::session::local_state::LocalReads;
 use crate::dqlite::session::{DqliteSession, Reads};
@@ -54,6 +55,7 @@ pub(crate) struct Prober {
     /// The addresses that are used in place of a leader's own, each with that one.
     mapped: Arc<Mutex<BTreeMap<String, String>>>,
     members: Arc<Members>,
+    allegiance: Arc<Allegiance>,
 }
 
 /// The address of the leader, and the session that was opened on it, unless it takes none now.
@@ -98,6 +100,9 @@ impl Prober {
             texts: Arc::new(Texts::new(Dialect::Sqlite)),
             mapped: Arc::default(),
             members: Arc::default(),
+            allegiance: Arc::new(Allegiance::new(
+                (config.replica.as_ref()).map(|own| own.address().to_owned()),
+            )),
         })
     }
 
@@ -150,7 +155,7 @@ impl Prober {
             let mut channel = self.dial(address, call)?;
             let (id, leader) = channel.leader_with_id(call)?;
             if leader == address {
-                return self.open(channel, address, call);
+                return self.open(channel, address, address, call);
             }
             let is_named = !leader.is_empty();
             let (leader, nodes) = match is_named {
@@ -172,14 +177,15 @@ impl Prober {
             let lists = |address: &str| nodes.iter().any(|node| node.address == address);
             if lists(address) || !lists(&leader) {
                 drop(channel);
-                return self.follow((id, &leader), None, answer_timeout, call);
+                return self.follow(address, (id, &leader), None, answer_timeout, call);
             }
             let term = match is_named {
                 true => identity::term(&mut channel, call)?,
                 false => None,
             };
             let own = Identity { nodes, term };
-            let error = match self.follow((id, &leader), Some(&own), answer_timeout, call) {
+            let error = match self.follow(address, (id, &leader), Some(&own), answer_timeout, call)
+            {
                 Err(error) if call.check().is_ok() => error,
                 done => return done,
             };
@@ -189,7 +195,7 @@ impl Prober {
                      voter and give them all as hosts",
                 ));
             }
-            let opened = self.open(channel, address, call)?;
+            let opened = self.open(channel, address, address, call)?;
             let before = self.mapped.lock().insert(address.to_owned(), leader);
             if before.is_none() {
                 self.logger.warn(format_args!(
@@ -201,10 +207,11 @@ impl Prober {
         })
     }
 
-    /// Opens a session on the node that another one has named as the leader. It must have `id`, unless that is 0, and belong
+    /// Opens a session on the node that the one at `through` has named as the leader. It must have `id`, unless that is 0, and belong
     /// to `cluster`.
     fn follow(
         &self,
+        through: &str,
         (id, leader): (u64, &str),
         cluster: Option<&Identity>,
         answer_timeout: Duration,
@@ -230,7 +237,7 @@ impl Prober {
                 return Err(Error::new(ErrorKind::Connect, text));
             }
             within(answer_timeout, call, |call| {
-                self.open(channel, leader, call)
+                self.open(channel, leader, through, call)
             })
         };
         follow().map_err(|error| match error.kind() {
@@ -249,6 +256,37 @@ impl Prober {
         })
     }
 
+    /// Returns the leader of another cluster, if the pool [moves there](Allegiance) since the nodes at `addresses` have led to no other.
+    pub(super) fn move_on(
+        &self,
+        addresses: &[&str],
+        answer_timeout: Duration,
+        call: &Call<'_>,
+    ) -> Option<Leader> {
+        let ask = |node: &str| self.identify(node, answer_timeout, call);
+        let through = self.allegiance.reconsider(addresses, &ask)?;
+        self.logger.warn(format_args!(
+            "this client's cluster is gone, and it now uses another one at {through}, which may lack its earlier writes"
+        ));
+        // After a failure, the next round asks again.
+        self.probe(&through, answer_timeout, call).ok()
+    }
+
+    /// Returns what a node says of its cluster, or `None` if it does not answer. Fails only if the call has ended.
+    fn identify(
+        &self,
+        address: &str,
+        limit: Duration,
+        call: &Call<'_>,
+    ) -> Result<Option<Identity>> {
+        let identity = within(limit, call, |call| {
+            let mut channel = self.dial(address, call)?;
+            let (nodes, term) = (channel.nodes(call)?, identity::term(&mut channel, call)?);
+            Ok(Identity { nodes, term })
+        });
+        call.check().map(|()| identity.ok())
+    }
+
     /// Returns the leader's advertised address, if `address` is used in its place.
     pub(crate) fn advertised(&self, address: &str) -> Option<String> {
         self.mapped.lock().get(address).cloned()
@@ -262,7 +300,7 @@ impl Prober {
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
         within(self.attempt_timeout, call, |call| {
-            self.open_session(channel, address, call)
+            self.open_session(channel, address, address, call)
         })
     }
 
@@ -333,18 +371,25 @@ impl Prober {
     }
 
     /// A leader that has too many sessions is still the one to ask for their list.
-    fn open(&self, channel: Channel, address: &str, call: &Call<'_>) -> Result<Leader> {
-        match self.open_session(channel, address, call) {
+    fn open(
+        &self,
+        channel: Channel,
+        address: &str,
+        through: &str,
+        call: &Call<'_>,
+    ) -> Result<Leader> {
+        match self.open_session(channel, address, through, call) {
             Err(error) if error.code() == Some(CONNECT_AGAIN) => Ok((address.into(), None)),
             opened => Ok((address.into(), Some(opened?))),
         }
     }
 
-    /// Opens the database over a channel to the leader.
+    /// Opens the database over a channel to the leader, to which the address `through` has led.
     fn open_session(
         &self,
         channel: Channel,
         address: &str,
+        through: &str,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
         let (name, cache) = (&self.name, self.statement_cache);
@@ -352,7 +397,7 @@ impl Prober {
             confirmations: self.confirmations.as_deref(),
             local: self.local_reads.as_ref(),
         };
-        let session = DqliteSession::open(
+        let mut session = DqliteSession::open(
             channel,
             address,
             name,
@@ -369,6 +414,13 @@ impl Prober {
         .with_forms(self.placeholders, self.convert_types)
         .with_compatibility(self.is_as_0_3, self.is_embedded)
         .with_schema_changes(Arc::clone(&self.schema_changes));
+        // An embedded database without a port meets no other cluster.
+        if !(self.is_embedded && address.starts_with('@'))
+            && let Some(term) = session.term(call)?
+        {
+            let ask = |node: &str| self.identify(node, self.attempt_timeout, call);
+            self.allegiance.check(address, term, through, &ask)?;
+        }
         session.rest();
         Ok(Box::new(session))
     }

@@ -102,6 +102,7 @@ PARTS = {
     "archive": targets("test-archive"),
     "bystanders": targets("bystanders"),
     "limits": targets("limits"),
+    "recovery": targets("recovery"),
     "harmless": targets("harmless"),
     "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),

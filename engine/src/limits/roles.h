@@ -26,6 +26,7 @@ ACTION(COPY_COUNTERS, READ | WRITE | BACKUP)
 /* A role learns no other id of a session than its own, and that is random. */
 ACTION(COPY_STOP_SESSION, READ | WRITE | BACKUP)
 ACTION(COPY_LOAD, WRITE)
+ACTION(COPY_STAGE, WRITE)
 
 /* Copies. */
 REQUEST(DQLITE_REQUEST_DUMP, READ | WRITE | BACKUP | NAMED)

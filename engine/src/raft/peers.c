@@ -14,8 +14,6 @@
 #include "src/raft/configuration.h"
 #include "src/raft/uv.h"
 
-/* Terms that differ by this much are of different clusters (src/embedded/node/storage/terms.rs). */
-#define OTHER_HISTORY 500000
 /* The bytes of a refused caller that are read at once. */
 #define SKIPPED_BYTES 4096
 

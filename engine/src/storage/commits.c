@@ -17,9 +17,6 @@
 #include "src/raft/replication.h"
 #include "src/vfs.h"
 
-/* Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
-#define LARGEST_ENTRY (UINT64_C(2047) << 20)
-
 bool quorate_may_commit(unsigned count, unsigned page_size)
 {
 	bool fits = count * (page_size + (uint64_t)sizeof(uint64_t)) <= LARGEST_ENTRY;
@@ -55,6 +52,12 @@ void quorate_encode_entry(const struct db *db, const struct vfsTransaction *comm
 	}
 }
 
+/* Raft copies an entry to write it, and gives up if it cannot. It still has that copy while the pages are applied. */
+bool quorate_has_room_to_commit(uint64_t size)
+{
+	return quorate_has_addresses(size) && quorate_has_pages(2 * size);
+}
+
 /* The loop must not see the connection as polled before the entry is in the log: it would take another leader's entry for this one. */
 void quorate_make_entry(struct client *client)
 {
@@ -70,8 +73,7 @@ void quorate_make_entry(struct client *client)
 	}
 	quorate_free_pages(&commit);
 	quorate_memory_give_back(client);
-	/* Raft copies the entry to write it, and gives up if it cannot. It still has that copy while the pages are applied. */
-	if (client->job.entry.base == NULL || !quorate_has_addresses(size) || !quorate_has_pages(2 * size)) {
+	if (client->job.entry.base == NULL || !quorate_has_room_to_commit(size)) {
 		quorate_fail(client, VERDICT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
 	}
 }
@@ -80,7 +82,7 @@ bool quorate_take_entry(sqlite3 *connection, struct raft_buffer *entry)
 {
 	struct client *client = sqlite3_get_clientdata(connection, CLIENT_DATA);
 	if (client == NULL || !client->job.has_entry) {
-		return false;
+		return quorate_is_loading(connection) && quorate_take_load(connection, entry);
 	}
 	client->job.has_entry = false;
 	*entry = client->job.entry;

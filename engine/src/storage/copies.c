@@ -112,10 +112,13 @@ static int put_words(struct buffer *answer, uint64_t first, uint64_t second)
 }
 
 /* The last entry that is applied, the last one on disk, the term, and the names. */
-static int put_state(struct gateway *gateway, struct buffer *answer)
+static int put_state(struct gateway *gateway, bool has_names, struct buffer *answer)
 {
 	int code = put_words(answer, gateway->raft->last_applied, gateway->raft->last_stored);
 	code = code != SQLITE_OK ? code : quorate_put_word(answer, gateway->raft->current_term);
+	if (!has_names) {
+		return code;
+	}
 	queue *item;
 	QUEUE_FOREACH(item, &gateway->registry->dbs)
 	{
@@ -235,10 +238,15 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 	return code;
 }
 
+static int without_database(const struct gateway *gateway)
+{
+	return gateway->raft->state == RAFT_LEADER ? CONNECT_AGAIN : SQLITE_IOERR_NOT_LEADER;
+}
+
 static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *request)
 {
 	if (gateway->leader == NULL) {
-		return gateway->raft->state == RAFT_LEADER ? CONNECT_AGAIN : SQLITE_IOERR_NOT_LEADER;
+		return without_database(gateway);
 	}
 	struct moment moment = { 0 };
 	int code = quorate_hold(&moment, gateway->leader->db);
@@ -257,7 +265,7 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	}
 	switch (action) {
 	case COPY_STATE:
-		return put_state(gateway, answer);
+		return put_state(gateway, count != WITHOUT_NAMES, answer);
 	case COPY_PIN:
 		return pin_database(patches, gateway, request->p, answer);
 	case COPY_PAGES:
@@ -276,8 +284,13 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	case COPY_UNPIN:
 		return visit_first_pin(patches, gateway, action, answer);
 	case COPY_LOAD: {
-		int code = count == 0 ? SQLITE_OK : load_pages(gateway, count, request);
+		int code = count == 0 && first != THE_STAGED ? SQLITE_OK : load_pages(gateway, count, request);
 		return code != SQLITE_OK ? code : quorate_put_word(answer, count);
+	}
+	case COPY_STAGE: {
+		uint64_t digest = 0;
+		int code = gateway->leader == NULL ? without_database(gateway) : quorate_stage_pages(gateway, first, count, request, &digest);
+		return code != SQLITE_OK ? code : quorate_put_word(answer, digest);
 	}
 	case COPY_COUNTERS:
 		/* As dqlite answers after the loss of the leadership has closed the database. */

@@ -1,5 +1,6 @@
 /* Which databases a node has: the names that it accepts, and those that a snapshot deletes. */
 #include "limits/limits.h"
+#include "node.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
 
@@ -15,6 +16,14 @@
 
 /* SQLite opens no file whose journal has a name of more than 512 bytes in dqlite's VFS. */
 #define LONGEST_NAME 504
+
+EXPORTED void quorate_engine_withhold(struct patches *patches, bool is_withheld);
+
+/* For any thread: see src/embedded/app/rivals.rs. */
+void quorate_engine_withhold(struct patches *patches, bool is_withheld)
+{
+	patches->is_withheld = is_withheld;
+}
 
 /* Returns why no database can have this name, or NULL. */
 static const char *fault_of(const char *name)
@@ -111,6 +120,10 @@ bool quorate_databases_refuse(const struct request_call *call)
 	struct request_open open;
 	if (call->type != DQLITE_REQUEST_OPEN || gateway->raft->state != RAFT_LEADER || request_open__decode(&cursor, &open) != 0) {
 		return false;
+	}
+	if (gateway->raft->patches->is_withheld) {
+		quorate_answer_failure(call, CONNECT_AGAIN, "the node is still looking for another cluster on its list: connect again");
+		return true;
 	}
 	const char *fault = fault_of(open.filename);
 	/* Earlier releases have made databases that a new one could not be, which stay. */

@@ -7,9 +7,13 @@
 /* SQLite never writes the page at this offset, so dqlite may have none there. */
 #define LOCK_BYTE 0x40000000
 
-/* load.c. Keeps `count` pages, at least one, for the COMMIT of a connection whose database has `before`. Returns a code of SQLite. */
+/* load.c. These two return a code of SQLite. The first takes `count` more pages, which are the first of `total` unless that is 0. */
+int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count, struct cursor *request, uint64_t *digest);
+/* Keeps `count` pages, or with 0 those that are staged, for the COMMIT of a connection whose database has `before`. */
 int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
 bool quorate_is_loading(sqlite3 *db);
+/* Takes the place of quorate_take_entry for a connection that is loading. */
+bool quorate_take_load(sqlite3 *db, struct raft_buffer *entry);
 
 /* copies.c. The first returns false unless it has answered the request. */
 bool quorate_copies_handle(const struct request_call *call);
@@ -52,6 +56,7 @@ void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
 /* commits.c. The first is for the thread of a statement that may have committed. Without memory, the second gives a base of NULL. */
 void quorate_make_entry(struct client *client);
 void quorate_encode_entry(const struct db *db, const struct vfsTransaction *commit, struct raft_buffer *entry);
+bool quorate_has_room_to_commit(uint64_t size);
 void quorate_free_pages(struct vfsTransaction *commit);
 void quorate_commits_end(struct patches *patches);
 

@@ -6,6 +6,7 @@
 //! spends longer on an entry than the others wait for it loses its role. Its tables are therefore filled in many
 //! transactions, under other names, and the last one gives them their own.
 
+mod by_pages;
 mod pages;
 mod source;
 mod staging;
@@ -14,6 +15,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use crate::api::pool::Pool;
+use crate::api::restore::by_pages::ByPages;
 use crate::api::restore::pages::Pages;
 use crate::api::restore::source::{Object, Source, quoted};
 use crate::api::restore::staging::{Staging, begin, connect, rows};
@@ -21,7 +23,7 @@ use crate::config::Config;
 use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
-use crate::dqlite::copies::load::Load;
+use crate::dqlite::copies::Restoring;
 use crate::error::{Error, Outcome, Result};
 use crate::sql::TransactionMode;
 
@@ -57,21 +59,35 @@ impl ClusterClient {
         &self,
         file: impl AsRef<Path>,
         name: &str,
+        progress: impl FnMut(u64, u64),
+    ) -> Result<u64> {
+        self.restore_as(Restoring::default(), file.as_ref(), name, progress)
+    }
+
+    /// For the program `quorate` alone.
+    #[doc(hidden)]
+    pub fn restore_as(
+        &self,
+        how: Restoring,
+        file: &Path,
+        name: &str,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<u64> {
-        let source = Source::open(file.as_ref())?;
+        let source = Source::open(file)?;
+        let client = self.for_many_calls();
         let mut config = self.config_of(name)?;
         // The file may have a table of receipts, and the steps of a large one tell by themselves what was committed.
         config.pool.exactly_once = false;
         let mut copy = Copy {
-            objects: objects(&source, &config)?,
+            objects: objects(&source, &config, || {
+                Ok(how.is_backup && client.runs_only_engine()?)
+            })?,
             total: source.count()?,
             source: &source,
             done: 0,
             progress: &mut progress,
         };
         let pool = Pool::with_config(config)?;
-        let client = self.for_many_calls();
         let deadline = client.call().deadline;
         let acquire = || {
             let bounded = pool.within(deadline);
@@ -81,21 +97,15 @@ impl ClusterClient {
             }
         };
         let pages = Pages::of(&source, &copy.objects)?;
-        if let Some(pages) = &pages
-            && pages.are_plain()?
-        {
-            let version = staging::version_if_empty(&mut acquire()?, name);
-            let version = version.map_err(|error| error.with_outcome(Outcome::Rejected))?;
-            if copy.run_by_pages(
-                Load {
-                    client: &client,
-                    name,
-                    version,
-                },
-                pages,
-            )? {
-                return Ok(copy.total);
-            }
+        let target = ByPages {
+            client: &client,
+            name,
+            how,
+            acquire: &acquire,
+        };
+        if target.load(pages.as_ref(), &mut copy)? {
+            (copy.progress)(copy.total, copy.total);
+            return Ok(copy.total);
         }
         let explain = |error: Error| {
             match error.code() {
@@ -132,7 +142,11 @@ impl ClusterClient {
 }
 
 /// Returns the objects of the source, with declared types under which the target's nodes can send all values.
-fn objects(source: &Source, config: &Config) -> Result<Vec<Object>> {
+fn objects(
+    source: &Source,
+    config: &Config,
+    is_exact: impl Fn() -> Result<bool>,
+) -> Result<Vec<Object>> {
     let mut objects = source.objects()?;
     // The node of a directory is run by this library. Those of a cluster do not tell who runs them.
     if config.dqlite.has_own_node() {
@@ -140,6 +154,9 @@ fn objects(source: &Source, config: &Config) -> Result<Vec<Object>> {
     }
     for table in objects.iter_mut().filter(|object| object.is_plain_table()) {
         for (column, old) in source.odd_columns(&table.name)? {
+            if is_exact()? {
+                return source.objects();
+            }
             // It has the same affinity.
             let new = format!("{old}_ANY");
             table.retype(&column, &old, &new)?;
@@ -168,19 +185,6 @@ struct Copy<'a> {
 }
 
 impl Copy<'_> {
-    /// Returns false if the leader takes no pages.
-    fn run_by_pages(&mut self, load: Load<'_>, pages: &Pages) -> Result<bool> {
-        let rows = |done: u32| {
-            (u128::from(self.total) * u128::from(done) / u128::from(pages.count)) as u64
-        };
-        let progress = |done| (self.progress)(rows(done), self.total);
-        let is_loaded = load.run(pages.count, |number| pages.read(number), progress)?;
-        if is_loaded {
-            (self.progress)(self.total, self.total);
-        }
-        Ok(is_loaded)
-    }
-
     fn run_at_once(&mut self, target: &mut Transaction<'_>) -> Result<()> {
         self.create_tables(target)?;
         for table in self.tables_with_rows() {

@@ -13,6 +13,8 @@ use crate::dqlite::copies::integrity::broken;
 use crate::dqlite::copies::load::{PAGE_SIZE, Page};
 use crate::error::{Error, ErrorKind, Result};
 
+pub(super) const UTF_8: &str = "UTF-8";
+
 /// It must be kept for as long as its source is read: closing a file drops the locks that SQLite has on it.
 pub(super) struct Pages {
     file: File,
@@ -26,7 +28,7 @@ impl Pages {
         let Some(path) = source.database.path().filter(|path| !path.is_empty()) else {
             return Ok(None);
         };
-        if objects.is_empty() || source.setting("page_size")? != PAGE_SIZE as i64 {
+        if source.setting("page_count")? == 0 || source.setting("page_size")? != PAGE_SIZE as i64 {
             return Ok(None);
         }
         let stored = source.objects()?;
@@ -81,10 +83,16 @@ impl Pages {
         })
     }
 
-    /// Reports whether the pages have no reserved bytes and their text is UTF-8, as in a new database.
-    pub(super) fn are_plain(&self) -> Result<bool> {
+    /// Returns the encoding of their texts as `PRAGMA encoding` names it, unless they have reserved bytes, which dqlite cannot use.
+    pub(super) fn encoding(&self) -> Result<Option<&'static str>> {
         let header = self.read(1)?;
-        Ok(header[20] == 0 && header[56..60] == [0, 0, 0, 1])
+        Ok(match (header[20], &header[56..60]) {
+            // A database gets its encoding with its first table.
+            (0, [0, 0, 0, 0 | 1]) => Some(UTF_8),
+            (0, [0, 0, 0, 2]) => Some("UTF-16le"),
+            (0, [0, 0, 0, 3]) => Some("UTF-16be"),
+            _ => None,
+        })
     }
 
     pub(super) fn read(&self, number: u32) -> Result<Page> {

@@ -15,7 +15,7 @@ const ATTEMPTS: u32 = 8;
 /// The condition for the rows of `sqlite_master` that belong to a restore.
 const IS_STAGED: &str = "tbl_name GLOB 'quorate_restore*'";
 
-type Acquire<'a> = &'a dyn Fn() -> Result<Connection>;
+pub(super) type Acquire<'a> = &'a dyn Fn() -> Result<Connection>;
 
 /// Returns the name that a table has until the restore is complete.
 pub(super) fn name(number: usize) -> String {

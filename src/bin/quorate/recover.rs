@@ -22,8 +22,8 @@ should no longer listen on a port.
      prints the node's history (when its cluster was founded, or that it was
      recovered) and the term and index of its last log entry.
   3. If the histories differ, choose one. A history that was founded later is a
-     new cluster, started by a node that lost its disk, and has none of the
-     older data. A history begun by a recovery continues an older one.
+     new cluster, started from a restore or by a node that lost its disk. A
+     history begun by a recovery continues an older one.
   4. Among the directories with that history, choose the one with the highest
      term, and then the highest index. Run quorate recover DIR --yes on it. If
      the node's address has changed, add --address.
@@ -130,7 +130,7 @@ fn cautions(found: &Inspection) -> Vec<String> {
     } else if found.members.len() > 1 {
         cautions.push(
             "Compare the last entry only with directories of the same history. One that was founded later has none of \
-             the older data."
+             the older data, unless that was restored into it."
                 .into(),
         );
     }

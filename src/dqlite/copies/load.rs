@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::dqlite::channel::Channel;
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::link::select;
-use crate::dqlite::wire::extensions::REQUEST_COPY;
+use crate::dqlite::wire::extensions::{COPY_LOAD, REQUEST_COPY};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -33,9 +33,9 @@ const LARGE: u32 = 8000;
 /// The distance between the schema versions of two steps. Another client's change adds 1.
 const VERSION_STEP: u32 = 1009;
 /// How often the commit of a step is tried.
-const ATTEMPTS: u32 = 8;
+pub(super) const ATTEMPTS: u32 = 8;
 /// For how long a step waits for the write lock, and its pause between two attempts.
-const BUSY: (Duration, Duration) = (Duration::from_secs(30), Duration::from_millis(20));
+pub(super) const BUSY: (Duration, Duration) = (Duration::from_secs(30), Duration::from_millis(20));
 
 pub(crate) struct Load<'a> {
     pub(crate) client: &'a ClusterClient,
@@ -103,9 +103,7 @@ impl Load<'_> {
             }
             if attempts.replace(attempts.get() + 1) >= ATTEMPTS {
                 exec(channel, "ROLLBACK", call)?;
-                let message = "the leader was lost at each attempt of a restore: check the logs of the nodes, and their \
-                    free disk space";
-                return Err(Error::new(ErrorKind::Node, message));
+                return Err(lost_each_time());
             }
             if !pages.send(channel, call)? {
                 return Err(channel.unexpected("COPY"));
@@ -142,15 +140,20 @@ impl Load<'_> {
     }
 }
 
+pub(super) fn lost_each_time() -> Error {
+    let message = "the leader was lost at each attempt of a restore: check the logs of the nodes, and their free disk space";
+    Error::new(ErrorKind::Node, message)
+}
+
 /// The body of a request.
 #[derive(Default)]
-struct Pages {
+pub(super) struct Pages {
     count: u64,
     bytes: Vec<u8>,
 }
 
 impl Pages {
-    fn push(&mut self, number: u32, page: &Page) {
+    pub(super) fn push(&mut self, number: u32, page: &Page) {
         self.count += 1;
         self.bytes
             .extend_from_slice(&u64::from(number).to_le_bytes());
@@ -167,25 +170,48 @@ impl Pages {
 
     /// Reports whether the node has taken them.
     fn send(&self, channel: &mut Channel, call: &Call<'_>) -> Result<bool> {
+        self.send_as(COPY_LOAD, 0, channel, call)
+    }
+
+    pub(super) fn send_as(
+        &self,
+        action: u64,
+        first: u64,
+        channel: &mut Channel,
+        call: &Call<'_>,
+    ) -> Result<bool> {
         let (count, pages) = (self.count, &*self.bytes);
-        channel.request(&Request::Load { count, pages }, call)?;
+        channel.request(
+            &Request::Load {
+                action,
+                first,
+                count,
+                pages,
+            },
+            call,
+        )?;
         Ok(channel.kind() == REQUEST_COPY)
     }
 }
 
 /// Takes the write lock of a database, and returns its schema version.
 fn begin(channel: &mut Channel, name: &str, call: &Call<'_>) -> Result<u32> {
+    open(channel, name, call)?;
+    exec(channel, "BEGIN IMMEDIATE", call)?;
+    schema_version(channel, call)
+}
+
+pub(super) fn open(channel: &mut Channel, name: &str, call: &Call<'_>) -> Result<()> {
     channel.request(&Request::Client { id: 0 }, call)?;
     let (flags, vfs) = (0, "volatile");
     channel.request(&Request::Open { name, flags, vfs }, call)?;
     let Response::Db { .. } = channel.response()? else {
         return Err(channel.unexpected("DB"));
     };
-    exec(channel, "BEGIN IMMEDIATE", call)?;
-    schema_version(channel, call)
+    Ok(())
 }
 
-fn schema_version(channel: &mut Channel, call: &Call<'_>) -> Result<u32> {
+pub(super) fn schema_version(channel: &mut Channel, call: &Call<'_>) -> Result<u32> {
     let version = select(
         channel,
         "SELECT '' || schema_version FROM pragma_schema_version",
@@ -197,7 +223,7 @@ fn schema_version(channel: &mut Channel, call: &Call<'_>) -> Result<u32> {
     version.map_err(|_| Error::new(ErrorKind::Protocol, "the schema version is not a number"))
 }
 
-fn exec(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Result<()> {
+pub(super) fn exec(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Result<()> {
     let (db, params) = (0, &[]);
     channel.request(&Request::ExecSql { db, sql, params }, call)?;
     match channel.response()? {
@@ -206,7 +232,7 @@ fn exec(channel: &mut Channel, sql: &str, call: &Call<'_>) -> Result<()> {
     }
 }
 
-fn used(numbers: Range<u32>) -> impl Iterator<Item = u32> + Clone {
+pub(super) fn used(numbers: Range<u32>) -> impl Iterator<Item = u32> + Clone {
     numbers.filter(|number| *number != LOCK_PAGE)
 }
 
@@ -215,7 +241,7 @@ fn set(page: &mut Page, offset: usize, value: u32) {
 }
 
 /// Makes page 1 that of a database in WAL mode with `count` pages.
-fn set_header(page: &mut Page, count: u32, version: u32) {
+pub(super) fn set_header(page: &mut Page, count: u32, version: u32) {
     page[18..20].fill(2);
     set(page, 28, count);
     set(page, 40, version);

@@ -8,6 +8,7 @@
 //! | `link` | a connection to a node, and what every node answers |
 //! | `engine` | what only this project's libdqlite answers |
 //! | `load` | the pages of a file as those of a database |
+//! | `replace` | the same in one commit, for a database that is in use |
 //! | `compare` | whether two nodes have the same copy |
 //! | `commit` | the layout of a commit in the log |
 //! | `feed` | the commits of a cluster, as they are made |
@@ -25,6 +26,8 @@ mod link;
 #[cfg(feature = "sqlite-store")]
 pub(crate) mod load;
 pub(crate) mod pages;
+#[cfg(feature = "sqlite-store")]
+pub(crate) mod replace;
 
 use std::path::Path;
 use std::time::Duration;
@@ -42,6 +45,15 @@ use crate::error::{Error, ErrorKind, Result};
 
 /// How often a copy is begun, if its node is lost meanwhile.
 const ATTEMPTS: u32 = 3;
+
+/// How a file is restored.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Restoring {
+    /// Whether it takes the place of what the database has.
+    pub replaces: bool,
+    /// Whether it is a copy of a database of dqlite, and no import. The engine then gets it unchanged.
+    pub is_backup: bool,
+}
 
 /// The databases of a cluster. The client's timeout holds for finding the leader, and not for a whole call.
 pub struct Copies {

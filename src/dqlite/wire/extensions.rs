@@ -21,6 +21,14 @@ macro_rules! from_header {
     };
 }
 
+#[cfg(feature = "sqlite-store")]
+from_header! {
+    COPY_LOAD: u64,
+    COPY_STAGE: u64,
+    THE_STAGED: u64,
+    LARGEST_ENTRY: u64,
+}
+
 from_header! {
     ENDS_STATEMENTS: u64,
     WANTS_PROOF: u64,
@@ -39,7 +47,8 @@ from_header! {
     COPY_PIN: u64,
     COPY_PAGES: u64,
     COPY_DIGESTS: u64,
-    COPY_LOAD: u64,
+    WITHOUT_NAMES: u64,
+    OTHER_HISTORY: u64,
     COPY_SESSIONS: u64,
     COPY_END_SESSION: u64,
     COPY_STOP_SESSION: u64,

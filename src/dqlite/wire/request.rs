@@ -2,7 +2,7 @@
 
 use crate::dqlite::wire::error::{Message, Place, WireError};
 use crate::dqlite::wire::extensions::{
-    COPY_LOAD, REQUEST_COPY, REQUEST_DROP_ROWS, REQUEST_PARK, REQUEST_RESUME,
+    REQUEST_COPY, REQUEST_DROP_ROWS, REQUEST_PARK, REQUEST_RESUME,
 };
 use crate::dqlite::wire::frame::frame;
 use crate::dqlite::wire::tuple::{Nuls, encode_params, params_schema};
@@ -88,7 +88,12 @@ pub(crate) enum Request<'a> {
     },
     /// Gives this project's libdqlite `count` pages to commit, each behind its number.
     #[cfg_attr(not(feature = "sqlite-store"), allow(dead_code))]
-    Load { count: u64, pages: &'a [u8] },
+    Load {
+        action: u64,
+        first: u64,
+        count: u64,
+        pages: &'a [u8],
+    },
 }
 
 /// Returns the name of a request's type tag for error messages.
@@ -228,8 +233,13 @@ impl Request<'_> {
                 Request::Dump { name } => writer.text(Place::Field("name"), name)?,
                 Request::Cluster { format } | Request::Describe { format } => writer.u64(format),
                 Request::Weight { weight } => writer.u64(weight),
-                Request::Load { count, pages } => {
-                    [COPY_LOAD, 0, count]
+                Request::Load {
+                    action,
+                    first,
+                    count,
+                    pages,
+                } => {
+                    [action, first, count]
                         .into_iter()
                         .for_each(|word| writer.u64(word));
                     writer.raw(pages);

@@ -14,6 +14,7 @@ use crate::embedded::app::files::{
 use crate::embedded::app::initial::InitialCluster;
 use crate::embedded::app::joining::{Founding, Joining, Notice, RestartHook};
 use crate::embedded::app::keeper::{Keeper, RolesHook, Task};
+use crate::embedded::app::rivals::Rivals;
 use crate::embedded::app::slot::Slot;
 use crate::embedded::app::{App, first};
 use crate::embedded::node::directory::{promise, tls_record};
@@ -353,6 +354,8 @@ impl AppBuilder {
             client: client.clone(),
             joined: self.cluster.clone(),
         }));
+        let rivals = Rivals::check_start(&path, &identity.address, &self.cluster, &client)?;
+        node.is_withheld = rivals.is_some();
         let node = node.moved(identity.has_moved).start_in(directory)?;
 
         if identity.stays_alone {
@@ -415,11 +418,15 @@ impl AppBuilder {
             weight: self.weight.or(place.map(|_| 0)),
             is_settled,
         };
-        Ok(App {
+        let app = App {
             bind_address,
             keeper: Keeper::start(task, joining)?,
             node,
-        })
+        };
+        if let Some(rivals) = rivals {
+            rivals.watch(app.cluster()?.cancel_with(&app.keeper.stop), &app.node)?;
+        }
+        Ok(app)
     }
 
     fn initial(&self) -> Result<Option<InitialCluster>> {

@@ -67,7 +67,7 @@ fn digest(text: &str) -> u32 {
 }
 
 /// Returns the one spelling of an address. No name is resolved, since two machines may resolve it differently.
-fn plain(address: &str) -> String {
+pub(super) fn plain(address: &str) -> String {
     let Ok(Address::Tcp { host, port }) = Address::parse(address) else {
         return address.to_owned();
     };

@@ -94,7 +94,7 @@ impl Progress {
 pub(super) struct Keeper {
     pub(super) task: Task,
     progress: Arc<Progress>,
-    stop: CancelHandle,
+    pub(super) stop: CancelHandle,
     thread: Own<Mutex<Option<Thread>>>,
 }
 

@@ -34,6 +34,7 @@ mod initial;
 mod joining;
 mod keeper;
 mod promotion;
+mod rivals;
 pub(crate) mod roles;
 mod slot;
 

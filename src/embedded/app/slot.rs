@@ -71,6 +71,21 @@ impl Slot {
         self.pages.1.get().unwrap_or(&self.pages.0)()
     }
 
+    pub(super) fn serve(&self) {
+        if let State::Runs(node) = &*self.state.lock() {
+            node.serve();
+        }
+    }
+
+    /// Stops the node, which from then on reports `reason`.
+    pub(super) fn stop_for(&self, reason: Error) {
+        let stop = match &*self.state.lock() {
+            State::Runs(node) => node.stopper(),
+            _ => return,
+        };
+        stop(reason);
+    }
+
     /// Makes the node the only voter of a new cluster. `options` are those of its start.
     pub(super) fn found(&self, options: NodeBuilder) -> Result<()> {
         let _restarting = self.restart.lock();

@@ -54,6 +54,8 @@ pub struct NodeBuilder {
     pub(crate) logger: Logger,
     /// Set by an app.
     pub(crate) peers: Option<Box<Peers>>,
+    /// Whether clients open no database until [`Node::serve`].
+    pub(crate) is_withheld: bool,
     /// Whether values are sent as they are stored where other dqlite nodes change them, such as NULL in a BOOLEAN.
     pub(crate) has_exact_values: bool,
     library: Option<PathBuf>,
@@ -90,6 +92,7 @@ impl NodeBuilder {
             has_socket_file: true,
             logger: Logger::default(),
             peers: None,
+            is_withheld: false,
             has_exact_values: false,
             library: None,
             failure_domain: None,

@@ -127,6 +127,7 @@ pub(crate) use crate::embedded::node::transport::socket::{
     SOCKET, dial_shared, listen_in, name_prefix,
 };
 
+use crate::embedded::node::consensus::history::Stoppable;
 use crate::embedded::node::engine::library::Library;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::monitor::Monitor;
@@ -200,6 +201,17 @@ impl Node {
     /// also stops if it has peers and cannot write to its log.
     pub fn failure(&self) -> Option<Error> {
         self.running.failure()
+    }
+
+    /// Lets clients open databases, if the node was withheld.
+    pub(crate) fn serve(&self) {
+        self.running.serve();
+    }
+
+    /// Returns a function that stops the node, which from then on reports that reason.
+    pub(crate) fn stopper(&self) -> impl FnOnce(Error) + use<> {
+        let running = Arc::clone(&self.running);
+        move |reason| running.stop_for(reason)
     }
 
     /// Returns a function that gives the file with the node's pages for as long as the node runs. That never blocks.

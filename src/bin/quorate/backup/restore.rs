@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
+use quorate::dqlite::copies::Restoring;
 use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
@@ -23,7 +24,7 @@ Restores all databases of a backup into TARGET. TARGET is a cluster, such as
 dqlite://host:port, or the path of a new or existing data directory. FROM is a
 folder created by quorate backup, or its parent folder, in which case the latest
 backup is used. Nothing is written unless all files match their checksums and
-all these databases are new or empty in TARGET.
+all these databases are new or empty in TARGET, or --replace is given.
 
 If TARGET names a database, such as dqlite://host:port/main, only that database
 is restored. FROM can then also be any SQLite file, or a folder in which quorate
@@ -42,7 +43,7 @@ const ONLY_DQLITE: &str = "restore writes only to dqlite databases; use quorate 
 /// The commits that `--list` shows before and after its time.
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Load a backup or an SQLite file into new dqlite databases
+/// Load a backup or an SQLite file into dqlite databases
 #[derive(Args)]
 #[command(override_usage = "quorate restore FROM TARGET [OPTIONS]\n       quorate restore FROM --list [--at TIME]", before_help = DESCRIPTION)]
 pub(crate) struct Options {
@@ -51,6 +52,9 @@ pub(crate) struct Options {
     /// Skip databases that are not empty in TARGET and restore the others; use this to resume an interrupted restore
     #[arg(long)]
     skip_existing: bool,
+    /// Replace the databases in TARGET, each in one commit, while its programs stay connected; their present data is lost
+    #[arg(long, conflicts_with_all = ["skip_existing", "list"])]
+    replace: bool,
     /// Restore only this database; under another name if TARGET has one
     #[arg(long = "database", value_name = "NAME")]
     databases: Vec<String>,
@@ -66,6 +70,14 @@ pub(crate) struct Options {
     /// With --list, show the commits of this long before and after; 1m unless given
     #[arg(long, value_name = "DURATION", value_parser = time::period, requires = "list")]
     window: Option<Duration>,
+}
+
+/// What is done about a database that is not empty in the target.
+#[derive(Clone, Copy, PartialEq)]
+enum IfExists {
+    Fail,
+    Skip,
+    Replace,
 }
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
@@ -92,13 +104,18 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             database,
         );
     }
+    let if_exists = match (options.replace, options.skip_existing) {
+        (true, _) => IfExists::Replace,
+        (_, true) => IfExists::Skip,
+        _ => IfExists::Fail,
+    };
     let [from, url] = two_arguments(options.places)?;
     let from = Path::new(&from);
     let target = Place::parse(&url, ONLY_DQLITE)?;
     let timelines = archive_in(from, moment.is_some())?;
     if !timelines.is_empty() {
         let moment = moment.unwrap_or(Moment::Last);
-        return restore_archive(&timelines, moment, database, target, options.skip_existing);
+        return restore_archive(&timelines, moment, database, target, if_exists);
     }
     if let Some(database) = database {
         if !from.is_dir() {
@@ -110,12 +127,12 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             database
         };
         let files = vec![(name.to_owned(), file_of(from, database)?)];
-        return load_all(files, &target.config, options.skip_existing, "").map(drop);
+        return load_all(files, &target.config, if_exists, "").map(drop);
     }
     if !target.has_name
         && let Some(backup) = Backup::find(from)?
     {
-        return restore_all(&backup, &target.config, options.skip_existing);
+        return restore_all(&backup, &target.config, if_exists);
     }
     let config = dqlite_config(&url, ONLY_DQLITE).map_err(|stop| match target.has_name {
         true => stop,
@@ -126,8 +143,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     })?;
     let name = config.name().to_owned();
     let path = file_of(from, &name)?;
-    let target = Target::open(config)?;
-    match options.skip_existing && !target.client.can_restore(&name)? {
+    let is_backup = from.is_dir() || path.with_file_name(manifest::NAME).exists();
+    let target = Target::open(config, if_exists, is_backup)?;
+    match if_exists == IfExists::Skip && !target.client.can_restore(&name)? {
         true => say(&format!("{name}: skipped")),
         false => target.load(&path, &name),
     }
@@ -171,7 +189,7 @@ fn restore_archive(
     moment: Moment,
     database: Option<&str>,
     target: Place,
-    skips_existing: bool,
+    if_exists: IfExists,
 ) -> Result<(), Stop> {
     let new_name = target.has_name.then(|| target.config.name());
     let rebuilt = rebuild(timelines, moment, database.or(new_name))?;
@@ -183,7 +201,7 @@ fn restore_archive(
         Moment::Before(_) => String::new(),
         _ => format!(" --at {time}"),
     };
-    match load_all(files, &target.config, skips_existing, &same_moment) {
+    match load_all(files, &target.config, if_exists, &same_moment) {
         Ok(0) => {}
         Ok(skipped) if skipped == rebuilt.files.len() => {
             return say("nothing is restored: each database was skipped");
@@ -241,7 +259,7 @@ fn file_of(from: &Path, name: &str) -> Result<PathBuf, Stop> {
     backup.checked(entry)
 }
 
-fn restore_all(backup: &Backup, config: &Config, skips_existing: bool) -> Result<(), Stop> {
+fn restore_all(backup: &Backup, config: &Config, if_exists: IfExists) -> Result<(), Stop> {
     let mut files = Vec::new();
     // The database of `quorate check` has nothing to keep, and may be in the target already.
     for entry in backup
@@ -252,7 +270,7 @@ fn restore_all(backup: &Backup, config: &Config, skips_existing: bool) -> Result
     {
         files.push((entry.name.clone(), backup.checked(entry)?));
     }
-    load_all(files, config, skips_existing, "").map(drop)
+    load_all(files, config, if_exists, "").map(drop)
 }
 
 /// Loads each file as the database of its name, and returns how many were skipped.
@@ -260,7 +278,7 @@ fn restore_all(backup: &Backup, config: &Config, skips_existing: bool) -> Result
 fn load_all(
     mut files: Vec<(String, PathBuf)>,
     config: &Config,
-    skips_existing: bool,
+    if_exists: IfExists,
     resume: &str,
 ) -> Result<usize, Stop> {
     // dqlite 1.11 takes a name for an earlier one that begins with it, so the shorter is opened first.
@@ -270,18 +288,18 @@ fn load_all(
             "the backup has no database but {CHECK_DATABASE}"
         )));
     };
-    let target = Target::open(config.with_name(first))?;
+    let target = Target::open(config.with_name(first), if_exists, true)?;
     let mut existing = Vec::new();
-    for (name, _) in &files {
+    for (name, _) in files.iter().filter(|_| if_exists != IfExists::Replace) {
         let is_fit = target.client.can_restore(name);
         if !is_fit.map_err(|error| error.context(format_args!("the database {name}")))? {
             existing.push(name.clone());
         }
     }
-    if !existing.is_empty() && !skips_existing {
+    if !existing.is_empty() && if_exists == IfExists::Fail {
         return Err(refused(format!(
             "nothing is restored, because a database is not empty: {}; restore into a new cluster or directory, or skip \
-             these databases with --skip-existing, or restore one with --database under a new name",
+             these databases with --skip-existing, or restore one with --database under a new name, or overwrite them with --replace",
             existing.join(", ")
         )));
     }
@@ -289,8 +307,12 @@ fn load_all(
         match existing.contains(name) {
             true => say(&format!("{name}: skipped"))?,
             false => target.load(path, name).inspect_err(|_| {
+                let flag = match if_exists {
+                    IfExists::Replace => "--replace --database NAME",
+                    _ => "--skip-existing",
+                };
                 tell(&format!(
-                    "quorate: the restore stopped at {name}; run it again with --skip-existing{resume} to resume"
+                    "quorate: the restore stopped at {name}; run it again with {flag}{resume} to resume"
                 ));
             })?,
         }
@@ -361,13 +383,24 @@ impl Backup {
 struct Target {
     client: ClusterClient,
     warnings: Warnings,
+    how: Restoring,
 }
 
 impl Target {
-    fn open(mut config: Config) -> Result<Target, Stop> {
+    fn open(mut config: Config, if_exists: IfExists, is_backup: bool) -> Result<Target, Stop> {
         let warnings = Warnings::of(&mut config, |_| {});
         let client = ClusterClient::with_config(config)?;
-        Ok(Target { client, warnings })
+        let replaces = if_exists == IfExists::Replace;
+        // Running programs keep the types that they know, also from a file of `quorate dump`.
+        let how = Restoring {
+            replaces,
+            is_backup: is_backup || replaces,
+        };
+        Ok(Target {
+            client,
+            warnings,
+            how,
+        })
     }
 
     fn load(&self, path: &Path, name: &str) -> Result<(), Stop> {
@@ -376,7 +409,7 @@ impl Target {
             "{msg} {wide_bar} {pos}/{len} rows",
         );
         let client = self.client.within(Deadline::NONE);
-        let rows = client.restore(path, name, |done, total| {
+        let rows = client.restore_as(self.how, path, name, |done, total| {
             bar.set_length(total);
             bar.set_position(done);
         })?;

@@ -16,6 +16,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use crate::dqlite::channel::Channel;
 use crate::dqlite::wire::VERSION;
+use crate::embedded::node::directory::unjoined;
 use crate::embedded::node::storage::listing::{Closed, METADATA, read};
 use crate::embedded::node::storage::progress::PROGRESS;
 use crate::embedded::node::storage::repair;
@@ -147,6 +148,7 @@ impl Gate {
             }
             *self.members.lock() = members;
         }
+        unjoined::remove(&self.directory)?;
         repair::remove(&self.directory, FOUNDED)
     }
 

@@ -17,6 +17,7 @@ pub(crate) mod promise;
 pub(crate) mod recovery;
 pub(crate) mod salvage;
 pub(crate) mod tls_record;
+pub(crate) mod unjoined;
 
 use std::ffi::CString;
 use std::fs::{self, DirBuilder, File};

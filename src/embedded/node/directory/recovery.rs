@@ -7,15 +7,15 @@ use std::time::Duration;
 use crate::embedded::node::consensus::behind::BEHIND;
 use crate::embedded::node::consensus::history;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::directory::files;
 use crate::embedded::node::directory::identity::{self, BOOTSTRAP_ID};
 use crate::embedded::node::directory::salvage::{self, Inspection, LastEntry};
+use crate::embedded::node::directory::{files, unjoined};
 use crate::embedded::node::engine::library::Library;
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::Survey;
 use crate::embedded::node::storage::terms::{self, Beginning};
-use crate::embedded::node::transport::address::{Address, private_address};
+use crate::embedded::node::transport::address::{Address, PRIVATE, private_address};
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::NodeInfo;
 
@@ -60,6 +60,7 @@ pub fn recover(directory: impl AsRef<Path>, address: Option<&str>) -> Result<Pat
         identity::renew(&directory, &members)?;
         repair::remove(path, identity::JOIN)?;
         repair::remove(path, history::FOUNDED)?;
+        unjoined::remove(path)?;
         Ok(copy)
     })
 }
@@ -104,6 +105,15 @@ pub(crate) fn reconfigure_in(directory: &Directory, nodes: &[NodeInfo]) -> Resul
         ));
     }
     let survey = undamaged(directory.path())?;
+    // All directories without a port have one id and one term, and each may have been copied.
+    if let ([old], [new]) = (&survey.members[..], nodes)
+        && old.address.starts_with(PRIVATE)
+        && !new.address.starts_with(PRIVATE)
+    {
+        unjoined::record(directory.path(), "")?;
+        let term = terms::begin(Beginning::Founding, survey.known_term);
+        return append_members(directory, &survey, nodes, term);
+    }
     let (term, _) = survey.last_entry();
     let is_left_out = |member: &NodeInfo| nodes.iter().all(|node| node.id != member.id);
     // Some programs call this on each node, and may call it again on one: all must arrive at the same history.

@@ -159,6 +159,7 @@ pub(crate) fn keep_copy(directory: &Path) -> Result<PathBuf> {
             &identity::RECORDS[..],
             &[
                 history::FOUNDED,
+                crate::embedded::node::directory::unjoined::NAME,
                 BEHIND,
                 election::MARK.0,
                 crate::embedded::node::directory::tls_record::NAME,

@@ -51,6 +51,12 @@ impl Running {
         }
     }
 
+    pub(crate) fn serve(&self) {
+        if let State::Runs(raw, _) = &*self.state.lock() {
+            raw.patches().withhold(false);
+        }
+    }
+
     pub(crate) fn handover(&self) -> Result<()> {
         if !self.state.is_ours() {
             return Err(Error::new(

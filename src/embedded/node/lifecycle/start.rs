@@ -105,6 +105,7 @@ impl NodeBuilder {
             let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
             raw.set_quota(self.parsed_quota()?);
+            raw.patches().withhold(self.is_withheld);
             raw.set_watcher(monitor.watcher(), self.monitor.is_some());
             startup.watch(raw.patches().failure());
             let params = match follows_data {

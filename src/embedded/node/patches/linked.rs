@@ -71,8 +71,9 @@ pub(crate) struct Functions {
     last_heard: Option<unsafe extern "C" fn(*mut c_void) -> u64>,
     /// Nor this.
     advance_unless_heard: Option<unsafe extern "C" fn(*mut c_void, u64, u64)>,
-    /// Nor this.
+    /// Nor these two.
     set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
+    withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -112,6 +113,7 @@ impl Functions {
                 advance_unless_heard: (library.get(b"quorate_engine_advance_unless_heard\0").ok())
                     .map(|found| *found),
                 set_quota: (library.get(b"quorate_engine_set_quota\0").ok()).map(|found| *found),
+                withhold: (library.get(b"quorate_engine_withhold\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -247,6 +249,13 @@ impl Node {
             .map(OwnedFd::from)
             .or_else(|_| borrowed.try_clone_to_owned()))
         .ok()
+    }
+
+    pub(super) fn withhold(self, is_withheld: bool) {
+        if let Some(withhold) = self.functions.withhold {
+            // SAFETY: as above.
+            unsafe { withhold(self.patches.as_ptr(), is_withheld) };
+        }
     }
 
     pub(super) fn silence(self) -> Duration {

@@ -178,6 +178,13 @@ impl NodePatches {
         }
     }
 
+    /// Sets whether the engine refuses to open databases. Another libdqlite never does.
+    pub(super) fn withhold(&self, is_withheld: bool) {
+        if let NodePatches::Linked(node, _) = self {
+            node.withhold(is_withheld);
+        }
+    }
+
     pub(super) fn pages(&self) -> Option<OwnedFd> {
         match self {
             NodePatches::Linked(node, _) => node.pages(),

@@ -9,13 +9,16 @@ use std::time::SystemTime;
 
 use chrono::DateTime;
 
+pub(crate) use crate::dqlite::history::are_foreign;
+use crate::dqlite::wire::extensions::OTHER_HISTORY;
+
 /// The terms between the beginnings of two histories.
-const SPAN: u64 = 1_000_000;
+const SPAN: u64 = 2 * OTHER_HISTORY;
 /// Histories with lower numbers were not named after the time: this one is in the year 2001.
 const FIRST_TIME: u64 = 1_000_000_000_000;
 
-/// Identifies the lineage of a Raft log. A new history begins when a cluster is first started, and at each recovery.
-/// Only logs with the same history can be compared.
+/// Identifies the lineage of a Raft log. A new history begins when a cluster is first started, when a restored or
+/// embedded database gets a port, and at each recovery. Only logs with the same history can be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct History(u64);
 
@@ -65,11 +68,6 @@ pub(crate) fn is_first(term: u64) -> bool {
 
 fn first_term(least: u64, how: Beginning) -> u64 {
     (least + (least + how as u64) % 2).saturating_mul(SPAN)
-}
-
-/// Reports whether two terms belong to different histories. No node misses that many elections.
-pub(crate) fn are_foreign(one: u64, other: u64) -> bool {
-    one.abs_diff(other) >= SPAN / 2
 }
 
 #[cfg(test)]

@@ -1,0 +1,184 @@
+//! Gives a database of the engine all pages of an SQLite file in one commit, whatever other clients do meanwhile.
+//!
+//! The leader collects them beside the database, for one connection and without a lock. The commit leaves a schema version far above the
+//! old one. So each connection reads the schema again, and after a failover the version tells whether the commit was made.
+
+use std::cell::{Cell, RefCell};
+
+use crate::dqlite::channel::Channel;
+use crate::dqlite::cluster::ClusterClient;
+use crate::dqlite::copies::link::select;
+use crate::dqlite::copies::load::{
+    ATTEMPTS, BUSY, PAGE_SIZE, Page, Pages, exec, lost_each_time, open, schema_version, set_header,
+    used,
+};
+use crate::dqlite::wire::WORD;
+use crate::dqlite::wire::extensions::{COPY_LOAD, COPY_STAGE, LARGEST_ENTRY, THE_STAGED};
+use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::net::call::Call;
+use crate::net::deadline::Deadline;
+
+/// The pages of one request.
+const STEP: usize = 512;
+/// More changes of the schema than other clients make during one restore.
+const CHANGES: u32 = 1 << 16;
+/// `SQLITE_MISUSE`, with which an earlier engine answers an action that it lacks.
+const UNKNOWN_ACTION: i32 = 21;
+
+pub(crate) struct Replacement<'a> {
+    pub(crate) client: &'a ClusterClient,
+    pub(crate) name: &'a str,
+    /// A query that runs under the write lock. It gives the reason why the database must stay as it is, or an empty text.
+    pub(crate) objection: &'a str,
+    pub(crate) count: u32,
+    pub(crate) read: &'a dyn Fn(u32) -> Result<Page>,
+}
+
+/// The schema versions around the commit.
+#[derive(Clone, Copy)]
+struct Versions {
+    old: u32,
+    new: u32,
+}
+
+impl Replacement<'_> {
+    /// Tells `progress` how many pages it has sent. Fails with [`ErrorKind::Unsupported`] if the leader cannot take them at once.
+    pub(crate) fn run(&self, progress: impl FnMut(u32)) -> Result<()> {
+        if u64::from(self.count) * (PAGE_SIZE + WORD) as u64 > LARGEST_ENTRY {
+            return Err(unsupported("the file is too large for one commit of 2 GiB"));
+        }
+        let (attempts, in_doubt, progress) =
+            (Cell::new(0), Cell::new(None), RefCell::new(progress));
+        let attempt = |channel: &mut Channel, call: &Call<'_>| {
+            open(channel, self.name, call)?;
+            if let Some(versions) = in_doubt.get()
+                && self.was_committed(versions, channel, call)?
+            {
+                return Ok(());
+            }
+            in_doubt.set(None);
+            if attempts.replace(attempts.get() + 1) >= ATTEMPTS {
+                return Err(lost_each_time());
+            }
+            // SQLite shows a version as a signed number.
+            let above = fastrand::u32(2 * CHANGES..1 << 28);
+            let new = schema_version(channel, call)?.wrapping_add(above) % (1 << 30);
+            self.stage(new, channel, &mut *progress.borrow_mut(), call)?;
+            let old = self.lock(channel, call)?;
+            let objection = select(channel, self.objection, call)?;
+            if !objection.is_empty() {
+                exec(channel, "ROLLBACK", call)?;
+                let objection = String::from_utf8_lossy(&objection);
+                let message = format!("the database {} {objection}", self.name);
+                return Err(Error::new(ErrorKind::Misuse, message));
+            }
+            if !Pages::default().send_as(COPY_LOAD, THE_STAGED, channel, call)? {
+                return Err(channel.unexpected("COPY"));
+            }
+            in_doubt.set(Some(Versions { old, new }));
+            exec(channel, "COMMIT", call)?;
+            match follows(schema_version(channel, call)?, new) {
+                true => Ok(()),
+                false => Err(self.changed()),
+            }
+        };
+        match self.client.on_leader(attempt) {
+            Ok(_) => Ok(()),
+            Err(error) if in_doubt.get().is_some() => Err(error.with_outcome(Outcome::Unknown)),
+            Err(error) => Err(error.with_outcome(Outcome::Rejected)),
+        }
+    }
+
+    /// Sends all pages, and compares what the leader holds with them.
+    fn stage(
+        &self,
+        version: u32,
+        channel: &mut Channel,
+        progress: &mut dyn FnMut(u32),
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let too_old = || unsupported("the leader does not run the engine of quorate 0.5 or later");
+        if !channel.has_own_engine() {
+            return Err(too_old());
+        }
+        let numbers: Vec<_> = used(1..self.count + 1).collect();
+        let mut total = numbers.len() as u64;
+        for step in numbers.chunks(STEP) {
+            let (mut pages, mut digest) = (Pages::default(), 0);
+            for &number in step {
+                let mut page = (self.read)(number)?;
+                if number == 1 {
+                    set_header(&mut page, self.count, version);
+                }
+                digest = twox_hash::XxHash64::oneshot(digest, &page);
+                pages.push(number, &page);
+            }
+            if !pages.send_as(COPY_STAGE, std::mem::take(&mut total), channel, call)? {
+                let error = channel.unexpected("COPY");
+                return Err(match error.code() {
+                    Some(UNKNOWN_ACTION) => too_old(),
+                    _ => error,
+                });
+            }
+            if channel.body() != digest.to_le_bytes() {
+                let message = "pages were damaged on their way to the leader: check the network, and try again";
+                return Err(Error::new(ErrorKind::Protocol, message));
+            }
+            progress(step[step.len() - 1]);
+        }
+        Ok(())
+    }
+
+    /// Takes the write lock, and returns the schema version. Each earlier commit is then applied, or lost for good.
+    fn lock(&self, channel: &mut Channel, call: &Call<'_>) -> Result<u32> {
+        // A later statement of a text keeps its place in the queue, however slow other writers are (engine/src/requests/WRITERS.md).
+        let sql = "BEGIN; COMMIT; BEGIN IMMEDIATE";
+        match exec(channel, sql, &call.at_most(Deadline::after(BUSY.0))) {
+            Err(error) if error.kind() == ErrorKind::Timeout && call.check().is_ok() => {
+                let message = format!(
+                    "the write lock of the database {} was not free within {:?}: find its holder with .sessions",
+                    self.name, BUSY.0
+                );
+                Err(Error::new(ErrorKind::Busy, message))
+            }
+            locked => locked.and_then(|()| schema_version(channel, call)),
+        }
+    }
+
+    /// A second commit would undo what was written since the first.
+    fn was_committed(
+        &self,
+        versions: Versions,
+        channel: &mut Channel,
+        call: &Call<'_>,
+    ) -> Result<bool> {
+        let found = self.lock(channel, call)?;
+        exec(channel, "ROLLBACK", call)?;
+        match (follows(found, versions.old), follows(found, versions.new)) {
+            (is_old, is_new) if is_old != is_new => Ok(is_new),
+            // A deleted database has its version only on one leader.
+            _ if found == 0 => Ok(false),
+            _ => Err(self.changed()),
+        }
+    }
+
+    fn changed(&self) -> Error {
+        let message = format!(
+            "another client has replaced the database {} during the restore: look at its data",
+            self.name
+        );
+        Error::new(ErrorKind::Misuse, message)
+    }
+}
+
+fn follows(version: u32, earlier: u32) -> bool {
+    version.wrapping_sub(earlier) < CHANGES
+}
+
+/// Returns the error for a database that cannot be replaced in one commit.
+pub(crate) fn unsupported(cause: &str) -> Error {
+    let message = format!(
+        "{cause}: restore it under another name, or stop its programs, delete the database and restore without --replace"
+    );
+    Error::new(ErrorKind::Unsupported, message).with_outcome(Outcome::Rejected)
+}

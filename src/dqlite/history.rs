@@ -1,0 +1,138 @@
+//! Keeps a pool with one cluster, when its addresses lead to two. The terms of their nodes tell them apart.
+//!
+//! A leader of another history gets no statement until a whole lookup has found no other. Then the first of these decides:
+//!
+//! 1. The pool of a node with a replica goes by that node.
+//! 2. While most voters of the pool's cluster answer, they can elect a leader, and the pool stays.
+//! 3. It moves to a later history, which a restore or a recovery has begun. So it does if the address at which it has found its cluster
+//!    now leads to the other.
+//! 4. An earlier history may be the lost cluster, which lacks the pool's writes. The pool moves there only after [`PATIENCE`].
+
+use std::time::Duration;
+
+use crate::dqlite::identity::Identity;
+use crate::dqlite::wire::extensions::OTHER_HISTORY;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+use crate::net::deadline::Deadline;
+use crate::node_store::NodeRole;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Reports whether two terms belong to different histories. No node misses that many elections.
+pub(crate) fn are_foreign(one: u64, other: u64) -> bool {
+    one.abs_diff(other) >= OTHER_HISTORY
+}
+
+/// Returns what the node at an address says of its cluster, if it answers. Fails if the call has ended, which proves nothing.
+type Ask<'a> = &'a dyn Fn(&str) -> Result<Option<Identity>>;
+
+pub(super) struct Allegiance {
+    /// The address of the node that belongs to the pool.
+    own_node: Option<String>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    own: Option<Sighting>,
+    /// The latest other history whose leader was refused since the last decision.
+    stranger: Option<Sighting>,
+    /// Set while the pool's cluster is gone.
+    waits_until: Option<Deadline>,
+}
+
+/// A term, and the address that has led to it.
+#[derive(Clone)]
+struct Sighting {
+    term: u64,
+    through: String,
+}
+
+impl Allegiance {
+    pub(super) fn new(own_node: Option<String>) -> Allegiance {
+        Allegiance {
+            own_node,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Fails unless the pool may use the `leader` with this term, to which the address `through` has led.
+    pub(super) fn check(&self, leader: &str, term: u64, through: &str, ask: Ask<'_>) -> Result<()> {
+        let through = through.to_owned();
+        let seen = Sighting { term, through };
+        let is_first = self.state.lock().own.is_none();
+        let of_node = match self.own_node.as_deref() {
+            Some(own) if own == leader => Some(seen.clone()),
+            _ if is_first => self.of_own_node(ask)?,
+            _ => None,
+        };
+        let state = &mut *self.state.lock();
+        state.own = of_node.or(state.own.take());
+        let own = state.own.get_or_insert_with(|| seen.clone());
+        if !are_foreign(own.term, term) {
+            (own.term, state.stranger, state.waits_until) = (term, None, None);
+            return Ok(());
+        }
+        if state
+            .stranger
+            .as_ref()
+            .is_none_or(|other| other.term < term)
+        {
+            state.stranger = Some(seen);
+        }
+        let message = "it leads another cluster than the one that this client uses, as after a restore: stop the nodes of the \
+            cluster that is not wanted";
+        Err(Error::new(ErrorKind::NotLeader, message))
+    }
+
+    /// Decides about a leader that was refused, after a lookup at `addresses` has found no other. Returns the address that leads to it, if
+    /// the pool moves there.
+    pub(super) fn reconsider(&self, addresses: &[&str], ask: Ask<'_>) -> Option<String> {
+        let (stranger, own) = {
+            let mut state = self.state.lock();
+            (state.stranger.take()?, state.own.clone()?)
+        };
+        let is_of_stranger = |term| !are_foreign(term, stranger.term);
+        let moves = if let Some(node) = self.of_own_node(ask).ok()? {
+            is_of_stranger(node.term)
+        } else if has_quorum(own.term, addresses, ask).ok()? {
+            self.state.lock().waits_until = None;
+            false
+        } else {
+            let wait = || Deadline::after(PATIENCE);
+            stranger.term > own.term
+                || (ask(&own.through).ok()?.and_then(|node| node.term)).is_some_and(is_of_stranger)
+                || (self.state.lock().waits_until.get_or_insert_with(wait)).has_passed()
+        };
+        moves.then(|| self.state.lock().own.insert(stranger).through.clone())
+    }
+
+    /// A spare, or a node that has not joined, hears from no leader.
+    fn of_own_node(&self, ask: Ask<'_>) -> Result<Option<Sighting>> {
+        let Some(through) = self.own_node.clone() else {
+            return Ok(None);
+        };
+        let Some(Identity { nodes, term }) = ask(&through)? else {
+            return Ok(None);
+        };
+        let mut replicas = nodes.iter().filter(|node| node.role != NodeRole::Spare);
+        let term = term.filter(|_| replicas.any(|node| node.address == through));
+        Ok(term.map(|term| Sighting { term, through }))
+    }
+}
+
+/// Reports whether most voters of the history of `term` answer, by the list of any of them.
+fn has_quorum(term: u64, addresses: &[&str], ask: Ask<'_>) -> Result<bool> {
+    let is_own = |node: &Identity| node.term.is_some_and(|its| !are_foreign(its, term));
+    let mut own = Vec::new();
+    for &address in addresses {
+        own.extend(ask(address)?.filter(is_own).map(|node| (address, node)));
+    }
+    Ok(own.iter().any(|(_, node)| {
+        let voters = node.nodes.iter().filter(|one| one.role == NodeRole::Voter);
+        let (present, absent): (Vec<_>, Vec<_>) =
+            voters.partition(|voter| own.iter().any(|(address, _)| *address == voter.address));
+        present.len() > absent.len()
+    }))
+}

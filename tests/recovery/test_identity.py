@@ -1,0 +1,187 @@
+"""Two clusters never mix, however each has begun."""
+
+import contextlib
+import itertools
+import shutil
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import quorate
+from dqlite_testing import wire
+from machines import ask, kill, run
+from support import PATIENCE, cli, until
+
+ORIGINS = ["new", "embedded", "restored", "recovered"]
+SIDES = "SELECT side, count(*) FROM t GROUP BY 1"
+
+
+def pytest_generate_tests(metafunc):
+    if "origins" in metafunc.fixturenames:
+        cases = [(("restored", "restored"), "a"), (("embedded", "embedded"), "b")]
+        if metafunc.config.getoption("--long"):
+            assert metafunc.config.getoption("--earlier"), "--long needs --earlier"
+            # Two directories that an earlier release has restored and run have nothing that tells them apart.
+            pairs = [pair for pair in itertools.product([*ORIGINS, "earlier"], repeat=2) if pair != ("earlier", "earlier")]
+            cases = list(itertools.product(pairs, "ab"))
+        metafunc.parametrize(("origins", "ahead"), cases, ids="-".join)
+
+
+class Side:
+    def __init__(self, site, name, origin, numbers, earlier):
+        self.site, self.name, self.numbers, self.rows = site, name, numbers, 0
+        self.program, first = earlier if origin == "earlier" else None, site.folder / f"{name}1"
+        if origin == "earlier":
+            subprocess.run([earlier, "restore", site.backup(), first], check=True)
+        elif origin == "embedded":
+            run(site.embedded(first.name), "CREATE TABLE t (side)")
+        elif origin != "new":
+            site.restore(first.name)
+        if origin == "recovered":
+            cli("recover", first, "--address", site.at(1), "--yes")
+        self.nodes = site.cluster(name, *numbers, program=self.program)
+        run(site.url(1), "CREATE TABLE IF NOT EXISTS t (side)")
+
+    def launch(self, *numbers):
+        self.nodes.update({number: self.site.launch(self.name, number, program=self.program) for number in numbers})
+
+    def write(self, count, numbers):
+        with quorate.Pool(self.site.url(self.site.leader(*numbers)), exactly_once=True) as pool:
+            for _ in range(count):
+                pool.exec("INSERT INTO t VALUES (?)", (self.name,))
+        self.rows += count
+
+    def age(self, is_ahead):
+        for _ in range(3 * is_ahead):
+            self.write(30, self.numbers)
+            cli("sql", self.site.url(*self.numbers), ".transfer")
+        self.write(5, self.numbers)
+
+
+def test_two_clusters_that_meet_at_an_address_keep_their_rows(site, origins, ahead, request):
+    sides = []
+    for name, origin, numbers in zip("ab", origins, [(1, 2, 3), (1, 4, 5)]):
+        sides.append(Side(site, name, origin, numbers, request.config.getoption("--earlier")))
+        sides[-1].age(name == ahead)
+        kill(*sides[-1].nodes.values())
+    for side in sides:
+        side.launch(*side.numbers[1:])
+    for owner, other in itertools.permutations(sides):
+        owner.launch(1)
+        other.write(5, other.numbers[1:])
+        until("the warning", lambda first=owner.nodes[1]: "belongs to another cluster" in first.output())
+        owner.write(5, owner.numbers)
+        assert [node.output() for side in sides for node in side.nodes.values() if node.poll() not in (None, -9)] == []
+        kill(owner.nodes[1])
+        assert {side for side, _ in rows_of(owner.nodes[1].directory)} <= {owner.name}
+    for side in sides:
+        assert ask(site.url(site.leader(*side.numbers[1:])), SIDES) == [(side.name, side.rows)]
+
+
+def rows_of(directory):
+    cli("recover", directory, "--no-port", "--yes")
+    return ask(f"dqlite://{directory}/shop?node_linger=0", SIDES)
+
+
+@pytest.mark.parametrize("option", ["--initial-cluster", "--join"])
+def test_restores_that_start_at_once_never_split_the_writes(site, option):
+    site.restore("a1")
+    site.restore("a2")
+    shutil.copytree(site.folder / "a1", site.folder / "a3", ignore=shutil.ignore_patterns("*.sock"))
+    done = threading.Event()
+
+    def has_written(number):
+        while not done.wait(0.001):
+            with contextlib.suppress(OSError, wire.Failure), contextlib.closing(wire.Client(site.at(number), PATIENCE)) as client:
+                client.open("shop").exec("INSERT INTO t VALUES ('a')")
+                return True
+        return False
+
+    with ThreadPoolExecutor(3) as threads, contextlib.ExitStack() as ends:
+        ends.callback(done.set)
+        written = threads.map(has_written, (1, 2, 3))
+        nodes = [site.launch("a", number, option, site.at(1, 2, 3)) for number in (1, 2, 3)]
+        until("two refusals", lambda: sum(node.poll() == 1 and "does not serve" in node.output() for node in nodes) >= 2)
+    assert sum(written) <= 1
+
+
+def test_a_node_that_has_given_way_serves_only_once_its_rival_is_emptied(site):
+    listed = ("--initial-cluster", site.at(1, 2, 3))
+    site.restore("a1")
+    site.restore("a2")
+    first = site.start("a", 1, *listed)
+    assert site.launch("a", 2, *listed).wait(PATIENCE) == 1
+    run(site.url(1, 2, 3), "INSERT INTO t VALUES ('a')")
+    kill(first)
+    second = site.launch("a", 2, *listed)
+    assert second.wait(PATIENCE) == 1 and "at an earlier start" in second.output()
+    for node in [site.launch("a", 2, *listed), site.launch("b", 1, *listed), site.launch("b", 3, *listed)]:
+        node.wait_until_ready(PATIENCE)
+    assert ask(site.url(1), SIDES) == []
+
+
+def test_only_a_node_that_nobody_has_joined_gives_way_to_the_lost_cluster(site):
+    listed = ("--initial-cluster", site.at(1, 2, 3))
+    kill(*site.cluster("a", 1, 2, 3).values())
+    site.restore("b1")
+    restored, old = site.start("b", 1, *listed), [site.launch("a", 2)]
+    until("the warning", lambda: "belongs to another cluster" in restored.output())
+    run(site.url(1), "INSERT INTO t VALUES ('b')")
+    old.append(site.launch("a", 3))
+    assert restored.wait(PATIENCE) == 1 and "does not serve" in restored.output()
+    kill(*old)
+    restored = site.start("b", 1, *listed)
+    site.start("b", 4, "--join", site.at(1))
+    site.launch("a", 2)
+    site.launch("a", 3)
+    site.leader(2, 3)
+    assert restored.poll() is None
+    kill(restored)
+    site.start("b", 1, *listed)
+    assert ask(site.url(1), SIDES) == [("b", 1)]
+
+
+def test_an_open_pool_moves_to_a_restored_cluster_and_not_back(site):
+    site.restore("a1")
+    site.restore("b1")
+    old = site.cluster("a", 1, 2, 3)
+    with quorate.Pool(site.url(1, 2, 3), exactly_once=True) as pool:
+        pool.exec("INSERT INTO t VALUES ('a')")
+        kill(*old.values())
+        restored = site.start("b", 1)
+        pool.exec("INSERT INTO t VALUES ('b')")
+        kill(restored)
+        site.launch("a", 2)
+        site.launch("a", 3)
+        site.leader(2, 3)
+        with pytest.raises(quorate.Error, match="leads another cluster"):
+            pool.exec("INSERT INTO t VALUES ('b')", timeout=3)
+        restored = site.start("b", 1)
+        assert [tuple(row) for row in pool.query(SIDES)] == [("b", 1)]
+        # The operator takes the restore back.
+        kill(restored)
+        site.start("a", 1)
+        assert [tuple(row) for row in pool.query(SIDES)] == [("a", 1)]
+
+
+def test_an_open_pool_waits_for_the_election_of_its_own_cluster(site):
+    site.restore("a1")
+    site.restore("b4")
+    own = site.cluster("a", 1, 2, 3)
+    with quorate.Pool(site.url(1, 2, 3, 4), exactly_once=True) as pool:
+        pool.exec("INSERT INTO t VALUES ('a')")
+        site.start("b", 4)
+        kill(own[site.leader(1, 2, 3)])
+        pool.exec("INSERT INTO t VALUES ('a')")
+    assert ask(site.url(1, 2, 3), SIDES) == [("a", 2)]
+
+
+def test_the_program_of_a_member_uses_no_other_cluster(site):
+    site.restore("a1")
+    site.restore("b1")
+    kill(*site.cluster("a", 1, 2, 3).values())
+    site.start("b", 1)
+    with pytest.raises(quorate.Error, match="leads another cluster"):
+        run(site.embedded("a2") + "&timeout=3s", "INSERT INTO t VALUES ('a')")
+    assert ask(site.url(1), SIDES) == []
