@@ -23,7 +23,7 @@
 /* Without one, work is refused only where it would end the process. A cgroup is also charged for the code that runs, and for the page
  * tables of the heap and of the shared pages. */
 #define LEAST_RESERVE (KIB * KIB)
-#define FOR_CODE (3 * KIB * KIB)
+#define FOR_CODE (KIB * KIB)
 #define TABLE_FRACTION 256
 /* A fraction of the room is given out without another look, for so many milliseconds. */
 #define CREDIT_FRACTION 8

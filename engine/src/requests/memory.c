@@ -179,6 +179,13 @@ int64_t quorate_memory_held(const struct client *client)
 	return atomic_load_explicit(&client->memory.account->bytes, memory_order_relaxed);
 }
 
+/* SQLite has filled the blocks of the row's values, so these count as used. */
+bool quorate_has_room_for_row(struct client *client, uint64_t size)
+{
+	end_claim(&client->memory);
+	return quorate_has_room(size > LARGE_WORK ? size : LARGE_WORK + 1);
+}
+
 void quorate_memory_give_back(struct client *client)
 {
 	int64_t held = quorate_memory_held(client);

@@ -32,7 +32,7 @@ bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t
 		client->request.has_lost_row = true;
 		quorate_fail(client, FAILURE, OVER_LIMIT,
 			     "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
-	} else if (size > 0 && buffer->offset + size > LARGE_WORK && client->replica == NULL && !quorate_has_room(size + LARGE_WORK)) {
+	} else if (size > 0 && buffer->offset + size > LARGE_WORK && client->replica == NULL && !quorate_has_room_for_row(client, size)) {
 		client->request.has_lost_row = true;
 		quorate_fail(client, FAILURE, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
 	}

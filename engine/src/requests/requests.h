@@ -131,6 +131,8 @@ bool quorate_memory_begin(struct client *client);
 int64_t quorate_memory_held(const struct client *client);
 /* For the thread of a statement. Returns to the system what a large one has freed. */
 void quorate_memory_give_back(struct client *client);
+/* For `size` more bytes of an answer that is large. */
+bool quorate_has_room_for_row(struct client *client, uint64_t size);
 void quorate_memory_end(struct client *client);
 
 /* writes.c. The first rolls back a write that has returned a row. The others are SQLite's hooks. */

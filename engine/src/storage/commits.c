@@ -55,7 +55,8 @@ void quorate_encode_entry(const struct db *db, const struct vfsTransaction *comm
 /* Raft copies an entry to write it, and gives up if it cannot. It still has that copy while the pages are applied. */
 bool quorate_has_room_to_commit(uint64_t size)
 {
-	return quorate_has_addresses(size) && quorate_has_pages(2 * size);
+	/* The copy is padded, and the loop allocates other blocks before it. */
+	return size <= LARGE_WORK || (quorate_has_addresses(size + size / 256 + LARGE_WORK) && quorate_has_pages(2 * size));
 }
 
 /* The loop must not see the connection as polled before the entry is in the log: it would take another leader's entry for this one. */
