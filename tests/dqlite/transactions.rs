@@ -381,6 +381,8 @@ fn the_transaction_helper_retries_until_its_deadline() {
     let db = database();
     let mut blocker = db.begin(TransactionMode::Immediate).unwrap();
     insert(&mut blocker, 1);
+    // The time is for the attempts, and not for making their connection.
+    db.exec("SELECT * FROM t", ()).unwrap();
     let mut runs = 0;
     let within = db.within(Duration::from_millis(200));
     let error = within
