@@ -15,7 +15,7 @@ struct patches {
 	/* What dqlite_version() returns. */
 	char version[32];
 	bool has_exact_values;
-	/* databases.c: whether no client may open a database yet. */
+	/* databases.c: whether no client may open a database or add a node yet. */
 	atomic_bool is_withheld;
 	/* The milliseconds by which raft's clock is ahead. */
 	_Atomic uint64_t lead;

@@ -208,7 +208,11 @@ impl DqliteBackend {
     }
 
     fn channel_to(&self, leader: Arc<str>, call: &Call<'_>) -> Result<(Arc<str>, Channel)> {
-        match self.reach(&leader, call) {
+        let checked = |mut channel| {
+            let check = self.prober.check_history(&mut channel, &leader, call);
+            check.map(|()| channel)
+        };
+        match self.reach(&leader, call).and_then(checked) {
             Ok(channel) => Ok((leader, channel)),
             Err(error) => {
                 let error = error.with_node(&*leader);

@@ -4,20 +4,23 @@
 //!
 //! 1. The pool of a node with a replica goes by that node.
 //! 2. While most voters of the pool's cluster answer, they can elect a leader, and the pool stays.
-//! 3. It moves to a later history, which a restore or a recovery has begun. So it does if the address at which it has found its cluster
-//!    now leads to the other.
-//! 4. An earlier history may be the lost cluster, which lacks the pool's writes. The pool moves there only after [`PATIENCE`].
+//! 3. It moves at once if no node of its cluster answers, and the other has taken its place: at the address through which the pool has
+//!    found its cluster or, with a later history, at that of any member.
+//! 4. Otherwise it waits. A later history is likely a restore or a recovery. An earlier one may be the lost cluster, which lacks the
+//!    pool's writes.
 
 use std::time::Duration;
 
-use crate::dqlite::identity::Identity;
+use crate::dqlite::identity::{Identity, Members};
 use crate::dqlite::wire::extensions::OTHER_HISTORY;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
-use crate::net::deadline::Deadline;
-use crate::node_store::NodeRole;
+use crate::net::deadline::Moment;
+use crate::node_store::{NodeInfo, NodeRole};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+/// For how long the pool's cluster must lack a quorum before the pool moves to a later history, and to an earlier one.
+const FOR_LATER: Duration = Duration::from_secs(5);
+const FOR_EARLIER: Duration = Duration::from_secs(60);
 
 /// Reports whether two terms belong to different histories. No node misses that many elections.
 pub(crate) fn are_foreign(one: u64, other: u64) -> bool {
@@ -39,7 +42,7 @@ struct State {
     /// The latest other history whose leader was refused since the last decision.
     stranger: Option<Sighting>,
     /// Set while the pool's cluster is gone.
-    waits_until: Option<Deadline>,
+    gone_since: Option<Moment>,
 }
 
 /// A term, and the address that has led to it.
@@ -57,6 +60,10 @@ impl Allegiance {
         }
     }
 
+    pub(super) fn is_known(&self) -> bool {
+        self.state.lock().own.is_some()
+    }
+
     /// Fails unless the pool may use the `leader` with this term, to which the address `through` has led.
     pub(super) fn check(&self, leader: &str, term: u64, through: &str, ask: Ask<'_>) -> Result<()> {
         let through = through.to_owned();
@@ -71,7 +78,7 @@ impl Allegiance {
         state.own = of_node.or(state.own.take());
         let own = state.own.get_or_insert_with(|| seen.clone());
         if !are_foreign(own.term, term) {
-            (own.term, state.stranger, state.waits_until) = (term, None, None);
+            (own.term, state.stranger, state.gone_since) = (term, None, None);
             return Ok(());
         }
         if state
@@ -82,13 +89,18 @@ impl Allegiance {
             state.stranger = Some(seen);
         }
         let message = "it leads another cluster than the one that this client uses, as after a restore: stop the nodes of the \
-            cluster that is not wanted";
+            cluster that is not wanted; to use this one, open the pool again, or wait a minute";
         Err(Error::new(ErrorKind::NotLeader, message))
     }
 
     /// Decides about a leader that was refused, after a lookup at `addresses` has found no other. Returns the address that leads to it, if
     /// the pool moves there.
-    pub(super) fn reconsider(&self, addresses: &[&str], ask: Ask<'_>) -> Option<String> {
+    pub(super) fn reconsider(
+        &self,
+        addresses: &[&str],
+        members: &Members,
+        ask: Ask<'_>,
+    ) -> Option<String> {
         let (stranger, own) = {
             let mut state = self.state.lock();
             (state.stranger.take()?, state.own.clone()?)
@@ -96,14 +108,30 @@ impl Allegiance {
         let is_of_stranger = |term| !are_foreign(term, stranger.term);
         let moves = if let Some(node) = self.of_own_node(ask).ok()? {
             is_of_stranger(node.term)
-        } else if has_quorum(own.term, addresses, ask).ok()? {
-            self.state.lock().waits_until = None;
-            false
         } else {
-            let wait = || Deadline::after(PATIENCE);
-            stranger.term > own.term
-                || (ask(&own.through).ok()?.and_then(|node| node.term)).is_some_and(is_of_stranger)
-                || (self.state.lock().waits_until.get_or_insert_with(wait)).has_passed()
+            let (mut of_own, mut is_replaced) = (Vec::new(), false);
+            let is_later = stranger.term > own.term;
+            for &address in addresses {
+                match ask(address).ok()? {
+                    Some(Identity {
+                        nodes,
+                        term: Some(term),
+                    }) if !are_foreign(term, own.term) => of_own.push((address, nodes)),
+                    Some(node) if node.term.is_some_and(is_of_stranger) => {
+                        is_replaced |= address == own.through || is_later && members.has(address);
+                    }
+                    _ => {}
+                }
+            }
+            let (since, now) = (&mut self.state.lock().gone_since, Moment::recent());
+            *since = (!has_quorum(&of_own)).then(|| since.unwrap_or(now));
+            let patience = if is_later || is_replaced {
+                FOR_LATER
+            } else {
+                FOR_EARLIER
+            };
+            is_replaced && of_own.is_empty()
+                || since.is_some_and(|since| now.since(since) >= patience)
         };
         moves.then(|| self.state.lock().own.insert(stranger).through.clone())
     }
@@ -122,17 +150,12 @@ impl Allegiance {
     }
 }
 
-/// Reports whether most voters of the history of `term` answer, by the list of any of them.
-fn has_quorum(term: u64, addresses: &[&str], ask: Ask<'_>) -> Result<bool> {
-    let is_own = |node: &Identity| node.term.is_some_and(|its| !are_foreign(its, term));
-    let mut own = Vec::new();
-    for &address in addresses {
-        own.extend(ask(address)?.filter(is_own).map(|node| (address, node)));
-    }
-    Ok(own.iter().any(|(_, node)| {
-        let voters = node.nodes.iter().filter(|one| one.role == NodeRole::Voter);
+/// Reports whether the nodes that have answered are most of the voters that any of them lists.
+fn has_quorum(answers: &[(&str, Vec<NodeInfo>)]) -> bool {
+    answers.iter().any(|(_, nodes)| {
+        let voters = nodes.iter().filter(|one| one.role == NodeRole::Voter);
         let (present, absent): (Vec<_>, Vec<_>) =
-            voters.partition(|voter| own.iter().any(|(address, _)| *address == voter.address));
+            voters.partition(|voter| answers.iter().any(|(address, _)| *address == voter.address));
         present.len() > absent.len()
-    }))
+    })
 }

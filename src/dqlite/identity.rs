@@ -59,6 +59,10 @@ impl Members {
         };
     }
 
+    pub(super) fn has(&self, address: &str) -> bool {
+        self.0.lock().addresses.iter().any(|one| one == address)
+    }
+
     /// Reports whether the node that was reached at `address`, and lists `nodes`, is in another cluster than the one that has
     /// that address. A cluster of one node has nobody else to ask, and is not preferred.
     pub(super) fn is_stranger(&self, address: &str, nodes: &[NodeInfo]) -> bool {

@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::config::{Config, Consistency};
-use crate::dqlite::channel::Channel;
+use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::confirmation::Confirmations;
 use crate::dqlite::history::Allegiance;
 use crate::dqlite::identity::{self, Identity, Members};
@@ -256,6 +256,23 @@ impl Prober {
         })
     }
 
+    /// Fails if a channel that gets no session leads to another cluster than the sessions do.
+    pub(super) fn check_history(
+        &self,
+        channel: &mut Channel,
+        address: &str,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        if !self.allegiance.is_known() {
+            return Ok(());
+        }
+        let term = within(self.attempt_timeout, call, |call| {
+            identity::term(channel, call)
+        });
+        let check = |term| self.allegiance.check(address, term, address, &|_| Ok(None));
+        term.map_err(as_not_sent)?.map_or(Ok(()), check)
+    }
+
     /// Returns the leader of another cluster, if the pool [moves there](Allegiance) since the nodes at `addresses` have led to no other.
     pub(super) fn move_on(
         &self,
@@ -264,8 +281,8 @@ impl Prober {
         call: &Call<'_>,
     ) -> Option<Leader> {
         let ask = |node: &str| self.identify(node, answer_timeout, call);
-        let through = self.allegiance.reconsider(addresses, &ask)?;
-        self.logger.warn(format_args!(
+        let through = self.allegiance.reconsider(addresses, &self.members, &ask)?;
+        self.logger.warn_anyway(&format!(
             "this client's cluster is gone, and it now uses another one at {through}, which may lack its earlier writes"
         ));
         // After a failure, the next round asks again.
@@ -447,7 +464,7 @@ fn shown(address: &str) -> String {
 }
 
 /// Makes an attempt that takes no longer than `timeout`. If this limit ends the attempt, the call may continue.
-fn within<R>(
+pub(super) fn within<R>(
     timeout: Duration,
     call: &Call<'_>,
     attempt: impl FnOnce(&Call<'_>) -> Result<R>,

@@ -217,7 +217,7 @@ pub(super) fn expired() -> Error {
         ErrorKind::NoRows,
         format!(
             "the table {NAME} has no receipt for the token, so the outcome cannot be determined: a receipt expires after \
-             {days} days, and is only in the database that was written to; look for the rows themselves"
+             {days} days, and is only in the database that was written to, until a restore replaces that; look for the rows themselves"
         ),
     )
 }

@@ -37,7 +37,8 @@ class Site(ExitStack):
     def launch(self, side, number, *arguments, program=None):
         folder = self.folder / f"{side}{number}"
         arguments = ["--network-latency", "30", *arguments]
-        return self.enter_context(Node(self.at(number), folder, folder.with_suffix(".log"), arguments=arguments, program=program))
+        node = Node(self.at(number), folder, folder.with_suffix(".log"), arguments=arguments, program=program)
+        return self.enter_context(node)
 
     def start(self, *arguments, **more):
         node = self.launch(*arguments, **more)

@@ -1,11 +1,12 @@
 """Two clusters never mix, however each has begun."""
 
-import contextlib
 import itertools
 import shutil
+import signal
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 import quorate
@@ -93,12 +94,12 @@ def test_restores_that_start_at_once_never_split_the_writes(site, option):
 
     def has_written(number):
         while not done.wait(0.001):
-            with contextlib.suppress(OSError, wire.Failure), contextlib.closing(wire.Client(site.at(number), PATIENCE)) as client:
+            with suppress(OSError, wire.Failure), closing(wire.Client(site.at(number), PATIENCE)) as client:
                 client.open("shop").exec("INSERT INTO t VALUES ('a')")
                 return True
         return False
 
-    with ThreadPoolExecutor(3) as threads, contextlib.ExitStack() as ends:
+    with ThreadPoolExecutor(3) as threads, ExitStack() as ends:
         ends.callback(done.set)
         written = threads.map(has_written, (1, 2, 3))
         nodes = [site.launch("a", number, option, site.at(1, 2, 3)) for number in (1, 2, 3)]
@@ -172,7 +173,12 @@ def test_an_open_pool_waits_for_the_election_of_its_own_cluster(site):
     with quorate.Pool(site.url(1, 2, 3, 4), exactly_once=True) as pool:
         pool.exec("INSERT INTO t VALUES ('a')")
         site.start("b", 4)
-        kill(own[site.leader(1, 2, 3)])
+        kill(own.pop(site.leader(1, 2, 3)))
+        _, stalled = own.popitem()
+        stalled.send_signal(signal.SIGSTOP)
+        with pytest.raises(quorate.Error, match="no leader"):
+            pool.exec("INSERT INTO t VALUES ('a')", timeout=1.5)
+        stalled.send_signal(signal.SIGCONT)
         pool.exec("INSERT INTO t VALUES ('a')")
     assert ask(site.url(1, 2, 3), SIDES) == [("a", 2)]
 
@@ -185,3 +191,29 @@ def test_the_program_of_a_member_uses_no_other_cluster(site):
     with pytest.raises(quorate.Error, match="leads another cluster"):
         run(site.embedded("a2") + "&timeout=3s", "INSERT INTO t VALUES ('a')")
     assert ask(site.url(1), SIDES) == []
+
+
+def test_administration_stays_with_its_cluster_when_the_lost_one_takes_the_address_of_its_leader(site):
+    site.restore("a1")
+    site.restore("b1")
+    kill(site.start("a", 1))
+    own = site.cluster("b", 1, 2, 3)
+    with quorate.Cluster(site.url(1, 2, 3)) as cluster:
+        assert len(cluster.nodes()) == 3
+        kill(own[1])
+        site.start("a", 1)
+        site.leader(2, 3)
+        assert len(cluster.nodes()) == 3
+
+
+def test_of_two_restored_nodes_that_have_missed_each_other_the_later_gives_way(site):
+    listed = ("--initial-cluster", site.at(1, 2, 3))
+    site.restore("a1")
+    site.restore("a2")
+    earlier = site.start("a", 2, *listed)
+    run(site.url(2), "INSERT INTO t VALUES ('a')")
+    earlier.send_signal(signal.SIGSTOP)
+    later = site.start("a", 1, *listed)
+    earlier.send_signal(signal.SIGCONT)
+    assert later.wait(PATIENCE) == 1
+    assert ask(site.url(1, 2, 3), SIDES) == [("a", 1)]

@@ -185,7 +185,8 @@ def test_a_restore_into_a_deleted_database_succeeds_beside_exactly_once(site):
 def test_backups_come_back_byte_for_byte(site):
     site.start("a", 1)
     site.start("b", 2)
-    settings = {"plain": "", "wide": "PRAGMA encoding = 'UTF-16be';", "tidy": "PRAGMA auto_vacuum = 2; VACUUM; PRAGMA user_version = 7;"}
+    tidy = "PRAGMA auto_vacuum = 2; VACUUM; PRAGMA user_version = 7;"
+    settings = {"plain": "", "wide": "PRAGMA encoding = 'UTF-16be';", "tidy": tidy}
     for name, first in settings.items():
         run(f"dqlite://{site.at(1)}/{name}", first + ODD)
 

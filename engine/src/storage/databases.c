@@ -118,12 +118,13 @@ bool quorate_databases_refuse(const struct request_call *call)
 	struct gateway *gateway = call->gateway;
 	struct cursor cursor = call->request->cursor;
 	struct request_open open;
+	if (gateway->raft->patches->is_withheld && IN(call->type, DQLITE_REQUEST_OPEN, DQLITE_REQUEST_ADD)) {
+		quorate_answer_failure(call, call->type == DQLITE_REQUEST_OPEN ? CONNECT_AGAIN : SQLITE_BUSY,
+				       "the node is still looking for another cluster on its list: try again");
+		return true;
+	}
 	if (call->type != DQLITE_REQUEST_OPEN || gateway->raft->state != RAFT_LEADER || request_open__decode(&cursor, &open) != 0) {
 		return false;
-	}
-	if (gateway->raft->patches->is_withheld) {
-		quorate_answer_failure(call, CONNECT_AGAIN, "the node is still looking for another cluster on its list: connect again");
-		return true;
 	}
 	const char *fault = fault_of(open.filename);
 	/* Earlier releases have made databases that a new one could not be, which stay. */

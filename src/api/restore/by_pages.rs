@@ -30,7 +30,7 @@ impl ByPages<'_> {
         } = *self;
         let encoding = pages.map(Pages::encoding).transpose()?.flatten();
         let Some((pages, encoding)) = pages.zip(encoding) else {
-            let cause = "the file is empty, or has another page size than 4096 (PRAGMA page_size, VACUUM) or reserved bytes";
+            let cause = "the file has another page size than 4096 (PRAGMA page_size, VACUUM) or reserved bytes";
             return if how.replaces {
                 Err(unsupported(cause))
             } else {

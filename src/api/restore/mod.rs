@@ -24,7 +24,7 @@ use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
 use crate::dqlite::copies::Restoring;
-use crate::error::{Error, Outcome, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::sql::TransactionMode;
 
 /// The size of the largest file that is restored in one transaction, in bytes.
@@ -52,8 +52,8 @@ impl ClusterClient {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Store`](crate::ErrorKind::Store) if the file is not an SQLite database, or is corrupt.
-    /// [`ErrorKind::Misuse`](crate::ErrorKind::Misuse) if the database `name` is not empty. Otherwise the error from
+    /// [`ErrorKind::Store`] if the file is not an SQLite database, or is corrupt.
+    /// [`ErrorKind::Misuse`] if the database `name` is not empty. Otherwise the error from
     /// the cluster.
     pub fn restore(
         &self,
@@ -74,6 +74,10 @@ impl ClusterClient {
         mut progress: impl FnMut(u64, u64),
     ) -> Result<u64> {
         let source = Source::open(file)?;
+        if how.replaces && source.setting("page_count")? == 0 {
+            let message = format!("the file {} is empty: use another backup", file.display());
+            return Err(Error::new(ErrorKind::Store, message));
+        }
         let client = self.for_many_calls();
         let mut config = self.config_of(name)?;
         // The file may have a table of receipts, and the steps of a large one tell by themselves what was committed.

@@ -187,7 +187,9 @@ pub(super) fn is_empty(target: &mut Transaction<'_>) -> Result<bool> {
 
 fn check_empty(target: &mut Transaction<'_>, database: &str) -> Result<()> {
     if !is_empty(target)? {
-        let text = format!("the database {database} is not empty: restore into a new one");
+        let text = format!(
+            "the database {database} is not empty: restore into a new one, or use quorate restore --replace"
+        );
         return Err(Error::new(ErrorKind::Misuse, text));
     }
     Ok(())

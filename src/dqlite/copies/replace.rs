@@ -4,6 +4,7 @@
 //! old one. So each connection reads the schema again, and after a failover the version tells whether the commit was made.
 
 use std::cell::{Cell, RefCell};
+use std::time::Duration;
 
 use crate::dqlite::channel::Channel;
 use crate::dqlite::cluster::ClusterClient;
@@ -12,6 +13,7 @@ use crate::dqlite::copies::load::{
     ATTEMPTS, BUSY, PAGE_SIZE, Page, Pages, exec, lost_each_time, open, schema_version, set_header,
     used,
 };
+use crate::dqlite::probe::within;
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{COPY_LOAD, COPY_STAGE, LARGEST_ENTRY, THE_STAGED};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -20,6 +22,9 @@ use crate::net::deadline::Deadline;
 
 /// The pages of one request.
 const STEP: usize = 512;
+/// A leader that takes longer for a step is looked up again. The commit has more time for each page: 4 MB/s.
+const PATIENCE: Duration = Duration::from_secs(15);
+const FOR_PAGE: Duration = Duration::from_millis(1);
 /// More changes of the schema than other clients make during one restore.
 const CHANGES: u32 = 1 << 16;
 /// `SQLITE_MISUSE`, with which an earlier engine answers an action that it lacks.
@@ -50,7 +55,10 @@ impl Replacement<'_> {
         let (attempts, in_doubt, progress) =
             (Cell::new(0), Cell::new(None), RefCell::new(progress));
         let attempt = |channel: &mut Channel, call: &Call<'_>| {
-            open(channel, self.name, call)?;
+            let present = within(PATIENCE, call, |call| {
+                open(channel, self.name, call)?;
+                schema_version(channel, call)
+            })?;
             if let Some(versions) = in_doubt.get()
                 && self.was_committed(versions, channel, call)?
             {
@@ -62,30 +70,43 @@ impl Replacement<'_> {
             }
             // SQLite shows a version as a signed number.
             let above = fastrand::u32(2 * CHANGES..1 << 28);
-            let new = schema_version(channel, call)?.wrapping_add(above) % (1 << 30);
+            let new = present.wrapping_add(above) % (1 << 30);
             self.stage(new, channel, &mut *progress.borrow_mut(), call)?;
             let old = self.lock(channel, call)?;
-            let objection = select(channel, self.objection, call)?;
-            if !objection.is_empty() {
-                exec(channel, "ROLLBACK", call)?;
-                let objection = String::from_utf8_lossy(&objection);
-                let message = format!("the database {} {objection}", self.name);
-                return Err(Error::new(ErrorKind::Misuse, message));
-            }
-            if !Pages::default().send_as(COPY_LOAD, THE_STAGED, channel, call)? {
-                return Err(channel.unexpected("COPY"));
-            }
-            in_doubt.set(Some(Versions { old, new }));
-            exec(channel, "COMMIT", call)?;
-            match follows(schema_version(channel, call)?, new) {
-                true => Ok(()),
-                false => Err(self.changed()),
-            }
+            within(PATIENCE + FOR_PAGE * self.count, call, |call| {
+                self.switch(Versions { old, new }, &in_doubt, channel, call)
+            })
         };
         match self.client.on_leader(attempt) {
             Ok(_) => Ok(()),
             Err(error) if in_doubt.get().is_some() => Err(error.with_outcome(Outcome::Unknown)),
             Err(error) => Err(error.with_outcome(Outcome::Rejected)),
+        }
+    }
+
+    /// Commits the staged pages, under the write lock.
+    fn switch(
+        &self,
+        versions: Versions,
+        in_doubt: &Cell<Option<Versions>>,
+        channel: &mut Channel,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let objection = select(channel, self.objection, call)?;
+        if !objection.is_empty() {
+            exec(channel, "ROLLBACK", call)?;
+            let objection = String::from_utf8_lossy(&objection);
+            let message = format!("the database {} {objection}", self.name);
+            return Err(Error::new(ErrorKind::Misuse, message));
+        }
+        if !Pages::default().send_as(COPY_LOAD, THE_STAGED, channel, call)? {
+            return Err(channel.unexpected("COPY"));
+        }
+        in_doubt.set(Some(versions));
+        exec(channel, "COMMIT", call)?;
+        match follows(schema_version(channel, call)?, versions.new) {
+            true => Ok(()),
+            false => Err(self.changed()),
         }
     }
 
@@ -113,7 +134,10 @@ impl Replacement<'_> {
                 digest = twox_hash::XxHash64::oneshot(digest, &page);
                 pages.push(number, &page);
             }
-            if !pages.send_as(COPY_STAGE, std::mem::take(&mut total), channel, call)? {
+            let first = std::mem::take(&mut total);
+            if !within(PATIENCE, call, |call| {
+                pages.send_as(COPY_STAGE, first, channel, call)
+            })? {
                 let error = channel.unexpected("COPY");
                 return Err(match error.code() {
                     Some(UNKNOWN_ACTION) => too_old(),
@@ -133,7 +157,8 @@ impl Replacement<'_> {
     fn lock(&self, channel: &mut Channel, call: &Call<'_>) -> Result<u32> {
         // A later statement of a text keeps its place in the queue, however slow other writers are (engine/src/requests/WRITERS.md).
         let sql = "BEGIN; COMMIT; BEGIN IMMEDIATE";
-        match exec(channel, sql, &call.at_most(Deadline::after(BUSY.0))) {
+        let bounded = &call.at_most(Deadline::after(BUSY.0));
+        match exec(channel, sql, bounded).and_then(|()| schema_version(channel, bounded)) {
             Err(error) if error.kind() == ErrorKind::Timeout && call.check().is_ok() => {
                 let message = format!(
                     "the write lock of the database {} was not free within {:?}: find its holder with .sessions",
@@ -141,7 +166,7 @@ impl Replacement<'_> {
                 );
                 Err(Error::new(ErrorKind::Busy, message))
             }
-            locked => locked.and_then(|()| schema_version(channel, call)),
+            locked => locked,
         }
     }
 
@@ -153,7 +178,7 @@ impl Replacement<'_> {
         call: &Call<'_>,
     ) -> Result<bool> {
         let found = self.lock(channel, call)?;
-        exec(channel, "ROLLBACK", call)?;
+        within(PATIENCE, call, |call| exec(channel, "ROLLBACK", call))?;
         match (follows(found, versions.old), follows(found, versions.new)) {
             (is_old, is_new) if is_old != is_new => Ok(is_new),
             // A deleted database has its version only on one leader.

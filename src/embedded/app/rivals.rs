@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::dqlite::ClusterClient;
 use crate::dqlite::backend::DqliteBackend;
+use crate::dqlite::copies::Copies;
 use crate::embedded::app::answers::{State, ask};
 use crate::embedded::app::initial::plain;
 use crate::embedded::app::slot::Slot;
@@ -21,8 +22,11 @@ use crate::net::deadline::Deadline;
 
 /// The pause between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(500);
-/// The rounds for which a node that serves bears a rival. One that has only just started gives way by itself.
-const ROUNDS: u32 = 4;
+/// For how long a node bears a rival that may give way itself. One that is starting does so only if its address is the smaller. Of two that
+/// serve, that with the later history gives way first.
+const WHILE_STARTING: Duration = Duration::from_secs(1);
+const AS_LATER: Duration = Duration::from_secs(3);
+const AS_EARLIER: Duration = Duration::from_secs(10);
 /// How long a node that has given way waits for its former rival, which may be starting together with it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -98,10 +102,12 @@ impl Rivals {
 
     /// Fails, or lets the withheld node serve. A thread then watches until `cluster` is cancelled.
     pub(super) fn watch(self, cluster: ClusterClient, node: &Arc<Slot>) -> Result<()> {
-        if let Some(rival) = self.find(&cluster)?
-            && self.is_alone(&cluster)?
-        {
-            return Err(self.give_way(&rival));
+        let patience = Deadline::after(WHILE_STARTING);
+        while let Some(rival) = self.find(&cluster)? {
+            if patience.has_passed() || plain(&rival.address) < plain(&self.own) {
+                return Err(self.give_way(&rival));
+            }
+            std::thread::sleep(WHILE_STARTING / 10);
         }
         node.serve();
         let node = Arc::downgrade(node);
@@ -116,18 +122,29 @@ impl Rivals {
     }
 
     fn await_rival(&self, cluster: &ClusterClient) -> Option<Rival> {
-        let mut rounds = 0;
+        let mut patience: Option<Deadline> = None;
         loop {
             cluster.within(Deadline::NONE).pause(PAUSE).ok()?;
             match (self.find(cluster), self.is_alone(cluster)) {
                 (_, Ok(false)) => return None,
-                (Ok(None), _) => rounds = 0,
-                (Ok(Some(rival)), Ok(true)) if rival.is_former || rounds == ROUNDS => {
-                    return Some(rival);
+                (Ok(None), _) => patience = None,
+                (Ok(Some(rival)), Ok(true)) => {
+                    let begin = || Deadline::after(self.patience_with(&rival, cluster));
+                    if rival.is_former || patience.get_or_insert_with(begin).has_passed() {
+                        return Some(rival);
+                    }
                 }
-                (Ok(Some(_)), Ok(true)) => rounds += 1,
                 (Err(error), _) | (_, Err(error)) => log::debug!(target: "quorate", "{error}"),
             }
+        }
+    }
+
+    fn patience_with(&self, rival: &Rival, cluster: &ClusterClient) -> Duration {
+        let copies = Copies::new(cluster.within(PAUSE), PAUSE);
+        let term = |address| Some(copies.state(address).ok()??.term);
+        match term(&self.own) < term(&rival.address) {
+            true => AS_EARLIER,
+            false => AS_LATER,
         }
     }
 
@@ -165,8 +182,8 @@ impl Rivals {
     fn refusal(&self, rival: &str, evidence: &str) -> Error {
         let message = format!(
             "the node in {} does not serve: it was restored or embedded, no node has joined it, and {rival} on its list \
-             {evidence}. Keep one of the two, and start the nodes of the other in empty directories. If the other is gone for \
-             good, start this node once without --initial-cluster or --join",
+             {evidence}. Each may have acknowledged writes that the other lacks: save both with `quorate backup`, keep one, \
+             and start the nodes of the other in empty directories. If the other is gone for good, start this node once without --initial-cluster or --join",
             self.directory.display()
         );
         Error::new(ErrorKind::Node, message)

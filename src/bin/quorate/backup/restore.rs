@@ -53,7 +53,7 @@ pub(crate) struct Options {
     #[arg(long)]
     skip_existing: bool,
     /// Replace the databases in TARGET, each in one commit, while its programs stay connected; their present data is lost
-    #[arg(long, conflicts_with_all = ["skip_existing", "list"])]
+    #[arg(long)]
     replace: bool,
     /// Restore only this database; under another name if TARGET has one
     #[arg(long = "database", value_name = "NAME")]
@@ -105,6 +105,11 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         );
     }
     let if_exists = match (options.replace, options.skip_existing) {
+        (true, true) => {
+            return usage(
+                "--replace does not go with --skip-existing: to resume, use --replace --database NAME",
+            );
+        }
         (true, _) => IfExists::Replace,
         (_, true) => IfExists::Skip,
         _ => IfExists::Fail,

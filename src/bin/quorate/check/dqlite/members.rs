@@ -87,7 +87,8 @@ fn report_second_cluster(
         true if is_member && is_alone => (
             "it leads a cluster of its own, although another one has a member at this address"
                 .to_owned(),
-            "stop it; if it has lost its disk, start it in an empty directory with --join",
+            "if it was restored or recovered, stop the other nodes. Otherwise save its data with quorate backup, and \
+             stop it; if it has lost its disk, start it in an empty directory with --join",
         ),
         true => (
             format!(
