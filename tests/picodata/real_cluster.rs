@@ -55,8 +55,11 @@ impl Cluster {
     fn has_blocks(&self) -> bool {
         let version = "SELECT version()";
         let (version,) = self.pool.query_row::<(String,)>(version, ()).unwrap();
-        let mut numbers = version.split('.').map(|part| part.parse::<u32>().ok());
-        let has = (numbers.next(), numbers.next()) >= (Some(Some(26)), Some(Some(1)));
+        let numbers = version.trim_start_matches("picodata ").split('.');
+        let has = numbers
+            .take(2)
+            .map(|part| part.parse::<u32>().unwrap())
+            .ge([26, 1]);
         if !has {
             quorate_testing::not_run(&format!("{version} has no blocks"));
         }
