@@ -19,7 +19,6 @@ use crate::net::socket::Socket;
 use crate::net::traffic::{Bell, Listener, Peer, Remote, Traffic, Weight};
 use crate::net::waker::Waker;
 use crate::pool::driver::Session;
-use crate::pool::node_pool::NodePool;
 use crate::pool::timer::{Alarm, Timer};
 use crate::thread;
 
@@ -35,6 +34,14 @@ pub(super) type ServerId = (Arc<str>, Remote);
 pub(super) trait Inquirer: Send + Sync {
     /// Calls [`Lookout::cut_if_lost`] for a silent server, on a thread of its own.
     fn inquire(self: Arc<Self>, server: &ServerId);
+}
+
+/// What an endpoint can lend for questions to a silent server.
+pub(super) trait Spares {
+    /// Calls `ask` if there is an idle session with the server.
+    fn lend(&self, server: &ServerId, ask: &mut dyn FnMut(&mut dyn Session));
+    /// Takes a free place for a connection until the result is dropped.
+    fn reserve(&self) -> Option<Box<dyn Send + '_>>;
 }
 
 pub(crate) struct Lookout {
@@ -75,7 +82,7 @@ pub(crate) struct Silence<'a> {
     call: Call<'a>,
     lookout: &'a Lookout,
     /// The pool's only endpoint, if it has no other.
-    endpoint: Option<Arc<NodePool>>,
+    endpoint: Option<&'a dyn Spares>,
 }
 
 impl Silence<'_> {
@@ -140,20 +147,21 @@ impl Silence<'_> {
     }
 
     /// Lends `ask` an idle session with the server, if there is one. What it receives does not end the silence.
-    pub(crate) fn with_idle<R>(&self, ask: impl FnOnce(&mut dyn Session) -> R) -> Option<R> {
-        let mut lease = self.endpoint.as_ref()?.take_idle_of(self.id)?;
-        let session = lease.session().ok()?;
-        let traffic = session.socket()?.replace_traffic(None);
-        let answer = ask(session);
-        if let Some(socket) = session.socket() {
-            socket.replace_traffic(traffic);
-        }
-        Some(answer)
+    pub(crate) fn with_idle<R>(&self, mut ask: impl FnMut(&mut dyn Session) -> R) -> Option<R> {
+        let mut answer = None;
+        self.endpoint?.lend(self.id, &mut |session| {
+            let traffic = session.socket().and_then(|one| one.replace_traffic(None));
+            answer = Some(ask(session));
+            if let Some(socket) = session.socket() {
+                socket.replace_traffic(traffic);
+            }
+        });
+        answer
     }
 
     /// Takes one of the pool's `pool_max_conns` places until the result is dropped, if one is free.
     pub(crate) fn reserve(&self) -> Option<impl Sized + '_> {
-        self.endpoint.as_ref()?.queue.try_enter_below(u32::MAX)
+        self.endpoint?.reserve()
     }
 
     /// Returns the limits of one question to a server.
@@ -217,7 +225,7 @@ impl Lookout {
     pub(super) fn cut_if_lost(
         &self,
         server: &ServerId,
-        endpoint: Option<Arc<NodePool>>,
+        endpoint: Option<&dyn Spares>,
         call: Call<'_>,
         await_loss: impl FnOnce(&Silence<'_>) -> Option<String>,
     ) -> Option<String> {

@@ -9,8 +9,10 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Backend;
+use crate::pool::driver::Session;
 use crate::pool::inner::PoolInner;
-use crate::pool::lookout::{Inquirer, ServerId};
+use crate::pool::lookout::{Inquirer, ServerId, Spares};
+use crate::pool::node_pool::NodePool;
 use crate::pool::timer::Timer;
 use crate::pool::worker::Worker;
 
@@ -52,7 +54,8 @@ impl Inquirer for PoolInner {
         };
         let lookout = &self.cluster.lookout;
         let endpoints: Vec<_> = self.endpoints.lock().active.values().cloned().collect();
-        let only = <[_; 1]>::try_from(endpoints).ok().map(|[one]| one);
+        let only =
+            (endpoints.first().filter(|_| endpoints.len() == 1)).map(|one| one as &dyn Spares);
         let verdict = lookout.cut_if_lost(server, only, call, |silence| {
             self.backend.await_loss(silence)
         });
@@ -61,8 +64,22 @@ impl Inquirer for PoolInner {
             self.signal.wake();
         }
         // The close of the pool waits until this thread has released the user's objects in it.
-        drop(self);
+        drop((endpoints, self));
         drop(running);
+    }
+}
+
+impl Spares for Arc<NodePool> {
+    fn lend(&self, server: &ServerId, ask: &mut dyn FnMut(&mut dyn Session)) {
+        if let Some(mut lease) = self.take_idle_of(server)
+            && let Ok(session) = lease.session()
+        {
+            ask(session);
+        }
+    }
+
+    fn reserve(&self) -> Option<Box<dyn Send + '_>> {
+        Some(Box::new(self.queue.try_enter_below(u32::MAX)?))
     }
 }
 
