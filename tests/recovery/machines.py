@@ -36,7 +36,6 @@ class Site(ExitStack):
 
     def launch(self, side, number, *arguments, program=None):
         folder = self.folder / f"{side}{number}"
-        arguments = ["--network-latency", "30", *arguments]
         node = Node(self.at(number), folder, folder.with_suffix(".log"), arguments=arguments, program=program)
         return self.enter_context(node)
 

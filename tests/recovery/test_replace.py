@@ -12,10 +12,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
-from dqlite_testing import default_program
+from dqlite_testing import default_program, wire
 from machines import ask, kill, run
-from support import cli, until
+from support import PATIENCE, cli, until
 
+# From extensions.h of the engine.
+REQUEST_COPY, COPY_LOAD, COPY_STAGE, THE_STAGED = 100, 4, 13, 1
 ROWS = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {})"
 ERA = "SELECT min(era), max(era), count(*), (SELECT size FROM own) FROM t"
 ODD = "CREATE TABLE t (at TIMESTAMP, paid BOOLEAN); INSERT INTO t VALUES ('2026-01-01 10:00:00', 1), (1.5, 't'); ANALYZE"
@@ -203,3 +205,26 @@ def test_backups_come_back_byte_for_byte(site):
         assert backup(2, f"copy{len(flags)}") == original
         for name in settings:
             run(f"dqlite://{site.at(2)}/{name}", "DELETE FROM t")
+
+
+def test_pages_that_are_staged_in_part_or_without_the_lock_are_never_committed(site):
+    site.start("a", 1)
+    cli("restore", make(site.folder / "file", 1, 10), site.url(1))
+    data = make(site.folder / "file", 2, 10, "PRAGMA journal_mode = WAL").read_bytes()
+    pages = [wire.word(start // 4096 + 1) + data[start : start + 4096] for start in range(0, len(data), 4096)]
+    client = site.enter_context(contextlib.closing(wire.Client(site.at(1), PATIENCE))).open("shop")
+
+    def copy(action, first, pages=()):
+        client.ask(REQUEST_COPY, b"".join([*map(wire.word, (action, first, len(pages))), *pages, bytes(8)]))
+
+    for begin, total, given in [("IMMEDIATE", len(pages), pages[:-1]), ("IMMEDIATE", 2, pages), ("", len(pages), pages)]:
+        client.exec(f"BEGIN {begin}")
+        with pytest.raises(wire.Failure):
+            copy(COPY_STAGE, total, given)
+            copy(COPY_LOAD, THE_STAGED)
+        client.exec("COMMIT")
+        assert era_of(ask(site.url(1), ERA)) == 1
+    client.exec("BEGIN IMMEDIATE")
+    copy(COPY_LOAD, THE_STAGED)
+    client.exec("COMMIT")
+    assert era_of(ask(site.url(1), ERA)) == 2
