@@ -185,7 +185,7 @@ limits limits-quick: debug-library
 recovery: PYTEST = --long -s --earlier="$$(tests/released/build.sh 413025cf '$(RELEASE_BUILDS)')/quorate"
 recovery recovery-quick: debug-library
 	@scripts/install-deps.sh python
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/recovery $(PYTEST)
+	$(PYTHON) -m pytest -q -p no:cacheprovider -o tmp_path_retention_policy=failed tests/recovery $(PYTEST)
 
 c-test: ffi-test
 
