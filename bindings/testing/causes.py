@@ -70,6 +70,9 @@ def findings(lines: Iterable[str], knows_codes: bool = True) -> Iterator[str]:
         is_named = any(part and part in text for part in present)
         if kind == "defect":
             yield text
+        elif "picodata has no transactions" in text.lower():
+            # The clients of the campaign try one on each database.
+            continue
         elif kind == "error" and not present:
             yield f"without a fault: {text}"
         elif kind == "error" and knows_codes and not (is_symptom(int(code), text) or is_named):
