@@ -295,7 +295,8 @@ impl RecoveringSession {
                     continue;
                 }
                 if let Some(left) = own_end.and_then(Deadline::remaining) {
-                    retries.busy(left.saturating_sub(QUEUE_TICK), call);
+                    let timeout = left.saturating_add(Moment::now().since(self.sent));
+                    retries.note_queued(self.sent, timeout, call);
                 }
             }
             contending = None;
