@@ -49,9 +49,13 @@ unsafe extern "C" fn warn(text: *const c_char) {
     let text = unsafe { CStr::from_ptr(text) }
         .to_string_lossy()
         .into_owned();
-    // The program's logger may wait for the node. Without a thread, the engine repeats the warning later.
+    let line = format!("quorate: {text}\n");
+    // The program's logger may wait for the node.
     let tell = move || log::warn!(target: "quorate", "{text}");
-    drop(start_thread("quorate-warn", "for a warning", tell));
+    if start_thread("quorate-warn", "for a warning", tell).is_err() {
+        // The memory may be used up, which is what some warnings say. There is no other place to tell of a failure.
+        let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
+    }
 }
 
 /// The functions of `engine/src/node.c`.
