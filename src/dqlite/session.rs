@@ -44,6 +44,7 @@ mod stop_state;
 mod stopping;
 mod stored_forms;
 mod tables;
+mod term;
 mod together;
 mod transaction;
 mod waiting;

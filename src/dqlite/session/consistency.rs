@@ -5,10 +5,8 @@
 
 use std::sync::Arc;
 
-use crate::dqlite::channel::{Channel, as_not_sent};
+use crate::dqlite::channel::Channel;
 use crate::dqlite::confirmation::{Confirmation, Confirmations};
-use crate::dqlite::identity::term_after_welcome;
-use crate::dqlite::session::DqliteSession;
 use crate::dqlite::wire::extensions::WANTS_PROOF;
 use crate::error::Result;
 use crate::net::call::Call;
@@ -45,12 +43,5 @@ impl ReadProof {
             Some(confirmation) if !in_transaction => confirmation.obtain(call),
             _ => Ok(()),
         }
-    }
-}
-
-impl DqliteSession {
-    /// Asks the node of a new session for its term. Only the engine tells that.
-    pub(crate) fn term(&mut self, call: &Call<'_>) -> Result<Option<u64>> {
-        term_after_welcome(&mut self.channel, call).map_err(as_not_sent)
     }
 }
