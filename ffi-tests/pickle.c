@@ -208,15 +208,40 @@ static void plain(void)
 {
     static const char statement[] = WITH("(\1\0\0\0i\7\0\0\0");
     quorate_pickled_query asked = {.size = sizeof asked, .timeout_ms = -1, .max_rows = 2, .buffer = buffer, .buffer_len = SIZE};
-    quorate_rows *rows = NULL;
+    quorate_cursor *cursor = NULL;
     memcpy(buffer, statement, sizeof statement);
-    CHECK(quorate_connection_query_local(connection, &asked, &rows, NULL) == QUORATE_STATUS_UNSUPPORTED);
-    OK(quorate_connection_query_plain(connection, &asked, &rows, &error));
+    CHECK(quorate_session_query_local(connection, &asked, &cursor, NULL) == QUORATE_STATUS_UNSUPPORTED);
+    OK(quorate_session_query(connection, &asked, QUORATE_BEGIN_NEVER, &cursor, &error));
     CHECK(buffer[0] == ')' && HAS("[\1\0\0\0)\1i\7\0\0\0"));
-    quorate_rows_free(rows);
-    CHECK(quorate_connection_complete(connection, NULL, NULL) == QUORATE_STATUS_MISUSE);
+    quorate_cursor_free(cursor);
     /* The result is no statement. */
-    CHECK(quorate_connection_query_plain(connection, &asked, &rows, NULL) == QUORATE_STATUS_MISUSE);
+    CHECK(quorate_session_query(connection, &asked, QUORATE_BEGIN_NEVER, &cursor, NULL) == QUORATE_STATUS_MISUSE);
+}
+
+static bool step(int32_t which)
+{
+    bool answer = false;
+    OK(quorate_session_step(connection, which, QUORATE_BEGIN_DEFERRED, NULL, 0, DEFAULT, &answer, &error));
+    return answer;
+}
+
+static void cursor_outlives_commit(void)
+{
+    quorate_pickled_query asked = {.size = sizeof asked, .timeout_ms = -1, .max_rows = 1, .buffer = buffer, .buffer_len = SIZE};
+    asked.sql = "SELECT 1 UNION ALL SELECT 77", asked.sql_len = QUORATE_NUL_TERMINATED;
+    quorate_cursor *cursor = NULL;
+    quorate_session_state state;
+    int64_t total = 0;
+    CHECK(step(QUORATE_STEP_BEGIN_UNLESS_OPEN) && !step(QUORATE_STEP_BEGIN_UNLESS_OPEN));
+    OK(quorate_session_query(connection, &asked, QUORATE_BEGIN_NEVER, &cursor, &error));
+    OK(quorate_session_inspect(connection, &state, &error));
+    CHECK(state.in_transaction && state.is_reading && !state.may_write && !quorate_cursor_counts(cursor, NULL, NULL));
+    CHECK(step(QUORATE_STEP_COMMIT) && quorate_cursor_counts(cursor, &total, NULL) && total == 2);
+    OK(quorate_cursor_fetch(connection, cursor, 9, buffer, SIZE, DEFAULT, &error));
+    CHECK(HAS("KM\x85"));
+    OK(quorate_cursor_close(connection, cursor, DEFAULT, &error));
+    quorate_cursor_free(cursor);
+    CHECK(quorate_cancel_complete(NULL, NULL, NULL) == QUORATE_STATUS_NULL_POINTER);
 }
 
 int main(void)
@@ -231,6 +256,7 @@ int main(void)
     sets();
     marshalled();
     plain();
+    cursor_outlives_commit();
     quorate_connection_free(connection);
     quorate_pool_free(pool);
     return 0;

@@ -71,8 +71,6 @@ static void rows_set_aside(const quorate_connection *connection)
     for (int i = 0; i < 2; i++) {
         const char *many = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 60000) SELECT n FROM c";
         OK(quorate_connection_query(connection, many, strlen(many), NULL, 0, DEFAULT, &rows[i], &error));
-        OK(quorate_connection_renew_timeout(connection, 0, &error));
-        OK(quorate_connection_renew_timeout(connection, QUORATE_TIMEOUT_NONE, &error));
         read_numbers(rows[i], 1, 10);
         OK(quorate_rows_set_aside(rows[i], DEFAULT, &error));
         OK(quorate_rows_set_aside(rows[i], DEFAULT, &error));

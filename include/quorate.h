@@ -828,6 +828,140 @@ typedef int32_t quorate_transaction_mode;
 #endif // __cplusplus
 
 /**
+ * How a transaction begins. On dqlite, a write or a savepoint needs one. On PostgreSQL, any statement that can run in one does.
+ */
+enum quorate_begin
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    /**
+     * As `QUORATE_TRANSACTION_MODE_DEFERRED`.
+     */
+    QUORATE_BEGIN_DEFERRED = 0,
+    /**
+     * As `QUORATE_TRANSACTION_MODE_IMMEDIATE`.
+     */
+    QUORATE_BEGIN_IMMEDIATE = 1,
+    /**
+     * As `QUORATE_TRANSACTION_MODE_EXCLUSIVE`.
+     */
+    QUORATE_BEGIN_EXCLUSIVE = 2,
+    /**
+     * Immediate, or deferred for a write before which the node has to finish open results.
+     */
+    QUORATE_BEGIN_UNCHOSEN = 3,
+    /**
+     * A statement begins none.
+     */
+    QUORATE_BEGIN_NEVER = 4,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_begin quorate_begin;
+#else
+typedef int32_t quorate_begin;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
+ * What `quorate_session_step` does. Its answer is true unless stated otherwise.
+ */
+enum quorate_step
+#if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+  : int32_t
+#endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
+ {
+    /**
+     * Begins a transaction, or continues one that has written nothing.
+     */
+    QUORATE_STEP_BEGIN = 0,
+    /**
+     * Begins a transaction, and answers false if one is open.
+     */
+    QUORATE_STEP_BEGIN_UNLESS_OPEN = 1,
+    /**
+     * Begins the transaction that `sql` needs ahead of it, and answers whether it needs one.
+     */
+    QUORATE_STEP_PREPARE = 2,
+    /**
+     * Commits the transaction, if there is one.
+     */
+    QUORATE_STEP_COMMIT = 3,
+    /**
+     * The same, but keeps the transaction if SQLite refuses and keeps it, as for a deferred foreign key.
+     */
+    QUORATE_STEP_COMMIT_OR_KEEP = 4,
+    /**
+     * Rolls back the transaction, if there is one.
+     */
+    QUORATE_STEP_ROLL_BACK = 5,
+    /**
+     * Rolls back a transaction that a call has begun, or answers false if it may have written.
+     */
+    QUORATE_STEP_ROLL_BACK_UNWRITTEN = 6,
+    /**
+     * Rolls back, and answers as `quorate_connection_can_roll_back` would have.
+     */
+    QUORATE_STEP_ROLL_BACK_ATTEMPT = 7,
+    /**
+     * Has later transactions run `SET TRANSACTION` with `sql`, unless that is empty.
+     */
+    QUORATE_STEP_CHARACTERIZE = 8,
+    /**
+     * Runs `sql`, which begins no transaction and counts as no write.
+     */
+    QUORATE_STEP_EXEC = 9,
+    /**
+     * Runs the writes in `sql` in the open transaction of dqlite, or answers false and leaves none of them.
+     */
+    QUORATE_STEP_TRY_EXEC = 10,
+    /**
+     * Records that the transaction may have written, as by COPY.
+     */
+    QUORATE_STEP_NOTE_WRITE = 11,
+    /**
+     * Takes open rows off the connection, as the next statement would.
+     */
+    QUORATE_STEP_SET_ROWS_ASIDE = 12,
+    /**
+     * Receives all of them into memory.
+     */
+    QUORATE_STEP_KEEP_ROWS = 13,
+    /**
+     * Gives them the timeout and the cancel handle of this call.
+     */
+    QUORATE_STEP_RENEW_ROWS = 14,
+    /**
+     * Discards them if their statement has yet to reach its commit, and returns its error.
+     */
+    QUORATE_STEP_FINISH_ROWS = 15,
+    /**
+     * The same, also if an Arrow stream has them.
+     */
+    QUORATE_STEP_FINISH_STREAM = 16,
+    /**
+     * Ends them as `quorate_rows_free` does.
+     */
+    QUORATE_STEP_ABANDON_ROWS = 17,
+    /**
+     * Ends them if they were cancelled, so that the next statement does not fail for them.
+     */
+    QUORATE_STEP_END_CANCELLED_ROWS = 18,
+    /**
+     * Returns, once, the error of unread rows that has aborted the transaction.
+     */
+    QUORATE_STEP_REPORT_ROWS = 19,
+};
+#ifndef __cplusplus
+#if __STDC_VERSION__ >= 202311L
+typedef enum quorate_step quorate_step;
+#else
+typedef int32_t quorate_step;
+#endif // __STDC_VERSION__ >= 202311L
+#endif // __cplusplus
+
+/**
  * The SQL dialect of an SQL string.
  */
 enum quorate_dialect
@@ -920,6 +1054,11 @@ typedef struct quorate_config quorate_config;
  * A connection from a pool. Only one thread at a time may use it.
  */
 typedef struct quorate_connection quorate_connection;
+
+/**
+ * The rows of a statement behind those that came with its answer.
+ */
+typedef struct quorate_cursor quorate_cursor;
 
 /**
  * The files of a database on one node: the database and its write-ahead log.
@@ -1657,6 +1796,44 @@ typedef struct quorate_many {
 } quorate_many;
 
 /**
+ * The state of a session.
+ */
+typedef struct quorate_session_state {
+    /**
+     * The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
+     */
+    uint64_t transaction;
+    /**
+     * The part of `total_changes()` that is of writes which were tried and undone.
+     */
+    int64_t undone_changes;
+    /**
+     * As `quorate_connection_in_transaction`.
+     */
+    bool in_transaction;
+    /**
+     * Whether the transaction was begun for a statement.
+     */
+    bool is_implicit;
+    /**
+     * Whether a call has begun it without the write lock.
+     */
+    bool is_deferred;
+    /**
+     * Whether it may have written, as far as the texts of its statements tell.
+     */
+    bool may_write;
+    /**
+     * Whether rows are on the connection.
+     */
+    bool is_reading;
+    /**
+     * Whether their statement has yet to reach its commit.
+     */
+    bool awaits_commit;
+} quorate_session_state;
+
+/**
  * Receives a notice and its `quorate_log_level`: `WARN` for a warning, `DEBUG` for the severities LOG and DEBUG, and
  * otherwise `INFO`.
  *
@@ -1672,7 +1849,8 @@ typedef void (*quorate_notice_fn)(void *user_data,
  * Returns true to cancel the call that waits on this thread.
  *
  * Called on the thread of a call that uses the cancel handle, between two waits: after one of the application's signal
- * handlers has interrupted the wait, and every half second. It must not use the connection of the call.
+ * handlers has interrupted the wait, and every half second. It must not use the connection of the call, unless
+ * `quorate_cancel_complete` has succeeded.
  */
 typedef bool (*quorate_interrupt_fn)(void *user_data);
 
@@ -3752,16 +3930,6 @@ quorate_outcome quorate_rows_outcome(const struct quorate_rows *rows);
 quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection *connection);
 
 /**
- * Replaces the timeout of the query whose rows are being read on the connection by one that begins now, so that the
- * time between your reads need not count. Also begins the grace period of the query's cancel handle anew. Never blocks.
- *
- * Since 0.5.0.
- */
-quorate_status quorate_connection_renew_timeout(const struct quorate_connection *connection,
-                                                int64_t timeout_ms,
-                                                struct quorate_error **out_error);
-
-/**
  * Buffers rows in memory, until there are no more or another `max_bytes` bytes are buffered. They are then read as
  * usual, and the current row stays current. `out_ended` says whether the statement has completed, and so was
  * acknowledged.
@@ -4078,48 +4246,6 @@ quorate_status quorate_connection_query_marshal(const struct quorate_connection 
                                                 struct quorate_error **out_error);
 
 /**
- * Like `quorate_connection_query_pickle`, with less work for Python. If `query->sql` is NULL, the buffer begins with the
- * statement, as `quorate_connection_query_marshal` takes it.
- *
- * If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
- * instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_connection_query_local` is
- * worth trying the next time.
- *
- * Since 0.5.0.
- */
-quorate_status quorate_connection_query_plain(const struct quorate_connection *connection,
-                                              const struct quorate_pickled_query *query,
-                                              struct quorate_rows **out_rows,
-                                              struct quorate_error **out_error);
-
-/**
- * Like `quorate_connection_query_plain`, for an event loop: it waits for nothing, and calls no callback. It runs only a
- * query that the local pages of an embedded database answer within some milliseconds, and only with the same `query`
- * structure as the connection's last such call. Other threads wait for it, so it needs no lock of the caller.
- *
- * Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
- *
- * Since 0.5.0.
- */
-quorate_status quorate_connection_query_local(const struct quorate_connection *connection,
-                                              const struct quorate_pickled_query *query,
-                                              struct quorate_rows **out_rows,
-                                              struct quorate_error **out_error);
-
-/**
- * For the interrupt callback of a handle with a grace period: completes the `quorate_connection_query_plain` that is
- * waiting beneath it, so that the callback can use the connection. That call has its `out_rows` at once, and returns its
- * result after the callback. Its timeout still applies. `cancel` may be NULL, or replaces a handle that has not fired.
- *
- * Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless that call waits for the engine's answer to a prepared statement.
- *
- * Since 0.5.0.
- */
-quorate_status quorate_connection_complete(const struct quorate_connection *connection,
-                                           const struct quorate_cancel *cancel,
-                                           struct quorate_error **out_error);
-
-/**
  * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
  * The rows handle that it returned is invalidated.
  *
@@ -4200,6 +4326,143 @@ quorate_status quorate_connection_copy_write_pickle(const struct quorate_connect
                                                     const struct quorate_cancel *cancel,
                                                     bool *out_written,
                                                     struct quorate_error **out_error);
+
+/* ===================
+ * Sessions for Python
+ * ===================
+ *
+ * These functions give a connection the rules of Python's DB-API: a statement begins the transaction that it needs, and the
+ * rows of a cursor outlive all other calls on the connection. Each decision is made within one call, so a signal handler or a
+ * finalizer may use the connection between any two, and after `quorate_cancel_complete` also during one. Do not mix them with
+ * `quorate_connection_begin`.
+ */
+
+/**
+ * Gets the state of a session. Never blocks.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_session_inspect(const struct quorate_connection *connection,
+                                       struct quorate_session_state *out_state,
+                                       struct quorate_error **out_error);
+
+/**
+ * Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` may be NULL if `sql_len` is 0; `cancel` may be NULL.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_session_step(const struct quorate_connection *connection,
+                                    int32_t step,
+                                    int32_t begin,
+                                    const char *sql,
+                                    size_t sql_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    bool *out_answer,
+                                    struct quorate_error **out_error);
+
+/**
+ * Runs a statement, like `quorate_connection_query_pickle`. If `query->sql` is NULL, the buffer begins with the statement, as
+ * `quorate_connection_query_marshal` takes it. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
+ *
+ * If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
+ * instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_session_query_local` is worth
+ * trying the next time.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_session_query(const struct quorate_connection *connection,
+                                     const struct quorate_pickled_query *query,
+                                     int32_t begin,
+                                     struct quorate_cursor **out_cursor,
+                                     struct quorate_error **out_error);
+
+/**
+ * Like `quorate_session_query`, for an event loop: it waits for nothing, and calls no callback. It runs only a query that the
+ * local pages of an embedded database answer within some milliseconds, and only with the same `query` structure as the
+ * connection's last such call. Other threads wait for it, so it needs no lock of the caller.
+ *
+ * Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_session_query_local(const struct quorate_connection *connection,
+                                           const struct quorate_pickled_query *query,
+                                           struct quorate_cursor **out_cursor,
+                                           struct quorate_error **out_error);
+
+/**
+ * Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
+ * `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `cancel` may be NULL.
+ *
+ * With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
+ * `out_applied` is false and there is no error: run them one by one.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_session_write(const struct quorate_connection *connection,
+                                     const char *sql,
+                                     size_t sql_len,
+                                     const uint8_t *sets,
+                                     size_t sets_len,
+                                     const struct quorate_batch *batch,
+                                     struct quorate_many *many,
+                                     int32_t begin,
+                                     bool is_attempt,
+                                     int64_t timeout_ms,
+                                     const struct quorate_cancel *cancel,
+                                     bool *out_applied,
+                                     struct quorate_error **out_error);
+
+/**
+ * Like `quorate_rows_fetch_pickle`, for a cursor of `connection`, with bounds of its own. It may return no rows before their
+ * end. After `QUORATE_STATUS_CONVERSION`, the next call continues behind that row. `cancel` may be NULL.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_cursor_fetch(const struct quorate_connection *connection,
+                                    const struct quorate_cursor *cursor,
+                                    size_t max_rows,
+                                    uint8_t *buffer,
+                                    size_t buffer_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_error **out_error);
+
+/**
+ * Ends the rows of a cursor of `connection`. Returns their error if their statement may write. `cancel` may be NULL.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_cursor_close(const struct quorate_connection *connection,
+                                    const struct quorate_cursor *cursor,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_error **out_error);
+
+/**
+ * Like `quorate_rows_outcome`.
+ *
+ * Since 0.5.0.
+ */
+quorate_outcome quorate_cursor_outcome(const struct quorate_cursor *cursor);
+
+/**
+ * Reports whether the rows have left their connection. If so, `out_total` gets the number of all rows of the statement, or -1
+ * unless all were received, and `out_rowid` the last row id. Both may be NULL. Returns false for NULL.
+ *
+ * Since 0.5.0.
+ */
+bool quorate_cursor_counts(const struct quorate_cursor *cursor,
+                           int64_t *out_total,
+                           int64_t *out_rowid);
+
+/**
+ * Frees a cursor, on any thread. The next call on its connection discards the rows. NULL is allowed.
+ *
+ * Since 0.5.0.
+ */
+void quorate_cursor_free(struct quorate_cursor *cursor);
 
 /* =======================
  * Rows as an Arrow stream
@@ -4923,6 +5186,20 @@ quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel,
 quorate_status quorate_cancel_set_grace(const struct quorate_cancel *cancel,
                                         uint32_t grace_ms,
                                         struct quorate_error **out_error);
+
+/**
+ * For the `ask` callback of a handle that was given a grace period, even one of 0: completes the call that is waiting beneath
+ * it, so that the callback can use its connection. That call has its outputs at once, and returns after the callback. Its
+ * timeout and `cancel` still apply. Meanwhile only `quorate_cancel_ask` has a callback run, which is that of `instead`.
+ *
+ * Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless the call is one of a session or a cursor, a ping, or is about
+ * notifications.
+ *
+ * Since 0.5.0.
+ */
+quorate_status quorate_cancel_complete(const struct quorate_cancel *cancel,
+                                       const struct quorate_cancel *instead,
+                                       struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same object: firing one fires both.

@@ -178,19 +178,6 @@ static void query_pickle(struct connection *connection)
     start_rows(rows, made, line, sql.length);
 }
 
-static void query_plain(struct connection *connection)
-{
-    uint8_t buffer[600] = "(\2\0\0\0u\10\0\0\0SELECT 1(\0\0\0\0";
-    use(connection->line);
-    quorate_rows *rest = NULL;
-    quorate_pickled_query asked = {.size = sizeof asked, .max_rows = 2, .buffer = buffer, .buffer_len = sizeof buffer};
-    asked.timeout_ms = timeout(), asked.cancel = cancel();
-    quorate_status status = TRY(quorate_connection_query_plain, connection->handle, &asked, &rest);
-    used(connection->line, status, true);
-    DEMAND(status != QUORATE_STATUS_OK || buffer[0] == ')', "this is not marshalled");
-    if (rest) FREE(quorate_rows_free, rest);
-}
-
 /* Runs ("SELECT 1", ()), as Python's marshal writes it. */
 static void query_marshal(struct connection *connection)
 {
@@ -409,7 +396,7 @@ static void use_connection(void)
         exec,           exec,         exec,        query,   query,           query,
         query_row,      query_pickle, exec_pickle, submit,  submit,          look_at_connection,
         cancel_reading, ping,         prepare,     prepare, free_connection, free_connection,
-        query_marshal,  query_plain,
+        query_marshal,
     };
     struct connection *connection = &connections[below(CONNECTIONS)];
     if (!connection->handle) open_connection(connection);

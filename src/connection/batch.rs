@@ -545,7 +545,7 @@ impl Connection {
 
     /// Reports whether the program may continue the open transaction after an error, and commit what other statements
     /// have done in it. An error of PostgreSQL ends the transaction, and a retryable one asks for its rollback.
-    pub(super) fn can_commit_after(&self, error: &Error) -> bool {
+    pub(crate) fn can_commit_after(&self, error: &Error) -> bool {
         self.is_open_on_server()
             && self.session.transaction.lost().is_none()
             && error.sqlstate().is_none()

@@ -243,12 +243,23 @@ impl Connection {
         self.cancel.lent = cancel.cloned();
     }
 
-    /// Replaces the deadline of the rows that are being read. With `None`, each read has its own timeout.
-    pub(crate) fn renew_reading(&mut self, deadline: Option<Deadline>) {
+    /// Replaces the bounds of the rows that are being read. Without a deadline, each read has its own timeout. Rows that were
+    /// cancelled stay so.
+    pub(crate) fn renew_reading(
+        &mut self,
+        deadline: Option<Deadline>,
+        cancel: Option<&CancelHandle>,
+    ) {
         (self.deadline, self.reading) = (deadline, deadline);
-        if let Some(cancel) = &self.cancel.lent {
-            cancel.begin_grace();
-        }
+        self.cancel.lent = match self.are_rows_cancelled() {
+            // The interrupt function of their handle may be running, or be that of another thread.
+            true => Some(CancelHandle::new()).inspect(CancelHandle::cancel),
+            false => cancel.cloned(),
+        };
+    }
+
+    pub(crate) fn are_rows_cancelled(&self) -> bool {
+        self.cancel.get().is_some_and(CancelHandle::is_cancelled)
     }
 
     /// Removes the deadline and the cancel handle that the connection was checked out with.

@@ -1,17 +1,14 @@
 //! Statements that are begun ahead of the call that runs them, for a host program whose threads must not block.
 
-use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::time::Duration;
 
 use crate::connection::Connection;
-use crate::error::Result;
 use crate::net::call::Call;
-use crate::net::cancel::CancelHandle;
-use crate::net::deadline::{Deadline, Moment};
+use crate::net::deadline::Moment;
 use crate::net::socket::Socket;
 use crate::net::stream::Submission;
 use crate::pool::driver::Session;
-use crate::sql::Text;
+use crate::sql::{Facts, Text};
 use crate::value::params::ParamsRef;
 
 /// Half of the time after which `answer_locally` gives up.
@@ -38,57 +35,9 @@ impl Connection {
         Some((self.socket()?, is_answered))
     }
 
-    /// Like [`submit`](Self::submit), for a thread whose signal handlers may need the connection. It blocks for the round trips
-    /// that come before the statement. Returns the socket and the deadline of the wait, if there is one.
-    ///
-    /// # Errors
-    ///
-    /// That of the statement, which was not sent. No next call is owed then.
-    pub(crate) fn send_for_handlers(
-        &mut self,
-        sql: &str,
-        params: ParamsRef<'_>,
-    ) -> Result<Option<(RawFd, Deadline)>> {
-        if !self.cancel.get().is_some_and(CancelHandle::has_grace) {
-            return Ok(None);
-        }
-        let (text, is_unused) = (&Text::new(sql), self.session.is_unused);
-        let writer = self.session.ready().and_then(|one| one.single_writer());
-        // A first write may have to leave its session to others while it waits.
-        if !writer
-            .is_some_and(|one| one.queues_writers() && !(is_unused && one.needs_write_lock(text)))
-        {
-            return Ok(None);
-        }
-        let submit =
-            |session: &mut dyn Session, call: &Call<'_>| session.submit(text, params, call);
-        let mut submission = self.submit_by(text, submit);
-        if let (None, Some(deadline)) = (submission, self.next_call) {
-            let readied = self.run(&Text::none(), |session, call| {
-                (session.single_writer()).map_or(Ok(()), |one| one.get_ready(text, params, call))
-            });
-            (self.next_call, self.session.is_unused) = (Some(deadline), is_unused);
-            if let Err(error) = readied {
-                self.report_begin(sql, Some(params));
-                self.next_call = None;
-                self.report_rows(Some(&error));
-                return Err(error);
-            }
-            submission = self.submit_by(text, submit);
-        }
-        let deadline = (self.next_call).filter(|_| submission == Some(Submission::Whole));
-        Ok(deadline.and_then(|deadline| Some((self.socket()?.as_fd().as_raw_fd(), deadline))))
-    }
-
-    /// Gives the statement that was sent ahead another cancel handle. If its own has fired, it stays cancelled.
-    pub(crate) fn pass_to(&mut self, cancel: &CancelHandle) {
-        let mut next = cancel.clone();
-        if self.cancel.get().is_some_and(CancelHandle::is_cancelled) {
-            // Its interrupt function is running, and must not be called again.
-            next = CancelHandle::new();
-            next.cancel();
-        }
-        self.cancel.lent = Some(next);
+    /// Returns what a text does, from the cache that its call uses.
+    pub(crate) fn facts_of(&self, sql: &str) -> Facts {
+        self.session.texts().facts_of(sql)
     }
 
     /// Reports whether the local replica has answered a query. If so, the next call must run it, and neither blocks nor calls

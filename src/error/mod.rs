@@ -79,6 +79,8 @@ struct Detail {
     item: Option<usize>,
     /// Whether the connection ended without a word while the server prepared a text.
     has_suspect_text: bool,
+    /// Whether another call reports it, so that to retry that call would not run the statement again.
+    is_of_previous: bool,
 }
 
 impl Error {
@@ -105,6 +107,7 @@ impl Error {
                 is_local: false,
                 item: None,
                 has_suspect_text: false,
+                is_of_previous: false,
             }),
         }
     }
@@ -267,6 +270,7 @@ impl Error {
                 is_local: detail.is_local,
                 item: detail.item,
                 has_suspect_text: detail.has_suspect_text,
+                is_of_previous: detail.is_of_previous,
             }),
         }
     }
@@ -286,6 +290,12 @@ impl Error {
             Outcome::Unknown => self.with_outcome(Outcome::NotSent),
             _ => self,
         }
+    }
+
+    /// Returns the error of unread rows, for the next call on their connection.
+    pub(crate) fn of_previous_statement(mut self) -> Self {
+        self.detail.is_of_previous = true;
+        self.and("this error is from the previous statement, whose rows were not all read")
     }
 
     /// Appends a semicolon and `text` to the message.
@@ -422,6 +432,7 @@ impl Error {
     /// may have been applied: the commit was sent, or a statement had already ended the transaction.
     pub fn is_retryable(&self) -> bool {
         self.detail.outcome != Outcome::Unknown
+            && !self.detail.is_of_previous
             && matches!(
                 self.detail.kind,
                 ErrorKind::Timeout

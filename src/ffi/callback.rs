@@ -15,6 +15,7 @@ use crate::ffi::boundary::boundary;
 use crate::ffi::cancel::bounds;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, quorate_status};
+use crate::ffi::suspended::on_own_stack;
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::process::PerProcess;
@@ -74,6 +75,7 @@ impl UserData {
 
     /// Runs a callback with the data. Returns `None` if it was revoked.
     pub(super) fn call<R>(&self, callback: impl FnOnce(*mut c_void) -> R) -> Option<R> {
+        let callback = |data| on_own_stack(|| callback(data));
         let Some(group) = &self.group else {
             return Some(callback(self.pointer));
         };

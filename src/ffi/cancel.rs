@@ -12,6 +12,7 @@ use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
 use crate::ffi::callback::{UserData, quorate_destroy_fn};
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
+use crate::ffi::suspended::{complete, pause_to_ask};
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::wait_in_dial;
@@ -80,7 +81,8 @@ pub unsafe extern "C" fn quorate_cancel_new(
 /// Returns true to cancel the call that waits on this thread.
 ///
 /// Called on the thread of a call that uses the cancel handle, between two waits: after one of the application's signal
-/// handlers has interrupted the wait, and every half second. It must not use the connection of the call.
+/// handlers has interrupted the wait, and every half second. It must not use the connection of the call, unless
+/// `quorate_cancel_complete` has succeeded.
 pub type quorate_interrupt_fn = Option<unsafe extern "C" fn(user_data: *mut c_void) -> bool>;
 
 /// Creates a handle that calls `ask` to find out whether to cancel, for programs whose signal handlers only set a flag.
@@ -99,7 +101,9 @@ pub unsafe extern "C" fn quorate_cancel_new_interrupt(
     boundary(out_error, Out(out_cancel, "out_cancel"), || {
         let ask = ask.ok_or_else(|| Failure::null("ask"))?;
         Ok(give(quorate_cancel {
-            handle: CancelHandle::with_interrupt(move || user.call(|data| ask(data)) == Some(true)),
+            handle: CancelHandle::asking(Box::new(move |handle, is_requested| {
+                !pause_to_ask(handle, is_requested) && user.call(|data| ask(data)) == Some(true)
+            })),
         }))
     })
 }
@@ -140,6 +144,26 @@ pub unsafe extern "C" fn quorate_cancel_set_grace(
         let handle = &borrow(cancel, "cancel")?.handle;
         handle.set_grace(Duration::from_millis(grace_ms.into()));
         Ok(())
+    })
+}
+
+/// For the `ask` callback of a handle that was given a grace period, even one of 0: completes the call that is waiting beneath
+/// it, so that the callback can use its connection. That call has its outputs at once, and returns after the callback. Its
+/// timeout and `cancel` still apply. Meanwhile only `quorate_cancel_ask` has a callback run, which is that of `instead`.
+///
+/// Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless the call is one of a session or a cursor, a ping, or is about
+/// notifications.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cancel_complete(
+    cancel: *const quorate_cancel,
+    instead: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        complete(
+            &borrow(cancel, "cancel")?.handle,
+            &borrow(instead, "instead")?.handle,
+        )
     })
 }
 

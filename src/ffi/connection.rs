@@ -24,6 +24,7 @@ use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::{Inside, SharedConnection};
 use crate::ffi::statement::quorate_statement;
 use crate::ffi::status::{FfiResult, quorate_status};
+use crate::ffi::suspended::completable;
 use crate::ffi::transaction::{mode_of, quorate_transaction};
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::text;
@@ -247,7 +248,7 @@ pub unsafe extern "C" fn quorate_connection_ping(
     cancel: *const quorate_cancel,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, (), || {
+    completable(cancel, out_error, (), move || {
         let mut inside = borrow(connection, "connection")?.enter()?;
         let bounds = bounds(timeout_ms, cancel)?;
         Ok(inside.begin(&bounds)?.ping()?)

@@ -50,6 +50,7 @@
 mod boundary;
 mod shared_connection;
 mod status;
+mod suspended;
 mod view;
 
 mod app;
@@ -81,6 +82,7 @@ mod raw;
 mod read_ahead;
 mod row_outcomes;
 mod rows;
+mod session;
 mod sharding;
 mod sql;
 mod statement;

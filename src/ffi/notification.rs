@@ -11,6 +11,7 @@ use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::quorate_status;
+use crate::ffi::suspended::completable;
 use crate::ffi::view::text;
 use crate::value::terminated::Terminated;
 
@@ -32,7 +33,7 @@ pub unsafe extern "C" fn quorate_connection_listen(
     cancel: *const quorate_cancel,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, (), || {
+    completable(cancel, out_error, (), move || {
         let mut inside = borrow(connection, "connection")?.enter()?;
         let channel = text(channel, channel_len, "channel")?;
         let connection = inside.begin(&bounds(timeout_ms, cancel)?)?;
@@ -80,18 +81,23 @@ pub unsafe extern "C" fn quorate_connection_wait_for_notification(
     out_notification: *mut *mut quorate_notification,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    boundary(out_error, Out(out_notification, "out_notification"), || {
-        let mut inside = borrow(connection, "connection")?.enter()?;
-        let connection = inside.begin(&bounds(timeout_ms, cancel)?)?;
-        let next = connection.wait_for_notification(connection.next_deadline())?;
-        Ok(next.map_or(null_mut(), |next| {
-            give(quorate_notification {
-                process_id: next.process_id(),
-                channel: Terminated::new(next.channel()),
-                payload: Terminated::new(next.payload()),
-            })
-        }))
-    })
+    completable(
+        cancel,
+        out_error,
+        Out(out_notification, "out_notification"),
+        move || {
+            let mut inside = borrow(connection, "connection")?.enter()?;
+            let connection = inside.begin(&bounds(timeout_ms, cancel)?)?;
+            let next = connection.wait_for_notification(connection.next_deadline())?;
+            Ok(next.map_or(null_mut(), |next| {
+                give(quorate_notification {
+                    process_id: next.process_id(),
+                    channel: Terminated::new(next.channel()),
+                    payload: Terminated::new(next.payload()),
+                })
+            }))
+        },
+    )
 }
 
 /// Returns the name of the channel, which is valid until the notification is freed. `out_len` may be NULL. Returns NULL for

@@ -29,7 +29,6 @@ use std::ffi::c_char;
 use std::ptr::null_mut;
 
 use crate::connection::many::Many;
-use crate::error::{Error, ErrorKind};
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::{quorate_connection, quorate_result};
@@ -38,21 +37,20 @@ use crate::ffi::pickle::answer::Pickle;
 use crate::ffi::pickle::marshal::with_statement;
 use crate::ffi::pickle::plain::Plain;
 use crate::ffi::pickle::sets::Sets;
-use crate::ffi::pickle::waiting::{Sent, take_over};
 use crate::ffi::rows::quorate_rows;
-use crate::ffi::shared_connection::Inside;
+use crate::ffi::shared_connection::{HandleId, Inside};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::ffi::steps::quorate_many;
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::{slice, slice_mut, text};
+use crate::pool::driver::ExecResult;
 use crate::value::params::ParamsRef;
-use crate::value::row::Row;
+use crate::value::row::{Columns, Row};
 
-mod answer;
+pub(super) mod answer;
 mod marshal;
 mod plain;
-mod sets;
-mod waiting;
+pub(super) mod sets;
 
 /// A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
 /// that differ: for a query that returns at once, passing the arguments costs a binding more than the rest of the call.
@@ -101,7 +99,7 @@ pub unsafe extern "C" fn quorate_connection_query_pickle(
         let bounds = bounds(query.timeout_ms, query.cancel)?;
         with_params(query.params, query.params_len, |params| {
             inside.begin(&bounds)?.start_query(sql, params)?;
-            first_rows(&mut inside, query.max_rows, buffer, false)
+            first_rows(&mut inside, query.max_rows, buffer)
         })
     })
 }
@@ -130,118 +128,9 @@ pub unsafe extern "C" fn quorate_connection_query_marshal(
         with_statement(statement, false, |sql, params| {
             let params = ParamsRef::Positional(params);
             inside.begin(&bounds)?.start_query(sql, params)?;
-            first_rows(&mut inside, query.max_rows, buffer, false)
+            first_rows(&mut inside, query.max_rows, buffer)
         })
     })
-}
-
-/// Like `quorate_connection_query_pickle`, with less work for Python. If `query->sql` is NULL, the buffer begins with the
-/// statement, as `quorate_connection_query_marshal` takes it.
-///
-/// If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
-/// instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_connection_query_local` is
-/// worth trying the next time.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_query_plain(
-    connection: *const quorate_connection,
-    query: *const quorate_pickled_query,
-    out_rows: *mut *mut quorate_rows,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, Out(out_rows, "out_rows"), || {
-        query_plain(
-            borrow(connection, "connection")?,
-            whole(query)?,
-            out_rows,
-            false,
-        )
-    })
-}
-
-/// Like `quorate_connection_query_plain`, for an event loop: it waits for nothing, and calls no callback. It runs only a
-/// query that the local pages of an embedded database answer within some milliseconds, and only with the same `query`
-/// structure as the connection's last such call. Other threads wait for it, so it needs no lock of the caller.
-///
-/// Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_query_local(
-    connection: *const quorate_connection,
-    query: *const quorate_pickled_query,
-    out_rows: *mut *mut quorate_rows,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, Out(out_rows, "out_rows"), || {
-        query_plain(
-            borrow(connection, "connection")?,
-            whole(query)?,
-            out_rows,
-            true,
-        )
-    })
-}
-
-/// For the interrupt callback of a handle with a grace period: completes the `quorate_connection_query_plain` that is
-/// waiting beneath it, so that the callback can use the connection. That call has its `out_rows` at once, and returns its
-/// result after the callback. Its timeout still applies. `cancel` may be NULL, or replaces a handle that has not fired.
-///
-/// Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless that call waits for the engine's answer to a prepared statement.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_complete(
-    connection: *const quorate_connection,
-    cancel: *const quorate_cancel,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        let connection = borrow(connection, "connection")?;
-        connection.shared().check_process()?;
-        take_over(connection, cancel.as_ref().map(|cancel| &cancel.handle))
-    })
-}
-
-/// # Safety
-///
-/// The arguments are valid until this returns. The pointers of `query` are NULL, or valid for their lengths.
-unsafe fn query_plain(
-    connection: &'static quorate_connection,
-    query: &'static quorate_pickled_query,
-    out_rows: *mut *mut quorate_rows,
-    is_local: bool,
-) -> FfiResult<*mut quorate_rows> {
-    let not_local = || Error::new(ErrorKind::Unsupported, "the statement needs the server");
-    let mut inside = connection.shared().enter_for(is_local)?;
-    let address = std::ptr::from_ref(query).addr();
-    if is_local && (inside.is_reading() || inside.last_query != address) {
-        return Err(not_local().into());
-    }
-    inside.last_query = address;
-    // SAFETY: guaranteed by the caller.
-    let buffer = || unsafe { slice_mut(query.buffer, query.buffer_len, "buffer") };
-    // SAFETY: guaranteed by the caller.
-    let bounds = unsafe { bounds(query.timeout_ms, query.cancel) }?;
-    Pickle::new(buffer()?)?;
-    let start = |sql: &str, params: ParamsRef<'_>| {
-        let connection = inside.begin(&bounds)?;
-        let awaited = match is_local {
-            true if connection.answer_locally(sql, params) => None,
-            true => return Err(not_local().into()),
-            false => connection.send_for_handlers(sql, params)?,
-        };
-        if awaited.is_none() {
-            connection.start_query(sql, params)?;
-        }
-        Ok(awaited)
-    };
-    // SAFETY: guaranteed by the caller.
-    let Some(awaited) = unsafe { with_query(query, start) }? else {
-        return first_rows(&mut inside, query.max_rows, buffer()?, true);
-    };
-    let sent = Sent {
-        inside,
-        query,
-        out_rows,
-    };
-    // SAFETY: guaranteed by the caller.
-    unsafe { sent.wait(connection, awaited, bounds.cancel) }
 }
 
 /// Calls `run` with the statement of a query, which is in its buffer if it has no SQL string.
@@ -249,7 +138,7 @@ unsafe fn query_plain(
 /// # Safety
 ///
 /// The pointers of `query` are NULL, or valid for their lengths.
-unsafe fn with_query<R>(
+pub(super) unsafe fn with_query<R>(
     query: &quorate_pickled_query,
     run: impl FnOnce(&str, ParamsRef<'_>) -> FfiResult<R>,
 ) -> FfiResult<R> {
@@ -271,7 +160,9 @@ unsafe fn with_query<R>(
 /// # Safety
 ///
 /// As for [`borrow`].
-unsafe fn whole<'a>(query: *const quorate_pickled_query) -> FfiResult<&'a quorate_pickled_query> {
+pub(super) unsafe fn whole<'a>(
+    query: *const quorate_pickled_query,
+) -> FfiResult<&'a quorate_pickled_query> {
     // SAFETY: guaranteed by the caller.
     let query = unsafe { borrow(query, "query") }?;
     if query.size < size_of::<quorate_pickled_query>() {
@@ -287,8 +178,20 @@ fn first_rows(
     inside: &mut Inside<'_>,
     max_rows: usize,
     buffer: &mut [u8],
-    may_be_plain: bool,
 ) -> FfiResult<*mut quorate_rows> {
+    let rest = write_first_rows(inside, max_rows, buffer, false)?;
+    Ok(rest.map_or(null_mut(), |(handle_id, columns, result)| {
+        quorate_rows::resume(inside, handle_id, columns, result)
+    }))
+}
+
+/// Writes the rows that have arrived to the buffer. Returns what a handle for the others needs, unless there are none.
+pub(super) fn write_first_rows(
+    inside: &mut Inside<'_>,
+    max_rows: usize,
+    buffer: &mut [u8],
+    may_be_plain: bool,
+) -> FfiResult<Option<(HandleId, Columns, ExecResult)>> {
     let handle_id = inside.start_rows();
     let connection = inside.connection()?;
     let (columns, result) = (connection.columns().clone(), connection.written());
@@ -316,10 +219,7 @@ fn first_rows(
         }
         pickle.end(inside.is_done(), result);
     }
-    if inside.is_done() {
-        return Ok(null_mut());
-    }
-    Ok(quorate_rows::resume(inside, handle_id, columns, result))
+    Ok((!inside.is_done()).then_some((handle_id, columns, result)))
 }
 
 /// Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.

@@ -39,22 +39,6 @@ pub unsafe extern "C" fn quorate_connection_rows_outcome(
     })
 }
 
-/// Replaces the timeout of the query whose rows are being read on the connection by one that begins now, so that the
-/// time between your reads need not count. Also begins the grace period of the query's cancel handle anew. Never blocks.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_renew_timeout(
-    connection: *const quorate_connection,
-    timeout_ms: i64,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        let mut inside = borrow(connection, "connection")?.enter()?;
-        let deadline = bounds(timeout_ms, null())?.deadline;
-        inside.connection()?.renew_reading(deadline);
-        Ok(())
-    })
-}
-
 /// Buffers rows in memory, until there are no more or another `max_bytes` bytes are buffered. They are then read as
 /// usual, and the current row stays current. `out_ended` says whether the statement has completed, and so was
 /// acknowledged.

@@ -12,6 +12,7 @@ mod aside;
 mod kept;
 mod overflow;
 mod rows;
+pub(super) mod session;
 
 use std::cell::UnsafeCell;
 use std::marker::PhantomData;
@@ -29,6 +30,7 @@ use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::aside::Rest;
 use crate::ffi::shared_connection::kept::KeptRows;
 use crate::ffi::shared_connection::rows::{Cursor, Place};
+use crate::ffi::shared_connection::session::Session;
 use crate::ffi::status::{Failure, FfiResult};
 use crate::lock::Mutex;
 use crate::net::cancel::CancelHandle;
@@ -63,7 +65,8 @@ pub(super) struct State {
     batch: Option<(HandleId, BatchProgress)>,
     transaction: HandleId,
     savepoints: u32,
-    /// The address of the structure of the last `quorate_connection_query_plain`.
+    session: Option<Box<Session>>,
+    /// The address of the structure of the last `quorate_session_query`.
     pub(super) last_query: usize,
     /// The bounds of all calls together, if they are parts of one call.
     overall_bounds: Option<(Option<Deadline>, Option<CancelHandle>)>,
@@ -156,10 +159,14 @@ impl SharedConnection {
 
     /// Cleans up after a freed handle.
     pub(super) fn abandon(self: &Arc<Self>, handle_id: HandleId) {
+        self.abandon_as(HELD, handle_id);
+    }
+
+    fn abandon_as(self: &Arc<Self>, kind: u8, handle_id: HandleId) {
         if self.pool.check_process().is_err() {
             return;
         }
-        if let Some(state) = self.hold(HELD) {
+        if let Some(state) = self.hold(kind) {
             let mut inside = Inside {
                 shared: self,
                 state: Some(state),
@@ -171,6 +178,15 @@ impl SharedConnection {
         self.has_abandoned.store(true, Ordering::SeqCst);
         // If another thread is inside by now, it cleans up when it leaves.
         drop(self.enter());
+    }
+}
+
+impl Drop for SharedConnection {
+    fn drop(&mut self) {
+        let state = self.state.value.get_mut();
+        if state.session.is_some() {
+            state.close();
+        }
     }
 }
 
@@ -344,6 +360,9 @@ impl State {
         let mut connection = self.connection.take()?;
         // The bounds of the last call do not apply to ending the connection.
         connection.set_bounds(None, None);
+        if let Some(session) = self.session.take() {
+            session.end(&mut connection);
+        }
         Some(connection)
     }
 

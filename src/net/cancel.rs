@@ -53,9 +53,12 @@ impl State {
     }
 }
 
+/// It gets its handle, and whether the program has requested this call of it.
+type AskFn = dyn Fn(&CancelHandle, bool) -> bool + Send + Sync;
+
 /// A function that reports whether the call that is waiting on this thread should end.
 struct Ask {
-    function: Box<dyn Fn() -> bool + Send + Sync>,
+    function: Box<AskFn>,
     /// When the program wants an extra call of it.
     due: Mutex<Option<Deadline>>,
     grace: Mutex<Grace>,
@@ -64,7 +67,7 @@ struct Ask {
 /// The beginning of each call, in which the function is called only at the program's request.
 #[derive(Default)]
 struct Grace {
-    length: Duration,
+    length: Option<Duration>,
     end: Option<Deadline>,
     /// Whether the function has to be called at that end.
     is_owed: bool,
@@ -105,8 +108,12 @@ impl CancelHandle {
     /// It is for a host program whose signal handlers only set a flag, which is then
     /// read outside of the handler.
     pub fn with_interrupt(ask: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        CancelHandle::asking(Box::new(move |_, _| ask()))
+    }
+
+    pub(crate) fn asking(function: Box<AskFn>) -> Self {
         let ask = Ask {
-            function: Box::new(ask),
+            function,
             due: Mutex::new(None),
             grace: Mutex::default(),
         };
@@ -181,20 +188,20 @@ impl CancelHandle {
     /// Sets for how long after [`begin_grace`](CancelHandle::begin_grace) the interrupt function is put off.
     pub(crate) fn set_grace(&self, length: Duration) {
         if let Some(ask) = &self.state.ask {
-            ask.grace.lock().length = length;
+            ask.grace.lock().length = Some(length);
         }
     }
 
     /// Reports whether the interrupt function is put off, which is for the sake of signal handlers.
     pub(crate) fn has_grace(&self) -> bool {
-        (self.state.ask.as_ref()).is_some_and(|ask| !ask.grace.lock().length.is_zero())
+        (self.state.ask.as_ref()).is_some_and(|ask| ask.grace.lock().length.is_some())
     }
 
     /// Notes that the host begins a call, and so has had the chance to handle earlier signals.
     pub(crate) fn begin_grace(&self) {
         if let Some(ask) = &self.state.ask {
             let mut grace = ask.grace.lock();
-            grace.end = (!grace.length.is_zero()).then(|| Deadline::after(grace.length));
+            grace.end = grace.length.map(Deadline::after);
             grace.is_owed = false;
         }
     }
@@ -208,7 +215,7 @@ impl CancelHandle {
             grace.is_owed = grace.end.is_some_and(|end| !end.has_passed());
             grace.is_owed
         };
-        if !is_early && (ask.function)() {
+        if !is_early && self.wants_end(false) {
             self.cancel();
         }
     }
@@ -231,14 +238,24 @@ impl CancelHandle {
         if !time.has_passed() {
             return Some(time);
         }
-        ask.due.lock().take_if(|due| due.has_passed());
+        let requested = ask.due.lock().take_if(|due| due.has_passed());
         ask.grace.lock().is_owed = false;
-        if (ask.function)() {
+        if self.wants_end(requested.is_some()) {
             self.cancel();
         }
         // The function may have made calls of its own, which consume the wake-ups of this thread.
         Waker::current().wake();
         ask.next()
+    }
+
+    /// Returns the answer of the interrupt function.
+    pub(crate) fn wants_end(&self, is_requested: bool) -> bool {
+        (self.state.ask.as_ref()).is_some_and(|ask| (ask.function)(self, is_requested))
+    }
+
+    /// Reports whether both are copies of one handle.
+    pub(crate) fn is(&self, other: &CancelHandle) -> bool {
+        Arc::ptr_eq(&self.state, &other.state)
     }
 
     /// Reports whether other code could cancel the handle.

@@ -219,9 +219,6 @@ pub(crate) trait SingleWriter {
     /// Reports, once, whether the local replica has answered a query.
     fn has_read_locally(&mut self) -> bool;
 
-    /// Makes the round trips that a statement needs first, so that [`Session::submit`] can send it.
-    fn get_ready(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()>;
-
     /// Reports whether `sql` would take the only write lock of the database, while no transaction is open.
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool;
 

@@ -108,8 +108,8 @@ pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::spans::Span;
 pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
-    Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, vacuums_into,
-    with_texts,
+    Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, selects_from_target,
+    vacuums_into, with_texts,
 };
 pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{

@@ -193,6 +193,24 @@ fn unquoted(name: &str) -> &str {
     name.trim_matches(['"', '\'', '`', '[', ']'])
 }
 
+/// Reports whether a query names, behind FROM or JOIN, the table that a write changes. It is only a hint.
+pub(crate) fn selects_from_target(query: &str, write: &str) -> bool {
+    let words = |sql: &str| -> Vec<String> {
+        let bare = |text: &str| text.trim_matches(['"', '`', '[', ']']).to_lowercase();
+        let all = Tokens::new(sql, Dialect::Sqlite).map(|token| bare(token.text(sql)));
+        all.filter(|word| word != "main" && word != ".").collect()
+    };
+    let (query, write) = (words(query), words(write));
+    let write: Vec<_> = write.iter().map(String::as_str).collect();
+    let target = (0..write.len()).find_map(|start| match write[start..] {
+        ["update", "or", _, table, ..]
+        | ["delete", "from", table, ..]
+        | ["into" | "update", table, ..] => Some(table),
+        _ => None,
+    });
+    (query.windows(2)).any(|pair| matches!(&*pair[0], "from" | "join") && Some(&*pair[1]) == target)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

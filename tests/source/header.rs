@@ -28,6 +28,7 @@ const SOURCES: &[&str] = &[
     "bulk",
     "raw",
     "pickle",
+    "session",
     "arrow",
     "capsule",
     "batch",
@@ -371,9 +372,15 @@ fn every_exported_function_begins_with_its_boundary() {
             let name = name.unwrap_or_else(|| panic!("{file}: what is exported is a function"));
             let first = first_words(body);
             assert!(
-                ["boundary(", "answer(", "answer_text(", "free("]
-                    .iter()
-                    .any(|word| first.starts_with(word)),
+                [
+                    "boundary(",
+                    "completable(",
+                    "answer(",
+                    "answer_text(",
+                    "free("
+                ]
+                .iter()
+                .any(|word| first.starts_with(word)),
                 "{file}: {name} begins with {:?}, so a panic in it would cross into C",
                 first.lines().next()
             );
@@ -586,16 +593,16 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "depends on the statements: steps.c",
     ),
     (
-        "quorate_connection_complete",
+        "quorate_cancel_complete",
         "the model has no signal handlers: pickle.c, and Python's test_reentry.py",
     ),
     (
-        "quorate_connection_query_local",
-        "the model has no embedded database: pickle.c, and Python's test_gevent.py",
+        "quorate_session_",
+        "the model has no implicit transactions: pickle.c, and Python's tests",
     ),
     (
-        "quorate_connection_renew_timeout",
-        "the model has no deadlines of rows: steps.c",
+        "quorate_cursor_",
+        "the model has no rows in memory: pickle.c, and Python's tests",
     ),
     (
         "quorate_rows_poll",

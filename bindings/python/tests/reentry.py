@@ -1,8 +1,9 @@
-"""Enters a connection again at each bytecode boundary of a call, as a signal handler or a finalizer may.
+"""Enters a connection again at each bytecode boundary and each wait of a call, as a signal handler or a finalizer may.
 
     reentry.py MODULE URL STRIDE [CALL[:ACTION]]...
 
-Each run of a call has one guest, at one boundary. With a STRIDE above 1, only every so many boundaries get one. Both calls
+Each run of a call has one guest, at one boundary. With a STRIDE above 1, only every so many boundaries get one. The
+same is done for each millisecond in which the library waits, and at the first wait of each of its functions. Both calls
 must succeed with their own rows, and each acknowledged write must be stored unless the program has rolled it back.
 """
 
@@ -16,6 +17,7 @@ import warnings
 from collections.abc import Callable
 from types import FrameType
 from typing import Any
+from unittest.mock import patch
 
 import quorate
 from quorate import _interrupt
@@ -85,6 +87,9 @@ class Run:
         self.db.autocommit = True
         self.call_duplicate() if self.is_sqlite else self.call_list()
 
+    def call_define(self) -> None:
+        self.db.execute(f"CREATE INDEX IF NOT EXISTS {TABLE}_n ON {TABLE} (n)")
+
     def call_malformed(self) -> None:
         try:
             self.db.execute("DELETE FROM missing")
@@ -125,7 +130,7 @@ def interrupted(call: Callable[[], None], action: Callable[[], None], at: int, e
 
     def trace(frame: FrameType, event: str, _: object) -> Any:
         nonlocal place
-        # The library calls back if the server is slow. A guest is refused there, which another test shows.
+        # The library calls back if the server is slow; see `interrupted_wait`.
         if place or _interrupt._main.askers[0].generator.gi_running or not frame.f_code.co_filename.startswith(PACKAGE):
             return None
         frame.f_trace, frame.f_trace_opcodes, frame.f_trace_lines = trace, True, False
@@ -147,6 +152,35 @@ def interrupted(call: Callable[[], None], action: Callable[[], None], at: int, e
         errors.append(error)
     finally:
         sys.settrace(None)
+    return place
+
+
+def interrupted_wait(call: Any, action: Callable[[], None], at: int, errors: list[Exception]) -> str | None:
+    """Like `interrupted`, where the library lets signal handlers run."""
+    db = call.__self__.db
+    native, steps, place = getattr(db, "_native", db), itertools.count(), None
+
+    def handle() -> None:
+        nonlocal place
+        if not place and next(steps) == at:
+            place = "a wait"
+            try:
+                action()
+            except Exception as error:
+                errors.append(error)
+        elif not place:
+            native._turn.ask_after(0.001)
+
+    def asking(name: str) -> Callable[[], Any]:
+        timeout = getattr(native, name)
+        return lambda: native._turn.ask_after(0) or timeout()
+
+    timeouts = {name: asking(name) for name in ("_timeout", "_time_left", "_rows_timeout")}
+    with patch.object(_interrupt, "_run_errands", handle), patch.multiple(native, **timeouts):
+        try:
+            call()
+        except Exception as error:
+            errors.append(error)
     return place
 
 
@@ -174,17 +208,18 @@ def judge(run: Run, call: str, action: str, errors: list[Exception], other: Any)
 
 def main(name: str, url: str, stride: str, *chosen: str) -> None:
     warnings.simplefilter("ignore", quorate.UncommittedWarning)
-    module, is_sqlite, guests = importlib.import_module(name), name != "quorate", 0
+    module, is_sqlite, guests = importlib.import_module(name), name != "quorate", {interrupted: 0, interrupted_wait: 0}
     calls, actions = ([one.partition("_")[2] for one in vars(Run) if one.startswith(kind)] for kind in ("call_", "act_"))
     other, db = module.connect(url, autocommit=True), None
     other.executescript(f"CREATE TABLE {TABLE} (n INTEGER PRIMARY KEY); INSERT INTO {TABLE} VALUES (0)")
-    for number, (call, action) in enumerate(itertools.product(calls, actions)):
+    for number, (interrupt, call, action) in enumerate(itertools.product(guests, calls, actions)):
         # The driver's own connections have to be rolled back after these.
         if (chosen and not {call, f"{call}:{action}"} & set(chosen)) or (call in ("duplicate", "malformed") and not is_sqlite):
             continue
-        for at in itertools.count(7 * number % int(stride), int(stride)):
+        step = int(stride) if interrupt is interrupted else 1
+        for at in itertools.count(7 * number % step, step):
             run, errors = Run(db or module.connect(url), is_sqlite), list[Exception]()
-            place = interrupted(getattr(run, f"call_{call}"), getattr(run, f"act_{action}"), at, errors)
+            place = interrupt(getattr(run, f"call_{call}"), getattr(run, f"act_{action}"), at, errors)
             db = None if {call, action} & {"close", "autocommit"} else run.db
             try:
                 judge(run, call, action, errors, other)
@@ -194,8 +229,8 @@ def main(name: str, url: str, stride: str, *chosen: str) -> None:
                 run.db.close()
             if place is None:
                 break
-            guests += 1
-    print(guests)
+            guests[interrupt] += 1
+    print(*guests.values())
 
 
 if __name__ == "__main__":

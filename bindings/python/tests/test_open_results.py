@@ -338,7 +338,7 @@ def test_which_write_beside_a_result_is_deferred(
 ) -> None:
     with quorate.connect(dqlite + option, transaction_mode=mode) as own, own.execute(LARGE):
         own.execute(sql)
-        assert own._is_deferred == is_deferred
+        assert own._state().is_deferred == is_deferred
 
 
 def test_a_malformed_write_beside_a_result_leaves_a_transaction_with_the_lock(db: quorate.Connection, dqlite: str) -> None:

@@ -22,7 +22,7 @@ from quorate._decode import Buffer
 
 import programs
 
-STRIDE = 3 if os.environ.get("QUORATE_TEST_LONG") else 251
+STRIDE = 3 if os.environ.get("QUORATE_TEST_LONG") else 181
 needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 with_both = pytest.mark.parametrize("module", [sqlite3, ours])
 
@@ -34,12 +34,12 @@ def test_a_guest_at_any_step_harms_nothing(module, database, request, tmp_path):
     command = [sys.executable, Path(__file__).with_name("reentry.py"), module, url, str(STRIDE)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600 + 7200 / STRIDE, check=False)
     assert (done.returncode, done.stderr) == (0, "")
-    assert int(done.stdout) > 200
+    at_steps, in_waits = map(int, done.stdout.split())
+    assert at_steps > 200 and in_waits > 20
 
 
 WAITS = """
 import importlib, sys, warnings, quorate
-from quorate import _interrupt
 module, url = importlib.import_module(sys.argv[1]), sys.argv[2]
 warnings.simplefilter("ignore", quorate.UncommittedWarning)
 ENDLESS = "WITH RECURSIVE n (i) AS (SELECT 1.0 UNION ALL SELECT i + 1 FROM n) SELECT {} FROM n WHERE i < {}"
@@ -54,18 +54,6 @@ class Stop(BaseException):
     pass
 
 def handle(_, frame):
-    is_refused = "dqlite" not in url or call is CALLS[2]
-    if is_refused and frame.f_code is not _interrupt._check_signals.__code__:
-        signal.setitimer(signal.ITIMER_REAL, 0.05)
-        return
-    actions = (lambda: db.execute("SELECT 1"), lambda: db.execute("INSERT INTO waits VALUES (1)"), db.commit, db.rollback)
-    # The engine's queries are those of the next test.
-    for action in actions if is_refused else ():
-        try:
-            action()
-            sys.exit("a call ran on top of another")
-        except quorate.ProgrammingError as error:
-            assert error.outcome == quorate.Outcome.NOT_SENT
     cursor.close()
     db.close()
     raise Stop
@@ -91,6 +79,52 @@ other.execute("DROP TABLE waits")
 def test_a_handler_can_close_during_an_endless_wait(module, database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
     assert programs.run(WAITS, module, url, timeout=300) == "0\n" * 3
+
+
+BLOCKED = """
+import importlib, sys, quorate
+from quorate import _interrupt
+module, url, table = importlib.import_module(sys.argv[1]), *sys.argv[2:]
+other, insert = quorate.connect(url), f"INSERT INTO {table} VALUES (?)"
+other.executescript(f"CREATE TABLE {table} (n INTEGER)")
+CALLS = {
+    lambda: db.execute(insert, (1,)): 1,
+    lambda: db.execute(f"CREATE INDEX {table}_n ON {table} (n)"): 0,
+    lambda: db.executemany(insert, [(1,)] * 3): 3,
+    lambda: (setattr(db, "autocommit", True), db.executemany(insert, [(1,)] * 3)): 3,
+    lambda: db.executescript(f"INSERT INTO {table} VALUES (1)"): 1,
+}
+if "dqlite" not in url:
+    CALLS[lambda: (db.set_isolation_level(3), db.execute(insert, (1,)))] = 1
+    CALLS[lambda: (db.listen(table), next(db.notifies(timeout=100)))] = 0
+
+def handle(_, frame):
+    if frame.f_code is not _interrupt._check_signals.__code__:
+        return signal.setitimer(signal.ITIMER_REAL, 0.05)
+    other.commit()
+    db.execute(insert, (10,))
+    if "dqlite" not in url:
+        db.execute(f"NOTIFY {table}")
+    db.commit()
+
+signal.signal(signal.SIGALRM, handle)
+for call, rows in CALLS.items():
+    db = module.connect(url)
+    other.execute("BEGIN IMMEDIATE" if "dqlite" in url else f"LOCK {table}")
+    signal.setitimer(signal.ITIMER_REAL, 0.05)
+    call()
+    db.commit()
+    db.close()
+    assert sum(n for (n,) in other.execute(f"DELETE FROM {table} RETURNING n")) == 10 + rows
+    other.commit()
+"""
+
+
+@needs_engine
+@pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+def test_a_handler_writes_during_a_wait_for_a_lock(module, database, request, tmp_path, table):
+    url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app?busy_timeout=100s"
+    programs.run(BLOCKED, module, url, table, timeout=300)
 
 
 COMPLETES = """
@@ -242,17 +276,31 @@ def test_an_adapter_finds_the_rows_before_written(module, level):
 
 
 @pytest.mark.parametrize("level", ["", None])
+@needs_engine
 def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch):
-    def write_and_handle(*arguments, write=quorate._many.Many.write):
-        write(*arguments)
+    def is_locked():
+        with suppress(quorate.OperationalError):
+            probe.run_transaction(id, timeout=0.5)
+            return False
+        return True
+
+    def handle():
+        if not db._native._is_interrupted() or handled:
+            return
+        if not workers.submit(is_locked).result():
+            return db._native._turn.ask_after(0)
+        handled.append(True)
         with other:
             other.execute("INSERT INTO t VALUES (0)")
 
-    monkeypatch.setattr("quorate._many.Many.write", write_and_handle)
-    db, other = ours.connect(tmp_path / "db", autocommit=True), ours.connect(tmp_path / "db", timeout=0, isolation_level=level)
-    with closing(db), closing(other):
-        db.execute("CREATE TABLE t (n)").executemany("INSERT INTO t VALUES (?)", [(1,), (2,)])
-        assert db.execute("SELECT n FROM t").fetchall() == [(0,), (1,), (2,)]
+    url, handled = f"dqlite://{tmp_path}/app", []
+    db, other = ours.connect(url, autocommit=True), ours.connect(url, timeout=0, isolation_level=level)
+    with closing(db), closing(other), quorate.Pool(url) as probe, ThreadPoolExecutor(1) as workers:
+        db.execute("CREATE TABLE t (n)")
+        monkeypatch.setattr("quorate._interrupt._run_errands", handle)
+        db._native._turn.ask_after(0)
+        db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,)])
+        assert db.execute("SELECT n FROM t").fetchall() == [(1,), (2,), (0,)]
 
 
 def test_a_handler_runs_after_a_statement_within_the_grace_period(picodata):

@@ -140,7 +140,7 @@ def test_a_write_after_a_failed_begin_is_not_committed_by_itself(dqlite: str) ->
     with closing(ours.connect(dqlite, autocommit=False)) as connection:
         connection.execute("CREATE TABLE t (n)")
         with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):
-            patch.setattr(connection._quorate._native, "_begin", interrupt)
+            patch.setattr(connection._quorate, "_begin", interrupt)
             connection.commit()
         connection.execute("INSERT INTO t VALUES (1)")
         connection.rollback()

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::operands::adapted;
 use crate::dqlite::session::others::guard::may_crash_server;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
@@ -15,7 +14,6 @@ use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::tuple::params_schema;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::net::cancel::CancelHandle;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
@@ -215,26 +213,6 @@ impl DqliteSession {
         self.channel.receive(call)
     }
 
-    /// See [`SingleWriter::get_ready`](crate::pool::capabilities::SingleWriter::get_ready).
-    pub(super) fn prepare_ahead(
-        &mut self,
-        text: &Text<'_>,
-        params: ParamsRef<'_>,
-        call: &Call<'_>,
-    ) -> Result<()> {
-        let facts = self.texts.facts(text);
-        let is_plain = facts.effect == Effect::None
-            && Kind::of(text, facts).is_ok_and(|kind| kind.is_preparable());
-        if !is_plain {
-            return Ok(());
-        }
-        self.begin_call(call)?;
-        let sql = adapted(self.native(text)?, params, &self.texts)?;
-        self.find(text, sql, params, call)?;
-        self.check_usable()?;
-        self.check_heard(call)
-    }
-
     /// See [`Session::submit`](crate::pool::driver::Session::submit). Without a call, only the local replica is asked.
     pub(super) fn send_ahead(
         &mut self,
@@ -263,32 +241,29 @@ impl DqliteSession {
             true => Some(Savepoint::alone(kind, self.savepoints.traits()?)),
             false => None,
         };
-        // Such a caller may block, and looks at the connection only for a request.
-        let patient = call.filter(|call| call.cancel.is_some_and(CancelHandle::has_grace));
         let asks_first = params_schema(params.len()) != PARAMS_SCHEMA_U8
             || kind.facts.returning && self.abilities.has_returning() != Some(true)
             || !self.is_harmless(kind)
             || self.setup.has_attached()
             || self.may_need_settings(kind)
             || !is_native && kind.has_counts() && may_crash_server(params) && !self.tables.needs_no_guard(prepared.id)
-            || patient.is_none() && self.would_open_reader(&statement)
+            || self.would_open_reader(&statement)
             || self.unchecked(&statement.sql, &statement, params).is_some()
             // Before the end of a transaction, the connection is checked.
             || kind.facts.effect == Effect::End;
         // The call itself must find that a connection is closed, because it knows of the transaction that is lost.
         let now = Moment::recent();
-        if asks_first || call.is_some() && patient.is_none() && self.was_closed(now) {
+        if asks_first || call.is_some() && self.was_closed(now) {
             return None;
         }
         let sent = statement.bind(params, |params| {
             let request = statement.request(kind.rows, params);
-            let local =
-                patient.map_or_else(|| Call::until(Deadline::after(LOCAL_TIME)), |call| *call);
-            if self.read_locally(&statement, &request, &local) {
+            if self.read_locally(
+                &statement,
+                &request,
+                &Call::until(Deadline::after(LOCAL_TIME)),
+            ) {
                 return Ok(Some(Submission::Answered));
-            }
-            if patient.is_some() && (local.check().is_err() || self.was_closed(Moment::recent())) {
-                return Ok(None);
             }
             let Some(call) = call.filter(|_| !self.channel.stream.is_unheard_for(UNHEARD)) else {
                 return Ok(None);

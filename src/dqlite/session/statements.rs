@@ -209,7 +209,7 @@ impl DqliteSession {
 
     /// Returns the statement of `sql`, which the server gets for `text`.
     #[inline]
-    pub(super) fn find<'a>(
+    fn find<'a>(
         &mut self,
         text: &Text<'_>,
         sql: Cow<'a, str>,

@@ -68,10 +68,6 @@ impl SingleWriter for DqliteSession {
         (self.local.as_mut()).is_some_and(|local| std::mem::take(&mut local.has_read))
     }
 
-    fn get_ready(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
-        self.prepare_ahead(sql, params, call)
-    }
-
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         if self.transaction.is_open() && !self.transaction.is_blank() {
             return false;

@@ -79,7 +79,7 @@ pub(super) const END_SIZE: usize = 64;
 const MIN_SIZE: usize = 256;
 
 /// A pickle that is being written.
-pub(super) struct Pickle<'b> {
+pub(in crate::ffi) struct Pickle<'b> {
     out: Output<'b>,
     /// The places in the pickle's memo of the classes that were named so far.
     known: [Option<u8>; NAMES.len()],
@@ -89,7 +89,7 @@ pub(super) struct Pickle<'b> {
 }
 
 impl<'b> Pickle<'b> {
-    pub(super) fn new(buffer: &'b mut [u8]) -> FfiResult<Self> {
+    pub(in crate::ffi) fn new(buffer: &'b mut [u8]) -> FfiResult<Self> {
         if buffer.len() < MIN_SIZE {
             return Err(too_small(buffer.len()));
         }
@@ -107,7 +107,7 @@ impl<'b> Pickle<'b> {
     }
 
     /// Writes the part before the rows. If the columns do not fit, no row will fit either.
-    pub(super) fn begin(&mut self, columns: &Columns) {
+    pub(in crate::ffi) fn begin(&mut self, columns: &Columns) {
         self.out.put(PROTO);
         self.out.put([MARK]);
         let start = self.out.end;
@@ -127,7 +127,7 @@ impl<'b> Pickle<'b> {
     ///
     /// [`ErrorKind::Conversion`]: one of the values cannot be converted.
     #[inline]
-    pub(super) fn row(&mut self, row: &Row<'_>) -> Result<bool> {
+    pub(in crate::ffi) fn row(&mut self, row: &Row<'_>) -> Result<bool> {
         let (start, known) = (self.out.end, self.known);
         if self.needed > 0 {
             return Ok(false);
@@ -163,7 +163,7 @@ impl<'b> Pickle<'b> {
     }
 
     /// Writes the part after the rows.
-    pub(super) fn end(mut self, done: bool, result: ExecResult) {
+    pub(in crate::ffi) fn end(mut self, done: bool, result: ExecResult) {
         self.out.put([APPENDS, if done { TRUE } else { FALSE }]);
         self.out.integer(self.needed as i64);
         let affected = i64::try_from(result.rows_affected);

@@ -22,13 +22,13 @@ enum Part<'p> {
 
 /// Sets of parameters. Their texts and bytes point into the pickle.
 #[derive(Debug, Default)]
-pub(super) struct Sets<'p> {
+pub(in crate::ffi) struct Sets<'p> {
     values: Vec<ValueRef<'p>>,
     sets: Vec<Range<usize>>,
 }
 
 impl<'p> Sets<'p> {
-    pub(super) fn read(pickle: &'p [u8]) -> FfiResult<Self> {
+    pub(in crate::ffi) fn read(pickle: &'p [u8]) -> FfiResult<Self> {
         let mut reader = Reader {
             rest: pickle,
             stack: Vec::new(),
@@ -40,7 +40,7 @@ impl<'p> Sets<'p> {
     }
 
     /// Returns the sets in order.
-    pub(super) fn all(&self) -> Vec<&[ValueRef<'p>]> {
+    pub(in crate::ffi) fn all(&self) -> Vec<&[ValueRef<'p>]> {
         let set = |set: &Range<usize>| self.values.get(set.clone()).unwrap_or_default();
         self.sets.iter().map(set).collect()
     }

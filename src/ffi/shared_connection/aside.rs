@@ -9,7 +9,7 @@ use crate::connection::ahead::Received;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::rows::Place;
-use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State, closed};
+use crate::ffi::shared_connection::{BRIEF, HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::FfiResult;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
@@ -37,7 +37,7 @@ pub(super) struct Rest {
 
 impl Drop for Rest {
     fn drop(&mut self) {
-        self.source.abandon(self.handle_id);
+        self.source.abandon_as(BRIEF, self.handle_id);
     }
 }
 

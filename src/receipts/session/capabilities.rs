@@ -58,11 +58,6 @@ impl SingleWriter for ReceiptSession {
         false
     }
 
-    fn get_ready(&mut self, _: &Text<'_>, _: ParamsRef<'_>, _: &Call<'_>) -> Result<()> {
-        // Only the call itself knows what goes with a receipt.
-        Ok(())
-    }
-
     fn needs_write_lock(&mut self, sql: &Text<'_>) -> bool {
         self.writer()
             .is_ok_and(|writer| writer.needs_write_lock(sql))

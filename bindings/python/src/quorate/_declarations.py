@@ -15,6 +15,12 @@ TIMEOUT_DEFAULT = -1
 TIMEOUT_NONE = 2**63 - 1
 NUL_TERMINATED = 2 ** (8 * ctypes.sizeof(c_size_t)) - 1
 
+BEGIN_DEFERRED = 0
+BEGIN_IMMEDIATE = 1
+BEGIN_EXCLUSIVE = 2
+BEGIN_UNCHOSEN = 3
+BEGIN_NEVER = 4
+
 COLUMN_DETAIL_WITHOUT_TIME_ZONE = 0
 COLUMN_DETAIL_PRECISION = 1
 COLUMN_DETAIL_SCALE = 2
@@ -126,6 +132,27 @@ STATUS_FORKED = 22
 STATUS_INTERNAL = 23
 STATUS_NULL_POINTER = 100
 STATUS_BUFFER_TOO_SMALL = 101
+
+STEP_BEGIN = 0
+STEP_BEGIN_UNLESS_OPEN = 1
+STEP_PREPARE = 2
+STEP_COMMIT = 3
+STEP_COMMIT_OR_KEEP = 4
+STEP_ROLL_BACK = 5
+STEP_ROLL_BACK_UNWRITTEN = 6
+STEP_ROLL_BACK_ATTEMPT = 7
+STEP_CHARACTERIZE = 8
+STEP_EXEC = 9
+STEP_TRY_EXEC = 10
+STEP_NOTE_WRITE = 11
+STEP_SET_ROWS_ASIDE = 12
+STEP_KEEP_ROWS = 13
+STEP_RENEW_ROWS = 14
+STEP_FINISH_ROWS = 15
+STEP_FINISH_STREAM = 16
+STEP_ABANDON_ROWS = 17
+STEP_END_CANCELLED_ROWS = 18
+STEP_REPORT_ROWS = 19
 
 TRANSACTION_MODE_DEFERRED = 0
 TRANSACTION_MODE_IMMEDIATE = 1
@@ -339,6 +366,19 @@ class Many(ctypes.Structure):
         ("pending", c_bool),
         ("rolls_back", c_bool),
         ("separately", c_bool),
+    ]
+
+
+class SessionState(ctypes.Structure):
+    _fields_ = [
+        ("transaction", c_uint64),
+        ("undone_changes", c_int64),
+        ("in_transaction", c_bool),
+        ("is_implicit", c_bool),
+        ("is_deferred", c_bool),
+        ("may_write", c_bool),
+        ("is_reading", c_bool),
+        ("awaits_commit", c_bool),
     ]
 
 
@@ -583,7 +623,6 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_rows_free": (None, [c_void_p]),
     "quorate_rows_outcome": (c_int32, [c_void_p]),
     "quorate_connection_rows_outcome": (c_int32, [c_void_p]),
-    "quorate_connection_renew_timeout": (c_int32, [c_void_p, c_int64, POINTER(c_void_p)]),
     "quorate_rows_read_ahead": (c_int32, [c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_rows_poll": (c_int32, [c_void_p, c_int64, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_rows_keep": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
@@ -603,14 +642,21 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
     "quorate_connection_query_pickle": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_connection_query_marshal": (c_int32, [c_void_p, POINTER(PickledQuery), c_void_p, c_uint32, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_query_plain": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_query_local": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_complete": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_rows_again": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_pickle": (c_int32, [c_void_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
     "quorate_connection_exec_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
     "quorate_connection_exec_many_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_copy_write_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_session_inspect": (c_int32, [c_void_p, POINTER(SessionState), POINTER(c_void_p)]),
+    "quorate_session_step": (c_int32, [c_void_p, c_int32, c_int32, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_session_query": (c_int32, [c_void_p, POINTER(PickledQuery), c_int32, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_session_query_local": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_session_write": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_void_p, POINTER(Many), c_int32, c_bool, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_cursor_fetch": (c_int32, [c_void_p, c_void_p, c_size_t, c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_cursor_close": (c_int32, [c_void_p, c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
+    "quorate_cursor_outcome": (c_int32, [c_void_p]),
+    "quorate_cursor_counts": (c_bool, [c_void_p, POINTER(c_int64), POINTER(c_int64)]),
+    "quorate_cursor_free": (None, [c_void_p]),
     "quorate_rows_export_arrow": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), c_size_t, c_void_p, POINTER(c_void_p)]),
     "quorate_arrow_stream_new": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_arrow_stream_free": (None, [c_void_p]),
@@ -669,6 +715,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_cancel_new_interrupt": (c_int32, [InterruptFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_ask": (c_int32, [c_void_p, c_uint32, POINTER(c_void_p)]),
     "quorate_cancel_set_grace": (c_int32, [c_void_p, c_uint32, POINTER(c_void_p)]),
+    "quorate_cancel_complete": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_fire": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_wait": (c_int32, [c_void_p, POINTER(c_void_p)]),

@@ -38,5 +38,5 @@ def types_of(reader: Reader, rows: list[Row], is_dqlite: bool) -> Iterable[Any]:
         return repeat(STRING if not rows and reader.is_empty else None)
     columns: Iterable[Row] = zip(*rows) if rows else repeat((), reader.columns)
     found = ((type(one) for one in column if one is not None and type(one) is not Unparsed) for column in columns)
-    types = (next(kinds, declared) for kinds, declared in zip(found, reader.declared))
+    types = (next(kinds, declared) for kinds, declared in zip(found, reader.layout.types))
     return (_OF_SEVERAL.get(kind, kind) for kind in types)

@@ -301,10 +301,6 @@ def take(error: c_void_p, status: int) -> Error:
         library.quorate_error_free(error)
 
 
-NOT_IN_TRANSACTION = "25001"
-"""PostgreSQL's code for statements that it runs only outside of transactions, such as VACUUM or CREATE DATABASE."""
-FAILED_TRANSACTION = "25P02"
-"""PostgreSQL's code for statements after an error in their transaction."""
 _MAYBE = " (outcome unknown)"
 _STATUSES = {kind: status for status, kind in KINDS.items()}
 

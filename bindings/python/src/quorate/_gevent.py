@@ -38,7 +38,7 @@ T = TypeVar("T")
 _NEVER_WAITS = re.compile(
     r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
     r"|quorate_(pool_(stat|endpoints)|arrow_stream_new)"
-    r"|quorate_connection_(complete|in_transaction|node|query_local|renew_timeout|rows_again)"
+    r"|quorate_(connection_(node|rows_again)|session_(inspect|query_local))"
 )
 _MOST_THREADS = 100_000
 # In seconds. The pool may have counted on an idle thread that was just ending.
@@ -72,19 +72,19 @@ def install(cancel_connections: Callable[[], bool]) -> None:
     for name, (answer, arguments) in c.FUNCTIONS.items():
         if answer is c_int32 and arguments[-1:] == [POINTER(c_void_p)] and not _NEVER_WAITS.fullmatch(name):
             setattr(library, name, partial(_call, getattr(library, name), cancel_connections))
-    library.quorate_connection_query_plain = partial(_query, library.quorate_connection_query_plain)
-    library.quorate_connection_query_local = partial(_query_in_slice, library.quorate_connection_query_local)
+    library.quorate_session_query = partial(_query, library.quorate_session_query)
+    library.quorate_session_query_local = partial(_query_in_slice, library.quorate_session_query_local)
 
 
 def _query_in_slice(query: Callable[..., int], *arguments: object) -> int:
     return c.STATUS_UNSUPPORTED if monotonic() > getattr(_local, "slice_end", 0) else query(*arguments)
 
 
-def _query(on_thread: Callable[..., int], connection: object, query: object, out_rows: object, out_error: object) -> int:
+def _query(on_thread: Callable[..., int], connection: object, query: object, begin: int, rest: object, error: object) -> int:
     # A local query changes nothing, so after any failure the statement can take the usual way.
-    if not library.quorate_connection_query_local(connection, query, out_rows, None):
+    if not library.quorate_session_query_local(connection, query, rest, None):
         return 0
-    status = on_thread(connection, query, out_rows, out_error)
+    status = on_thread(connection, query, begin, rest, error)
     _local.slice_end = monotonic() + _SLICE
     return status
 

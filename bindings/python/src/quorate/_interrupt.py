@@ -27,7 +27,7 @@ from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from sys import _getframe
 from time import monotonic
 from types import FrameType, MethodType, SimpleNamespace
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate import _declarations as c
 from quorate import _gevent, _hold
@@ -47,6 +47,7 @@ _END_GRACE = 0.25
 _END_TIMEOUT = 1.0
 # From Python 3.11 on, handlers run only where a function begins, a call ends or a loop repeats: not on the way into `finally`.
 _IS_FINALLY_SURE = sys.version_info >= (3, 11)
+_OF_NO_HANDLE = ("closed", "null_pointer")
 _NO_ASKER = SimpleNamespace(gi_running=False)
 
 
@@ -221,18 +222,11 @@ class Host(Protocol):
     def _repair(self) -> None:
         """Runs first in the call after one that was cut short."""
 
-    def _admit_guest(self) -> Callable[[], None]:
-        """Make room for a guest, or raise. Return what to do when it leaves."""
+    def _admit_guest(self) -> None:
+        """Complete the call of the library that a guest has interrupted, or raise."""
 
     def _explain(self, error: Error) -> None:
         """Raise a better error for a call that has lacked a handle, if there is one."""
-
-
-class _Visit(NamedTuple):
-    """What is restored when a guest leaves."""
-
-    state: tuple[Any, ...]
-    leave: Callable[[], object]
 
 
 class ConnectionLock:
@@ -241,7 +235,7 @@ class ConnectionLock:
     `_hold`. Whatever else a call leaves behind is put right when the next one begins.
 
     A *guest* is a call that the program makes in the middle of another call of the same thread: from a signal handler, a
-    finalizer or a generator. It has a deadline and a cancel handle of its own; `_guests` has the rest."""
+    finalizer or a generator. It has a deadline and a cancel handle of its own."""
 
     def __init__(self, wait_limit: Callable[[], float | None], host: Host | None = None, grace: float = 0) -> None:
         """`wait_limit` is a method of the connection, which is not kept alive. It returns the seconds that a thread may wait;
@@ -260,8 +254,8 @@ class ConnectionLock:
         self._holder = _RUN
         self.ready: tuple[int, Callable[[], object], Callable[[], object], Any] | None = None
         """The thread for which `handle` is right and has not fired, how it takes and releases the lock, and its asker."""
-        self.visits: dict[int, _Visit] = {}
-        """The guests, by the ids of their frames."""
+        # What is restored when a guest leaves, by the id of its frame.
+        self._visits: dict[int, tuple[CancelHandle | None, float, int]] = {}
         self.afterwards: Callable[[], None] | None = None
         """Is run once, when the thread inside has left."""
         self.is_whole = True
@@ -273,8 +267,6 @@ class ConnectionLock:
         self._handles: dict[_SignalCheck | None, CancelHandle] = {}
         self.handle: CancelHandle | None = None
         """The cancel handle for calls of the thread inside."""
-        self.rows_handle: CancelHandle | None = None
-        """The cancel handle of the last query. Its rows are bound to it, whichever thread fetches them."""
         self._errands: deque[Callable[[], None]] | None = None
         self.watch: Callable[[], None] | None = None
         """Is run after the errands, each time that the library asks."""
@@ -298,10 +290,8 @@ class ConnectionLock:
 
     def ask_after(self, seconds: float) -> None:
         """Have the library ask the thread that waits then."""
-        own, of_rows = self.handle, self.rows_handle
-        for handle in (own,) if own is of_rows else (own, of_rows):
-            # This fails for a handle from before `accept_errands`, whose call has none.
-            library.quorate_cancel_ask(handle, milliseconds(seconds), None)
+        # This fails for a handle from before `accept_errands`, whose call has none.
+        library.quorate_cancel_ask(self.handle, milliseconds(seconds), None)
 
     def run_errands(self) -> None:
         # The library checks the deadline between two.
@@ -316,11 +306,6 @@ class ConnectionLock:
     def is_mine(self) -> bool:
         """Whether this thread is inside."""
         return get_ident() in self.owners
-
-    @property
-    def is_on_errand(self) -> bool:
-        """Whether the thread inside is running one."""
-        return self._errands is not None and self not in _held(_inside.locks)
 
     @property
     def is_cancelled(self) -> bool:
@@ -403,7 +388,7 @@ class ConnectionLock:
                 self.ask_after(0)
         if not was_whole and thread in owners:
             self.watch = None
-            self.visits.clear()
+            self._visits.clear()
             if (host := self._host()) is not None:
                 host._repair()
 
@@ -423,39 +408,31 @@ class ConnectionLock:
         # A handle that was fired stays fired.
         if handle is None or _is_fired(handle):
             handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
-            invoke(library.quorate_cancel_set_grace, handle, self._grace)
+            if asker:
+                invoke(library.quorate_cancel_set_grace, handle, self._grace)
         return handle
 
-    def undisturbed(self, call: Callable[[CancelHandle | None], object]) -> object:
-        """Make a call for a guest that is being admitted. As in sqlite3, further signal handlers wait for its end."""
-        usual = self.handle
-        if get_ident() == _main.thread:
-            self.handle = _main.asker().new_handle()
-            invoke(library.quorate_cancel_set_grace, self.handle, 2**32 - 1)
-            if self._errands:
-                self.ask_after(0)
-        try:
-            return call(self.handle)
-        finally:
-            self.handle = usual
+    def complete(self) -> bool:
+        """Run the call of the library that this thread has interrupted to its end. As in sqlite3, further signal handlers wait
+        for that. Return false if it is waiting for code of the program, such as an errand."""
+        if get_ident() != _main.thread or (self._errands is not None and self not in _held(_inside.locks)):
+            return False
+        if self._errands or self.watch:
+            self.ask_after(0)
+        status = library.quorate_cancel_complete(self.handle, _main.asker().handle, None)
+        raise_pending()
+        return not status
 
     def _enter_again(self, thread: int) -> None:
         if _is_called_by(_getframe(2), self._holder) or (host := self._host()) is None:
             return
-        state, guest = (self.handle, self.rows_handle, self.began, self._holder), id(_getframe(2))
-        try:
-            self.handle, self.began, self._holder = self._handle_of(thread), monotonic(), guest
-            self.visits[guest] = _Visit(state, host._admit_guest())
-        except BaseException:
-            self.handle, self.rows_handle, self.began, self._holder = state
-            raise
+        host._admit_guest()
+        state, guest = (self.handle, self.began, self._holder), id(_getframe(2))
+        self.handle, self.began, self._holder, self._visits[guest] = self._handle_of(thread), monotonic(), guest, state
 
     def _leave_inner(self, kind: object, error: object, trace: object) -> None:
-        if self.visits and (visit := self.visits.pop(id(_getframe(1)), None)):
-            try:
-                visit.leave()
-            finally:
-                self.handle, self.rows_handle, self.began, self._holder = visit.state
+        if self._visits and (state := self._visits.pop(id(_getframe(1)), None)):
+            self.handle, self.began, self._holder = state
 
     def _new_handle(self) -> CancelHandle:
         if self._errands is None or end.last_thread not in (None, threading.get_ident()):
@@ -504,7 +481,7 @@ class ConnectionLock:
             if _raised and (kind is None or issubclass(kind, Error)):
                 # The reply may have arrived already when a handler raised.
                 raise_pending()
-            if kind is not None and isinstance(error, Error) and error.kind == "null_pointer" and (host := self._host()):
+            if kind is not None and isinstance(error, Error) and error.kind in _OF_NO_HANDLE and (host := self._host()):
                 host._explain(error)
         finally:
             # See check_call.
@@ -515,10 +492,9 @@ class ConnectionLock:
         if not self.owners:
             return False
         try:
-            for handle in (self.handle, self.rows_handle):
-                if handle is not None:
-                    self.ready = None
-                    invoke(library.quorate_cancel_fire, handle)
+            self.ready = None
+            # This fails only before the first call has its handle.
+            library.quorate_cancel_fire(self.handle, None)
         finally:
             self.ready = None
         return True

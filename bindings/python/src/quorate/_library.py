@@ -18,8 +18,8 @@ from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERS
 NAME = "libquorate.so"
 INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
 
-# Checking the arguments would take longer than these calls. They get only handles and `byref`.
-_UNCHECKED = ("quorate_connection_query_plain", "quorate_connection_query_local", "quorate_connection_in_transaction")
+# Checking the arguments would take longer than these calls. They get only handles, small numbers and `byref`.
+_UNCHECKED = ("quorate_session_query", "quorate_session_query_local", "quorate_session_inspect")
 
 
 def _path() -> str:

@@ -1,6 +1,6 @@
 """A query that the local pages answer is one call of the library, for both modules.
 
-It waits for nothing, calls no code of the program and changes nothing. So it needs no lock, ticket or cancel handle, and after
+It waits for nothing, calls no code of the program and changes nothing. So it needs no lock and no cancel handle, and after
 any failure the statement takes the usual way. The library says which texts are worth trying, and keeps other threads out.
 """
 
@@ -26,13 +26,13 @@ def read_locally(connection: Session, operation: object, parameters: object) -> 
     for value in parameters:
         if type(value) not in PLAIN or (adapters and (type(value), PrepareProtocol) in adapters):
             return None
-    if turn.owners or connection._open or connection._unsent or connection._until or connection.timeout == 0:
+    if turn.owners or connection._unsent or connection._until or connection.timeout == 0:
         return None
     calls = query.calls
     try:
         # From here on, another statement uses another structure, after which the library refuses this one.
         call = calls.pop()
-        memory, rest, _, asked, out_rows, _ = call.places
+        memory, rest, asked, out_rows, _ = call.places
         memory.raw = head + dumps(parameters, 2)
     except (IndexError, ValueError):
         return None
@@ -41,15 +41,13 @@ def read_locally(connection: Session, operation: object, parameters: object) -> 
     if turn.owners or not turn.is_whole:
         calls.append(call)
         return None
-    status = library.quorate_connection_query_local(connection._ticket, asked, out_rows, None)
+    status = library.quorate_session_query_local(connection._handle, asked, out_rows, None)
     if not status and not rest and memory[0] == MARSHALLED:
         found = loads(memory)
         calls.append(call)
         return whole_of(found[0]), found[1], number
     query.local.pop(operation, None)
     if rest:
-        with turn:
-            rest.free()
         call.renew(Buffer.USUAL)
     calls.append(call)
     return None

@@ -6,7 +6,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from ctypes import byref
+from ctypes import byref, c_bool
 from functools import partial
 from io import BytesIO
 from itertools import chain, islice
@@ -17,8 +17,7 @@ from typing import Any, Union
 from quorate import _declarations as c
 from quorate import _interrupt
 from quorate._batch import Batch
-from quorate._errors import Error, Outcome, mark_unknown
-from quorate._guests import Ticket, refusal
+from quorate._errors import Error, Outcome, ProgrammingError, mark_unknown
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._query import PLAIN
@@ -48,7 +47,8 @@ class Many:
         """What the library knows of the round trips so far."""
         self._is_sending = False
         """Whether a round trip is under way, whose error has the outcome of all of them."""
-        self._is_first, self._begun_in = True, connection._transaction
+        self._begin = c.BEGIN_NEVER if connection._autocommit else connection._mode
+        self._begun_in = connection._state().transaction
         self._text = operation.encode()
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
 
@@ -76,19 +76,21 @@ class Many:
             raise
         if current is None:
             return
-        with connection._inside():
+        connection._clear_way()
+        with connection._turn:
             # One statement is a transaction by itself.
-            own = len(current[0]) > 1 and connection._autocommit and connection._begins_with(self.operation)
-            own = self._all.rolls_back = own and connection._with_ticket(connection._begin_unless_open, None)
-            was_loading = connection._is_loading
+            statement, was_loading, own = read(self.operation, connection.pool._is_dqlite), connection._is_loading, False
+            wants = statement.wants_transaction if connection.pool._is_dqlite else not statement.rules_transaction
             try:
-                connection._is_loading = was_loading or own
-                if current[0]:
-                    connection._with_ticket(self._write_first, current)
-                self._is_first = False
-                while (current := self._next(parts)) is not None:
+                if len(current[0]) > 1 and connection._autocommit and connection.pool.has_transactions and wants:
+                    own = self._all.rolls_back = connection._do(c.STEP_BEGIN_UNLESS_OPEN, begin=connection._mode)
+                if own:
+                    connection._is_loading, self._begin = True, connection._mode
+                while current is not None:
                     if current[0]:
-                        connection._with_ticket(self._write, *current)
+                        self._write(*current)
+                    self._begin = c.BEGIN_NEVER
+                    current = self._next(parts)
             except BaseException as error:
                 connection._is_loading = was_loading
                 connection._note_failure(error)
@@ -102,27 +104,25 @@ class Many:
                 finally:
                     connection._is_loading = was_loading
 
-    def _write_first(self, ticket: Ticket, part: _Part) -> None:
-        self.connection._keep_open_rows()
-        self.connection._prepare(ticket, self.operation)
-        self.connection._may_write = True
-        self._write(ticket, *part)
-
     def _write_early(self, sets: list[Parameters]) -> bool:
         connection = self.connection
         # The rows join no transaction that the generator has begun for itself.
-        transaction = connection._transaction
-        is_of_caller = transaction is not None and (transaction is self._begun_in or connection._is_implicit)
-        if not is_of_caller and (connection._autocommit or connection._has_transaction()):
+        state = connection._state()
+        is_of_caller = state.transaction and (state.transaction == self._begun_in or state.is_implicit)
+        if not is_of_caller and (connection._autocommit or state.in_transaction):
             return False
-        part = self._packed(sets)
-        connection._with_ticket(self._write_first, part) if self._is_first else connection._with_ticket(self._write, *part)
-        return True
+        return self._write(*self._packed(sets))
 
-    def write(self, sets: list[Parameters], are_plain: bool, ticket: Ticket) -> None:
-        """Run the statements in a transaction that the caller looks after."""
-        for part in [(sets, _dumps(sets))] if are_plain and not self._answers_rows else self._parts(iter(sets)):
-            self._write(ticket, *part)
+    def attempt(self, sets: list[Parameters], are_plain: bool, begin: int) -> bool:
+        """Run all statements in one round trip, or return false and leave none of them."""
+        self._begin = begin
+        try:
+            part = _dumps(sets) if are_plain and not self._answers_rows else self._packed(sets)[1]
+            return self._send(part, is_attempt=True)
+        except Error as error:
+            if self._is_sending and error.kind != "conversion":
+                raise
+            return False
 
     @property
     def succeeded(self) -> int:
@@ -167,17 +167,20 @@ class Many:
         used = time.monotonic() - turn.began
         found = None
         try:
-            found = self.connection._at_rest(lambda: next(parts, None))
+            found = next(parts, None)
         finally:
             turn.began = time.monotonic() - (used if found is None else 0)
         return found
 
-    def _write(self, ticket: Ticket, sets: list[Parameters], part: Batch | bytes) -> None:
-        self.connection._keep_open_rows()
-        if isinstance(part, Batch):
-            self._send(ticket, part)
-        elif not self._send_pickled(ticket, part):
-            self._send(ticket, self._queued(sets))
+    def _write(self, sets: list[Parameters], part: Batch | bytes) -> bool:
+        try:
+            return self._send(part)
+        except Error as error:
+            # The library does not read all values from a pickle.
+            if isinstance(part, Batch) or error.kind != "conversion" or error.outcome != Outcome.NOT_SENT:
+                raise
+        self._is_sending = False
+        return self._send(self._queued(sets))
 
     def _parts(self, sets: Iterator[Parameters], runs_program: bool = False) -> Iterator[_Part]:
         """Yield what each round trip sends."""
@@ -212,29 +215,14 @@ class Many:
             batch.queue(self.operation, self._text, one)
         return batch
 
-    def _send_pickled(self, ticket: Ticket, pickled: bytes) -> bool:
-        """Send statements whose results are not read one by one. Return false if nothing was sent, because the library
-        does not read one of the values from a pickle."""
-        try:
-            send = library.quorate_connection_exec_many_pickle
-            self._invoke(ticket, send, self._text, len(self._text), pickled, len(pickled))
-        except Error as error:
-            if error.kind != "conversion" or error.outcome != Outcome.NOT_SENT:
-                raise
-            self._is_sending = False
-            return False
-        return True
-
-    def _send(self, ticket: Ticket, batch: Batch) -> None:
-        """Send a batch, and raise the first error among its results."""
-        self._invoke(ticket, library.quorate_connection_exec_many, batch.handle)
-
-    def _invoke(self, ticket: Ticket, send: Any, *statements: Any) -> None:
-        connection = self.connection
-        bounds = connection._time_left(), connection._turn.handle
+    def _send(self, part: Batch | bytes, is_attempt: bool = False) -> bool:
+        connection, is_applied, write = self.connection, c_bool(), library.quorate_session_write
+        sets = (None, 0, part.handle) if isinstance(part, Batch) else (part, len(part), None)
+        rest = byref(self._all), self._begin, is_attempt, connection._time_left(), connection._turn.handle, byref(is_applied)
         self._is_sending = True
-        invoke_interruptible(send, ticket, *statements, byref(self._all), *bounds)
+        invoke_interruptible(write, connection._handle, self._text, len(self._text), *sets, *rest)
         self._is_sending = False
+        return is_applied.value
 
 
 def read_ahead(
@@ -268,7 +256,7 @@ def read_ahead(
         if failures and not isinstance(failures[0], Error):
             raise failures[0]
         if failures and is_atomic:
-            raise refusal("a row of the running executemany has failed, so this call was not made") from failures[0]
+            raise ProgrammingError("a row of the running executemany has failed, so this call was not made") from failures[0]
 
     outer = unsent.get(thread)
     try:

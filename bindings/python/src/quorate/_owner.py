@@ -61,13 +61,12 @@ class ConnectionHandle(SureHandle):
     _free = library.quorate_connection_free
 
 
-class TransactionHandle(SureHandle):
-    _free = library.quorate_transaction_free
+class CursorHandle(SureHandle):
+    _free = library.quorate_cursor_free
 
 
 class RowsHandle(SureHandle):
     _free = library.quorate_rows_free
-    is_aside = False
 
 
 class BatchHandle(SureHandle):

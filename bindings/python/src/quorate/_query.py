@@ -7,7 +7,6 @@ finalizer or a signal handler may run another statement at any step of it.
 
 from __future__ import annotations
 
-import weakref
 from ctypes import addressof, byref, c_void_p, sizeof
 from marshal import dumps, loads
 from typing import Any
@@ -16,13 +15,11 @@ from quorate import _declarations as c
 from quorate._decode import MARSHALLED, UNFIT, Buffer, Decoder, DocumentKeeper, Row, adapt
 from quorate._interrupt import check_call
 from quorate._library import library
-from quorate._owner import CancelHandle, RowsHandle
-from quorate._rows import Reader, Spare, whole_of
+from quorate._owner import CursorHandle
+from quorate._rows import CursorReader, Reader, Spare, abandon, whole_of
 
 # The maximum number of rows that are returned with a result.
 FIRST_ROWS = 128
-# The same for a text whose last result the program has dropped among those.
-_FEW_ROWS = 32
 # ctypes would keep the former array of a member that is set to None.
 _NO_VALUES = (c.Value * 1)()
 
@@ -76,8 +73,8 @@ class _Call:
         if self.buffer.size != size:
             self.buffer.resize(size)
         self.asked.buffer, self.asked.buffer_len = addressof(self.buffer.memory), size
-        rest = RowsHandle()
-        self.places = self.buffer.memory, rest, weakref.ref(rest), byref(self.asked), byref(rest), byref(self.error)
+        rest = CursorHandle()
+        self.places = self.buffer.memory, rest, byref(self.asked), byref(rest), byref(self.error)
 
 
 class Query:
@@ -86,12 +83,8 @@ class Query:
     def __init__(self) -> None:
         self.count = 0
         """How many statements were run."""
-        self.rows: weakref.ref[RowsHandle] | None = None
-        """The remaining rows of the last statement, from the moment at which the library returns them."""
-        self.taken: object = None
-        """The same, once they are left to their reader."""
-        self.dropped: str | None = None
-        """The text of the last result that was dropped among its first rows."""
+        self.is_cancelled = False
+        """Whether the rows of the last one were cancelled while no call was fetching them. The next one ends them."""
         self.local: dict[str, bytes] = {}
         """The texts for `_local`, each as it is marshalled before its parameters."""
         self.calls: list[_Call] = []
@@ -102,12 +95,10 @@ class Query:
         """Leave the JSON of later results unparsed."""
         self._decoder, self.calls, self._spare = DocumentKeeper, [], []
 
-    def run(
-        self, connection: Any, operation: str, values: Any, timeout: int, cancel: CancelHandle | None
-    ) -> tuple[Reader, list[Row], int, int]:
+    def run(self, session: Any, operation: str, values: Any, begin: int) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number
         of affected rows and the last row id."""
-        calls = self.calls
+        calls, cancel, timeout = self.calls, session._turn.handle, session._timeout()
         try:
             call = calls.pop()
         except IndexError:
@@ -115,31 +106,28 @@ class Query:
         if cancel is not call.cancel or timeout != call.timeout:
             call.asked.cancel = call.cancel = cancel
             call.asked.timeout_ms = call.timeout = timeout
-        if self.dropped is not None:
-            call.asked.max_rows = _FEW_ROWS if operation == self.dropped else FIRST_ROWS
-        memory, rest, self.rows, query, out_rows, out_error = call.places
-        self.count += 1
-        if type(values) is bytes:
-            try:
-                memory.raw = values
-            except ValueError:
-                call.renew(len(values))
-                memory, rest, self.rows, query, out_rows, out_error = call.places
-                memory.raw = values
-                # A large buffer is not kept.
-                calls = calls if len(values) <= Buffer.USUAL else []
-            status = library.quorate_connection_query_plain(connection, query, out_rows, out_error)
-        else:
+        self.count, self.is_cancelled = self.count + 1, False
+        if type(values) is not bytes:
             asked, text = call.asked, operation.encode()
             asked.sql, asked.sql_len, asked.params, asked.params_len = text, len(text), values or None, len(values)
-            status = library.quorate_connection_query_plain(connection, query, out_rows, out_error)
-            asked.sql, asked.params = None, _NO_VALUES
-        if status:
-            error = c_void_p(call.error.value)
-            self.rows = None
-            calls.append(call)
-            check_call(status, error)
-        if not rest:
+        else:
+            if len(values) > len(call.buffer.memory):
+                call.renew(len(values))
+                # A large buffer is not kept.
+                calls = calls if len(values) <= Buffer.USUAL else []
+            call.buffer.memory.raw = values
+        memory, rest, query, out_rest, out_error = call.places
+        try:
+            status = library.quorate_session_query(session._handle, query, begin, out_rest, out_error)
+            if type(values) is not bytes:
+                call.asked.sql, call.asked.params = None, _NO_VALUES
+            if status:
+                check_call(status, call.error)
+            reader = CursorReader(session, rest, call.buffer, self._spare) if rest else None
+        except BaseException:
+            abandon(session, rest)
+            raise
+        if reader is None:
             try:
                 columns, rows, _, is_local, affected, rowid = loads(memory) if memory[0] == MARSHALLED else call.buffer.load()
                 if columns:
@@ -150,23 +138,13 @@ class Query:
                         if len(self.local) >= _MOST_LOCAL:
                             self.local.clear()
                         self.local[operation] = dumps((operation, None), 2)[:-1]
-                    self.rows = None
                     calls.append(call)
                     return whole, rows, affected, rowid
             except UNFIT:
                 # The reader puts an error in the place of such a row.
                 pass
-        reader = Reader(rest or None, call.buffer, connection, self._spare)
+            reader = CursorReader(session, rest, call.buffer, self._spare)
         # The library keeps a copy of the first rows, so a larger one is left to a fetch.
         call.renew(Buffer.USUAL)
         calls.append(call)
         return reader, reader.first, reader.rows_affected, reader.last_insert_id
-
-    def forget_last_rows(self) -> None:
-        """Leave the rows of the last statement to their reader."""
-        self.taken = self.rows
-
-    def free_last_rows(self) -> None:
-        """Free the rows of the last statement, unless they were left to their reader."""
-        if self.taken is not self.rows and (rows := self.rows and self.rows()):
-            rows.free()

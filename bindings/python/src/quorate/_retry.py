@@ -48,17 +48,17 @@ def run(open_connection: Callable[[float | None], AbstractContextManager[S]], bo
 def _attempt(connection: S, body: Callable[[S], T]) -> T:
     """Run the transaction once. An error has the outcome of all of it."""
     connection.begin()
-    begun = connection._transaction
+    begun = connection._state().transaction
     try:
         value = body(connection)
     except Error as error:
         # The body may have ended the transaction itself, and what it did until then stays.
-        if connection._transaction is begun:
+        if connection._state().transaction == begun:
             connection._roll_back_after(error)
         else:
             mark_unknown(error)
         raise
-    is_whole = connection._transaction is begun
+    is_whole = connection._state().transaction == begun
     try:
         connection.commit()
     except Error as error:

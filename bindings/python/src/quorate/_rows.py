@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-import sys
 from collections import deque
 from contextlib import suppress
-from ctypes import byref, c_bool, c_size_t, c_void_p
+from ctypes import byref, c_bool, c_int64, c_void_p
 from functools import lru_cache
-from time import monotonic
+from typing import Any
 
 from quorate import _declarations as c
 from quorate._decode import UNFIT, Buffer, Columns, Row, Run, adapt, columns_of, runs
 from quorate._errors import Error, OperationalError, Outcome, take
-from quorate._interrupt import check_call, invoke_interruptible
+from quorate._interrupt import check_call
 from quorate._library import library
-from quorate._owner import CancelHandle, ConnectionHandle, RowsHandle
-from quorate._statements import read
+from quorate._owner import CursorHandle
 
 # The maximum number of rows that one foreign call fetches.
 MAX_ROWS = 4096
-# How many bytes of rows are received at once to learn whether their statement is committed.
-_READ_AHEAD = 1 << 20
 Spare = list[Buffer]
 """Buffers that no call is using."""
 
@@ -45,64 +41,28 @@ class Reader:
     done = False
     """Whether there is nothing left to fetch."""
     total: int | None = None
-    """The number of rows, once the last one has arrived."""
+    """The number of rows, once the last one has arrived; -1 if it never will."""
     rows_affected = last_insert_id = 0
-    is_cancelled = False
-    """Whether the reading was cancelled while no call was fetching rows. The next one ends it."""
     outcome = Outcome.UNKNOWN
     """The outcome of an error that arises now that the statement has run."""
-    is_exported = False
-    """Whether an Arrow stream has taken over the rows."""
-    is_aside = False
-    """Whether the rows have left their connection, which may have to fetch more of them."""
-    is_parked = False
-    """Whether a rest was left to the node then."""
-    is_final = False
-    """Whether the statement may write outside of a transaction, and had not ended when it returned its first rows."""
 
-    def __init__(
-        self, handle: RowsHandle | None, buffer: Buffer, filled_by: ConnectionHandle | None = None, spare: Spare | None = None
-    ) -> None:
-        """Create a reader. If the connection `filled_by` has put the first rows into the buffer, `handle` is for the
-        remaining ones. Each fetch borrows a buffer from `spare`. Without that, the reader owns `buffer`."""
-        self._handle = handle
-        self._decoder = buffer.decoder
+    def __init__(self, handle: Any, buffer: Buffer, spare: Spare | None = None) -> None:
+        """Each fetch borrows a buffer from `spare`, and `buffer` has the first rows. Without that, the reader owns `buffer`."""
+        self._handle, self._decoder = handle, buffer.decoder
         self._spare = [buffer] if spare is None else spare
-        self._columns: Columns
-        if handle is not None:
+        self.layout: Columns
+        if spare is None:
             self.outcome = Outcome(library.quorate_rows_outcome(handle))
-        if filled_by is None:
             check_call(*self._fill(buffer, 0))
-        self.first = self._take_in(buffer, filled_by)
+        self.first = self._take_in(buffer)
         """The rows that arrived with the result. `fetch` does not return them."""
-        if filled_by is not None:
-            self._first_count = self._count
-        self.columns = self._columns.count
+        self._first_count = self._count
+        self.columns = self.layout.count
         """The number of columns; 0 for a statement that returns no rows."""
-        self.names: tuple[str, ...] = self._columns.names
+        self.names: tuple[str, ...] = self.layout.names
         """The names of the columns."""
         self.is_whole = self.done
         """Whether `first` has all rows. Unlike `done`, it may be read while another thread uses the connection."""
-
-    @property
-    def declared(self) -> tuple[type, ...]:
-        """The types that the server declares for the columns."""
-        return self._columns.types
-
-    @property
-    def type_numbers(self) -> tuple[int, ...]:
-        """PostgreSQL's numbers for those types."""
-        return self._columns.numbers
-
-    @property
-    def type_names(self) -> tuple[str, ...] | None:
-        """The first words of SQLite's declared types, in upper case; None unless the server has sent them."""
-        return self._columns.type_names
-
-    @property
-    def is_native(self) -> bool:
-        """Whether the rows come in the engine's native protocol, where closing them costs neither session nor transaction."""
-        return self._columns.type_names is not None
 
     @property
     def is_empty(self) -> bool:
@@ -113,24 +73,6 @@ class Reader:
     def untouched(self) -> bool:
         """Whether only the first rows have arrived, so that all can still be read in another way."""
         return self._count == self._first_count
-
-    @property
-    def awaits_commit(self) -> bool:
-        """Whether the statement is committed, or fails, only after rows that have yet to arrive."""
-        return self.is_final and self._handle is not None and not self.is_aside
-
-    def read_ahead(self, operation: str, is_dqlite: bool, timeout: int) -> None:
-        """Have the library receive the rows of a statement outside of a transaction, unless it is known to write
-        nothing, and raise the error that ends them. The text decides only how many rows are worth the memory."""
-        if self._handle is None or self.outcome != Outcome.UNKNOWN:
-            return
-        ended, limit = c_bool(), sys.maxsize if read(operation, is_dqlite).writes else _READ_AHEAD
-        try:
-            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, limit, timeout, None, byref(ended))
-        except BaseException:
-            self.free()
-            raise
-        self.is_final = not ended.value
 
     def fetch(self, rows: int) -> list[Row]:
         """Return up to `rows` rows. The list is empty only if there are no more.
@@ -154,66 +96,6 @@ class Reader:
                 self._hold(found)
         first = self._held[0] if self._held else []
         return first if isinstance(first, list) else []
-
-    def poll(self, timeout: int) -> int:
-        """Return how many rows can be fetched at once, after a wait for some. It is 0 only if that time was too short."""
-        ready, began = c_size_t(), monotonic()
-        # The fetch reports an error.
-        if self._held is not None or library.quorate_rows_poll(self._handle, timeout, byref(ready), None):
-            return MAX_ROWS
-        return ready.value or (MAX_ROWS if monotonic() - began < timeout / 2000 else 0)
-
-    def keep(self) -> Error | None:
-        """Receive all remaining rows, for later calls of `fetch`. An error that ends them is kept in their place, and
-        returned."""
-        self._first_count = -1
-        while self._handle is not None:
-            try:
-                found = self._receive(MAX_ROWS)
-            except Error as error:
-                # Its traceback would keep the reader alive, with its rows.
-                self._hold(error.with_traceback(None))
-                return error
-            except BaseException as raised:
-                # A signal handler has raised. Without an error, the rows before would look like all.
-                if self._handle is None and isinstance(raised.__cause__, Error):
-                    self._hold(raised.__cause__)
-                raise
-            if found:
-                self._hold(found)
-        return None
-
-    @property
-    def has_rest(self) -> bool:
-        """Whether the library has more rows."""
-        return self._handle is not None
-
-    def set_aside(self, timeout: int) -> Error | None:
-        """Like `keep`, but leave a large rest to the node or to a file. If this raises, they may still be on the connection."""
-        self._first_count, self.is_cancelled = -1, False
-        invoke_interruptible(library.quorate_rows_set_aside, self._handle, timeout, None)
-        self.is_aside, ended = True, c_bool()
-        try:
-            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 0, timeout, None, byref(ended))
-        except Error as error:
-            return error.with_traceback(None)
-        self.is_parked = self.is_native and not ended.value
-        return None
-
-    @property
-    def has_left(self) -> bool:
-        """Like `is_aside`, also if a guest has done that."""
-        return self.is_aside or getattr(self._handle, "is_aside", False)
-
-    @property
-    def needs_connection(self) -> bool:
-        """Whether the next row is still on the node, after `set_aside`."""
-        return self._held is None and bool(library.quorate_rows_needs_connection(self._handle))
-
-    def resume(self, timeout: int, cancel: CancelHandle | None) -> None:
-        """Receive the next of those rows. An error that ends them is raised by the `fetch` that reaches it."""
-        with suppress(Error):
-            invoke_interruptible(library.quorate_rows_read_ahead, self._handle, 1, timeout, cancel, byref(c_bool()))
 
     def drop(self) -> None:
         """Receive and discard all remaining rows."""
@@ -258,17 +140,13 @@ class Reader:
                 lost = OperationalError("fetching the rows was interrupted; run the statement again")
                 lost.kind, lost.outcome = "cancelled", self.outcome
                 self._hold(lost)
-                self.free()
+                self._abandon()
                 raise
             if status:
                 if status == c.STATUS_CONVERSION and self._pass_over():
                     self._hold(take(error, status))
                     return []
-                if status == c.STATUS_MISUSE:
-                    # Another call may be using the handle; see `close`.
-                    self._handle = None
-                self.done = self._held is None
-                self.free()
+                self._failed()
                 check_call(status, error)
             if buffer.size <= Buffer.LARGEST or self._handle is not None:
                 self._spare.append(buffer)
@@ -291,7 +169,7 @@ class Reader:
         status = library.quorate_rows_fetch_pickle(self._handle, rows, memory, len(memory), byref(error))
         return status, error
 
-    def _take_in(self, buffer: Buffer, filled_by: ConnectionHandle | None = None) -> list[Row]:
+    def _take_in(self, buffer: Buffer) -> list[Row]:
         """Read what the library has put into the buffer."""
         try:
             pickled, found, done, needed, self.rows_affected, self.last_insert_id = buffer.load()
@@ -300,25 +178,21 @@ class Reader:
                 buffer.resize(needed)
                 check_call(*self._fill(buffer, 0))
                 return self._take_in(buffer)
-            self._columns = columns = columns_of(pickled)
+            self.layout = columns = columns_of(pickled)
             if columns.readers:
                 found = adapt(found, columns.readers)
             self._count += len(found)
         except UNFIT:
-            if filled_by is not None:
-                self.outcome = Outcome(library.quorate_connection_rows_outcome(filled_by))
             columns, found, done, needed = self._take_in_runs(buffer)
         if done or not columns.count:
-            self.done, self.total = self._held is None, self._count
-            if self._handle is not None:
-                self.free()
+            self._handle, self.done, self.total = None, self._held is None, self.total or self._count
         else:
             self._room = max(needed, buffer.size, Buffer.USUAL if found else 0)
         return found  # type: ignore[no-any-return]
 
     def _take_in_runs(self, buffer: Buffer) -> tuple[Columns, list[Row], bool, int]:
         answer, found = runs(buffer, self._count, self.outcome)
-        self._columns = columns = columns_of(answer.columns)
+        self.layout = columns = columns_of(answer.columns)
         self._count += len(answer.rows)
         for run in found:
             self._hold(run)
@@ -333,29 +207,59 @@ class Reader:
         self._count += there.value
         return there.value
 
-    def close(self) -> None:
-        """End the reading early, and raise the error that the server reports."""
-        self._held, self._first_count, self.done = None, -1, True
-        # A fetch may be waiting beneath a signal handler, or on another thread. So the handle is freed with its last reference.
-        handle, self._handle = self._handle, None
-        # An error that was met on the way aside is that of rows which nobody has asked for.
-        if handle is not None and not self.is_aside:
-            error = c_void_p()
-            status = library.quorate_rows_close(handle, byref(error))
-            del handle
-            check_call(status, error)
+    def _failed(self) -> None:
+        self._handle, self.done = None, self._held is None
 
-    def take_handle(self) -> RowsHandle | None:
+    def _abandon(self) -> None:
+        self._handle = None
+
+    def take_handle(self) -> Any:
         """Hand over the handle for the rows after the first ones. The reader is then at its end."""
-        handle, self._handle, self.is_exported = self._handle, None, True
+        # A fetch may be waiting beneath a signal handler, or on another thread. So a handle is freed with its last reference.
+        handle, self._handle = self._handle, None
         self.first, self._held, self._first_count, self.done = [], None, -1, True
         return handle
 
-    def free(self) -> None:
-        """Free the handle."""
+
+class CursorReader(Reader):
+    """Reads a result of a Session, whose lock the caller holds. The library knows where the rows are, and what ends them."""
+
+    def __init__(self, session: Any, handle: CursorHandle, buffer: Buffer, spare: Spare) -> None:
+        self._session = session
+        outcome = library.quorate_cursor_outcome(handle) if handle else library.quorate_connection_rows_outcome(session._handle)
+        self.outcome = Outcome(outcome)
+        super().__init__(handle or None, buffer, spare)
+
+    def _fill(self, buffer: Buffer, rows: int) -> tuple[int, c_void_p]:
+        session, error, memory = self._session, c_void_p(), buffer.memory
+        ends = session._rows_timeout(), session._turn.handle, byref(error)
+        return library.quorate_cursor_fetch(session._handle, self._handle, rows, memory, len(memory), *ends), error
+
+    def _pass_over(self) -> bool:
+        self._count += 1
+        return True
+
+    def _failed(self) -> None:
+        self.count()
+
+    def _abandon(self) -> None:
         handle, self._handle = self._handle, None
-        if handle is not None:
-            handle.free()
+        abandon(self._session, handle)
+
+    def count(self) -> bool:
+        """Learn `total` and `last_insert_id`. Return false if the rows are still on their connection."""
+        handle, total, rowid = self._handle, c_int64(), c_int64()
+        if not library.quorate_cursor_counts(handle, byref(total), byref(rowid)):
+            return handle is None
+        self.total, self.last_insert_id = total.value, rowid.value
+        return True
+
+
+def abandon(session: Any, handle: CursorHandle | None) -> None:
+    """End rows whose call an exception has cut short, so that the next statement does not wait for them."""
+    if handle and not library.quorate_cursor_counts(handle, None, None):
+        with suppress(Error):
+            session._do(c.STEP_ABANDON_ROWS)
 
 
 class Whole(Reader):
@@ -363,12 +267,9 @@ class Whole(Reader):
     no state, so that they can share it."""
 
     def __init__(self, columns: Columns) -> None:
-        self._handle, self._columns, self.readers = None, columns, columns.readers
+        self._handle, self.layout, self.readers = None, columns, columns.readers
         self.columns, self.names = columns.count, columns.names
         self.done = self.is_whole = True
-
-    def close(self) -> None:
-        pass
 
 
 @lru_cache(maxsize=512)

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from functools import partial
 from itertools import groupby, islice
 from time import monotonic
 
-from quorate._attempt import Attempt
+from quorate._declarations import STEP_TRY_EXEC
 from quorate._errors import Error, mark_unknown
 from quorate._library import shown
 from quorate._session import Session
-from quorate._statements import statements
+from quorate._statements import read, statements
 
 # What a dump is made of: a statement that inserts rows, or fails.
 _INSERT = re.compile(rb"insert\s+into\b", re.IGNORECASE)
@@ -35,7 +34,7 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
     a transaction unless it says so. With `may_repeat`, INSERTs in a transaction of dqlite are first tried many at a time."""
     has_written, is_dqlite = False, connection.pool._is_dqlite
     may_repeat = may_repeat and is_dqlite and not connection.pool._reports
-    with connection._inside():
+    with connection._turn:
         autocommit, connection._autocommit = connection._autocommit, True
         try:
             for part in _parts(script, statements(script, is_dqlite), may_repeat):
@@ -49,7 +48,7 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
                         connection._turn.began = monotonic()
                         execute(statement)
                         # On PostgreSQL, a query may write through a function.
-                        has_written = has_written or not is_dqlite or not connection._read(statement).only_reads
+                        has_written = has_written or not is_dqlite or not read(statement, is_dqlite).only_reads
                 except Error as error:
                     line = script.count(b"\n", 0, place.start) + 1
                     rest = "; the statements before it have run" if has_written else ""
@@ -80,9 +79,8 @@ def _parts(script: bytes, places: list[slice], may_repeat: bool) -> Iterator[lis
 
 def _run_together(connection: Session, script: bytes, part: list[slice]) -> bool:
     """Return false if none of the statements was applied. If one fails, the server does not say which."""
-    attempt, text = Attempt(connection), b";".join(script[place] for place in part).decode()
     try:
-        return not attempt.is_alone and attempt.run(partial(connection._exec, text))
+        return connection._do(STEP_TRY_EXEC, b";".join(script[place] for place in part).decode())
     except Error as error:
         error.args = (f"{error}; the failed statement is one of the {len(part)} that start at that line",)
         raise

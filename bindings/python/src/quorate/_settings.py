@@ -4,18 +4,13 @@ there, or raises."""
 from __future__ import annotations
 
 import enum
-from typing import Any, NoReturn
+from typing import NoReturn
 
 from quorate import _declarations as c
 from quorate._errors import NotSupportedError, ProgrammingError
 from quorate._library import shown
-from quorate._source import Source
+from quorate._session import MODES, Session
 
-MODES = {
-    "deferred": c.TRANSACTION_MODE_DEFERRED,
-    "immediate": c.TRANSACTION_MODE_IMMEDIATE,
-    "exclusive": c.TRANSACTION_MODE_EXCLUSIVE,
-}
 # The value of sqlite3's `autocommit` that leaves the decision to `isolation_level`.
 _LEGACY_TRANSACTION_CONTROL = -1
 
@@ -27,20 +22,6 @@ class IsolationLevel(enum.IntEnum):
     READ_COMMITTED = 2
     REPEATABLE_READ = 3
     SERIALIZABLE = 4
-
-
-def number_of(mode: str) -> int:
-    """Return the library's number for a transaction mode."""
-    if not isinstance(mode, str) or mode not in MODES:
-        raise ProgrammingError(f"transaction_mode is {mode!r}; it may be {', '.join(MODES)}")
-    return MODES[mode]
-
-
-def not_supported(text: str) -> NotSupportedError:
-    """Return the error for a setting that would have no effect."""
-    error = NotSupportedError(text)
-    error.kind = "unsupported"
-    return error
 
 
 class Refused:
@@ -58,20 +39,15 @@ class Refused:
         raise AttributeError(f"quorate has no {self._name}: {self._instead}")
 
     def __set__(self, instance: object, value: object) -> NoReturn:
-        raise not_supported(f"{self._name} cannot be set: {self._instead}")
+        raise NotSupportedError(f"{self._name} cannot be set: {self._instead}")
 
 
-class Settings:
+class Settings(Session):
     """The settings of a connection."""
 
-    pool: Source
-    _chosen_mode: str | None = None
-    _autocommit: bool
     _isolation_level: IsolationLevel | None = None
     _read_only: bool | None = None
     _deferrable: bool | None = None
-    _characteristics = ""
-    """What the three settings above add to each transaction of PostgreSQL, as SQL."""
 
     cursor_factory = Refused("use row_factory to change the type of rows")
     server_cursor_factory = Refused("every cursor reads its rows as they arrive")
@@ -81,24 +57,15 @@ class Settings:
     set_trace_callback = Refused("pass on_statement to connect, or use the module quorate.sqlite3")
     readonly = Refused("use read_only instead")
 
-    def _check(self) -> Any:
-        raise NotImplementedError
-
-    def commit(self) -> None:
-        raise NotImplementedError
-
-    @property
-    def in_transaction(self) -> bool:
-        raise NotImplementedError
-
     @property
     def transaction_mode(self) -> str:
         """How transactions begin on dqlite: `deferred`, `immediate` or `exclusive`."""
-        return self.pool._transaction_mode if self._chosen_mode is None else self._chosen_mode
+        return self._mode_name
 
     @transaction_mode.setter
     def transaction_mode(self, value: str) -> None:
-        self._chosen_mode = value
+        # The library refuses an unknown one when a transaction begins.
+        self._mode_name, self._mode = value, MODES.get(value, -1)
 
     @property
     def autocommit(self) -> bool:
@@ -109,7 +76,7 @@ class Settings:
     def autocommit(self, value: bool) -> None:
         self._check()
         if value == _LEGACY_TRANSACTION_CONTROL:
-            raise not_supported("autocommit is True or False; False begins transactions as LEGACY_TRANSACTION_CONTROL does")
+            raise NotSupportedError("autocommit is True or False; False begins transactions as LEGACY_TRANSACTION_CONTROL does")
         if not value and not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions: autocommit is always on")
         if value:
@@ -177,7 +144,7 @@ class Settings:
     @text_factory.setter
     def text_factory(self, value: object) -> None:
         if value is not str:
-            raise not_supported("text_factory can only be str; convert the values in a row_factory")
+            raise NotSupportedError("text_factory can only be str; convert the values in a row_factory")
 
     def set_autocommit(self, value: bool) -> None:
         """Set `autocommit`."""
@@ -201,7 +168,7 @@ class Settings:
         if self.pool._is_dqlite or not self.pool.has_transactions:
             if value:
                 instead = "run PRAGMA query_only = 1 to refuse writes" if self.pool._is_dqlite else "Picodata has none"
-                raise not_supported(f"{name} is a setting of PostgreSQL's transactions; {instead}")
+                raise NotSupportedError(f"{name} is a setting of PostgreSQL's transactions; {instead}")
             return
         if value == getattr(self, name):
             return
@@ -215,4 +182,4 @@ class Settings:
             parts.append("READ ONLY" if self._read_only else "READ WRITE")
         if self._deferrable is not None:
             parts.append("DEFERRABLE" if self._deferrable else "NOT DEFERRABLE")
-        self._characteristics = ", ".join(parts)
+        self._do(c.STEP_CHARACTERIZE, ", ".join(parts))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NoReturn
 from quorate._dump import dump
 from quorate._errors import NotSupportedError, ProgrammingError
 from quorate._library import shown
-from quorate._session import Session
+from quorate._settings import Settings
 from quorate.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
     return method
 
 
-class SqliteMethods(Session):
+class SqliteMethods(Settings):
     """The methods of sqlite3's connections beyond PEP 249."""
 
     create_function = _refused("create_function", f"{_IN_MODULE}, or compute the value and pass it as a parameter")

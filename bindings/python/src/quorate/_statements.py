@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from ctypes import byref, c_bool, c_size_t
 from functools import lru_cache
 from typing import Any
@@ -17,7 +16,6 @@ RECEIPTS_TABLE = "quorate_receipts"
 # Commands without rows that write nothing.
 _SETTINGS = frozenset(("SET", "RESET", "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START TRANSACTION"))
 _WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK", "DECLARE", "FETCH", "MOVE", "CLOSE"}
-_TABLE = r"""\s+(?:"?main"?\.)?("[^"]+"|`[^`]+`|\[[^]]+]|[\w$.]+)"""
 
 
 class Statement:
@@ -29,7 +27,6 @@ class Statement:
         "may_end_transaction",
         "only_reads",
         "rules_transaction",
-        "sets_foreign_keys",
         "wants_transaction",
         "writes",
     )
@@ -47,8 +44,6 @@ class Statement:
         self.rules_transaction = self.command in ("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "RELEASE")
         """Whether it begins or ends a transaction itself."""
         self.may_end_transaction: bool = found.may_end_transaction
-        self.sets_foreign_keys = self.command == "PRAGMA" and "foreign_keys" in operation.lower()
-        """Whether it may have switched SQLite's foreign keys on or off."""
         self.wants_transaction = self.writes or self.command == "SAVEPOINT"
         """Whether Python's sqlite3 begins a transaction before it. Without that, a savepoint would begin one that
         only its release ends."""
@@ -95,14 +90,6 @@ def names(operation: str, is_dqlite: bool) -> frozenset[str]:
     if "%(" in operation and (found := parameters(operation, is_dqlite, is_pyformat=True)):
         return frozenset(text[place][2:-2].decode() for place in found)
     return frozenset(text[place][1:].decode() for place in parameters(operation, is_dqlite))
-
-
-@lru_cache(maxsize=256)
-def selects_from_target(query: str, write: str) -> bool:
-    """Return whether a query of SQLite names, behind FROM or JOIN, the table that a write changes. It is only a hint."""
-    target = re.search(rf"\b(?:into|delete\s+from|update(?:\s+or\s+\w+)?){_TABLE}", write.lower())
-    sources = re.findall(rf"\b(?:from|join){_TABLE}", query.lower())
-    return target is not None and target[1].strip('"`[]') in (name.strip('"`[]') for name in sources)
 
 
 def quoted(name: str) -> str:

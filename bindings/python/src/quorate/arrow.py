@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import importlib
 from collections.abc import Mapping
+from contextlib import nullcontext
 from ctypes import PYFUNCTYPE, byref, c_char_p, c_void_p, py_object
 from types import SimpleNamespace
 from typing import Any
@@ -64,7 +65,7 @@ class ArrowRows:
         raise NotImplementedError
 
     def _inside(self) -> Any:
-        raise NotImplementedError
+        return nullcontext()
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> Any:
         """Return the rows of the last statement as a capsule with an Arrow stream. None of them may have been fetched

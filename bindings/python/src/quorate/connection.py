@@ -13,15 +13,17 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 import quorate._errors as errors
+from quorate import _declarations as c
 from quorate._ending import LastCall, end
 from quorate._errors import invoke
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library, text_at
 from quorate._owner import ConnectionHandle
-from quorate._settings import MODES as MODES
+from quorate._session import MODES as MODES
 from quorate._sqlite_methods import SqliteMethods
 from quorate._values import Parameters
 from quorate.cursor import Cursor
+from quorate.notifications import Notifications
 from quorate.rows import RowFactory, tuple_row
 
 if TYPE_CHECKING:
@@ -33,7 +35,7 @@ _END_TIMEOUT = 1.0
 _UNCOMMITTED = "a connection was closed with uncommitted writes, which were rolled back; call commit() or rollback() first"
 
 
-class Connection(SqliteMethods):
+class Connection(SqliteMethods, Notifications):
     """A connection checked out of a pool. Closing it returns it to the pool.
 
     Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for its
@@ -67,7 +69,7 @@ class Connection(SqliteMethods):
         """The address of the connected node; empty after a failure."""
         self._check()
         buffer, length = c_void_p(), c_size_t()
-        with self._inside():
+        with self._turn:
             invoke(library.quorate_connection_node, self._handle, byref(buffer))
         address = text_at(library.quorate_buffer_data(buffer, byref(length)), length.value)
         library.quorate_buffer_free(buffer)
@@ -98,10 +100,8 @@ class Connection(SqliteMethods):
 
     def ping(self) -> None:
         """Check that the server replies."""
-        self._check()
-        with self._inside():
-            self._keep_open_rows()
-            invoke_interruptible(library.quorate_connection_ping, self._handle, self._timeout(), self._turn.handle)
+        with self._turn:
+            self._call(library.quorate_connection_ping)
         self._call_notify_handlers()
 
     def close(self) -> None:
@@ -118,17 +118,14 @@ class Connection(SqliteMethods):
         self._end_waits()
         if self._handle is None:
             return
-        if self._refuses_guests():
+        if self._is_interrupted():
             self._turn.afterwards, self._handle = partial(self._close_afterwards, self._handle), None
             self._turn.ready = None
-            self._void_ticket()
             return
         with nullcontext() if self.inherited else self._turn:
             loses_writes = self._has_uncommitted()
             try:
-                self._finish_statement()
-                if (opened := self._open) is not None and opened.reader.is_exported and not self.inherited:
-                    self._keep_open_rows()
+                self._finish_statement(c.STEP_FINISH_STREAM)
             finally:
                 self._return_to_pool()
         if loses_writes:
@@ -137,10 +134,7 @@ class Connection(SqliteMethods):
     def _close_afterwards(self, handle: ConnectionHandle) -> None:
         with self._turn:
             self._handle = handle
-            self._void_ticket()
-            if library.quorate_cancel_is_fired(self._turn.rows_handle):
-                # After Ctrl-C, nothing waits for unread rows.
-                self._open = None
+            self._do(c.STEP_END_CANCELLED_ROWS)
             self._close(stacklevel=1)
 
     @staticmethod
@@ -149,21 +143,21 @@ class Connection(SqliteMethods):
         warnings.warn(_UNCOMMITTED, ResourceWarning if end.has_begun else errors.UncommittedWarning, stacklevel)
 
     def _has_uncommitted(self) -> bool:
-        if self._handle is None or not self._may_write or self.inherited:
-            return False
         with suppress(errors.Error):
-            return self.in_transaction
+            return not self.inherited and bool(self._state().may_write)
         return False
 
+    def _finish_statement(self, step: int = c.STEP_FINISH_ROWS) -> None:
+        """Let a statement outside of a transaction reach its commit, and discard its unread rows."""
+        if not self.inherited and self._state().awaits_commit:
+            self._do(step)
+
     def _return_to_pool(self) -> None:
-        self._give_back_settings()
-        handle, self._handle, self._open = self._handle, None, None
-        self._void_ticket()
+        handle, self._handle = self._handle, None
         if handle is None:
             return
         error = c_void_p()
         status = library.quorate_connection_close(handle, byref(error))
-        self._free_transaction(self._transaction)
         # A call beneath this one may still have the handle, so it is freed with its last reference.
         del handle
         try:
@@ -205,9 +199,9 @@ class Connection(SqliteMethods):
             try:
                 if issubclass(kind, Exception):
                     self._finish_statement()
-                elif self._transaction is None:
+                elif not self.inherited and not self._state().transaction:
                     # After Ctrl-C, nothing waits for unread rows.
-                    self._open = None
+                    self._do(c.STEP_ABANDON_ROWS)
                 if self.pool.has_transactions:
                     self.rollback()
             finally:
@@ -215,18 +209,8 @@ class Connection(SqliteMethods):
 
     def _change_user(self) -> None:
         """Tell the library that another pool passes the connection to its next user."""
-        with self._inside():
-            error = c_void_p()
-            check_call(library.quorate_connection_change_user(self._handle, byref(error)), error)
-
-    def _give_back_settings(self) -> None:
-        """Make dqlite enforce foreign keys again, as on a new connection, for the next user of this one."""
-        if self._set_foreign_keys and not self.inherited:
-            self._set_foreign_keys = False
-            # If this fails, the pool gives up the connection.
-            with suppress(errors.Error):
-                self.rollback()
-                self.execute("PRAGMA foreign_keys = ON")
+        with self._turn:
+            invoke_interruptible(library.quorate_connection_change_user, self._handle)
 
     def __del__(self) -> None:
         if self._handle is None:
@@ -245,7 +229,6 @@ class Connection(SqliteMethods):
 
     def _abandon(self) -> None:
         loses_writes = self._has_uncommitted()
-        self._give_back_settings()
         # Python prints an error that is raised here.
         self._finish_statement()
         if loses_writes:

@@ -17,16 +17,14 @@ from quorate import _declarations as c
 from quorate._adapters import adapters
 from quorate._decode import UNFIT
 from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, after_run, invoke
-from quorate._interrupt import invoke_interruptible
 from quorate._library import library, shown
 from quorate._own_types import text_of
+from quorate._query import PLAIN
 from quorate._server_types import text_reader
 from quorate._session import Session
 from quorate._values import adapted, encode, moment_text
 
-# The types that the library reads from a pickle.
-_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
-_are_plain = _PLAIN.issuperset
+_are_plain = PLAIN.issuperset
 # By the OID of a column, a further type whose values go into the pickle, as their text.
 _AS_TEXT: dict[int, tuple[type, Callable[[Any], str]]] = {
     1082: (datetime.date, datetime.date.isoformat),
@@ -51,9 +49,8 @@ class Copy:
         self.connection = connection
         self._operation, self._has_ended = operation, False
         text, writes, is_binary, columns = operation.encode(), c_bool(), c_bool(), c_size_t()
-        bounds, outputs = (connection._timeout(), connection._turn.handle), (byref(writes), byref(is_binary), byref(columns))
-        start, direction = library.quorate_connection_copy, c.COPY_DIRECTION_ANY
-        invoke_interruptible(start, connection._handle, text, len(text), direction, *bounds, *outputs)
+        outputs = byref(writes), byref(is_binary), byref(columns)
+        connection._call(library.quorate_connection_copy, text, len(text), c.COPY_DIRECTION_ANY, outputs=outputs)
         self._writes, self._is_binary, self._columns = writes.value, is_binary.value, columns.value
         types = (library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns))
         self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(types) if kind in _AS_TEXT]
@@ -144,10 +141,9 @@ class Copy:
     def _call(self, function: Any, *arguments: Any, outputs: tuple[Any, ...] = ()) -> None:
         if self._has_ended:
             raise self._error or ProgrammingError("the COPY has ended with its `with` block; use it only inside the block")
-        connection, turn = self.connection, self.connection._turn
         # The time that the program takes for its data does not count.
-        turn.began = monotonic()
-        invoke_interruptible(function, connection._check(), *arguments, connection._timeout(), turn.handle, *outputs)
+        self.connection._turn.began = monotonic()
+        self.connection._call(function, *arguments, outputs=outputs)
 
     def _flush(self) -> None:
         if not self._rows:
@@ -217,17 +213,17 @@ class Copying:
             raise TypeError(f"a statement must be a str, not {shown(statement)}")
         self._forget()
         connection = self._session
-        with connection._inside():
-            connection._keep_open_rows()
-            alone = connection._with_ticket(connection._prepare, statement)
+        with connection._turn:
+            alone = not connection._autocommit and connection._do(c.STEP_PREPARE, statement, connection._mode)
             try:
                 copy = Copy(connection, statement)
-            except Error as error:
+            except Error:
                 if alone:
-                    connection._end_failed_transaction(statement, error)
+                    connection._do(c.STEP_ROLL_BACK_UNWRITTEN)
                 raise
             try:
-                connection._may_write = connection._may_write or copy._writes
+                if copy._writes:
+                    connection._do(c.STEP_NOTE_WRITE)
                 yield copy
                 self._rowcount = copy._finish()
             finally:

@@ -4,31 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
-from functools import partial
+from ctypes import byref
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
+from quorate import _declarations as c
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
-from quorate._declarations import TIMEOUT_DEFAULT
 from quorate._description import Description as Description
 from quorate._description import types_of
 from quorate._documents import parsing
-from quorate._errors import NOT_IN_TRANSACTION, Error, InterfaceError, Outcome, ProgrammingError
-from quorate._guests import Ticket, attempting, is_overtaken, refusal
-from quorate._library import shown
+from quorate._errors import Error, InterfaceError, ProgrammingError, invoke
+from quorate._library import library, shown
 from quorate._local import read_locally
 from quorate._many import BATCH as _BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
 from quorate._query import FIRST_ROWS, marshalled
-from quorate._rows import MAX_ROWS, Reader, Whole, is_of_row
+from quorate._rows import MAX_ROWS, CursorReader, Reader, Whole, is_of_row
+from quorate._session import attempting
 from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, adapted, encode
 from quorate.arrow import ArrowRows
 from quorate.copying import Copying
+from quorate.notifications import Notifications
 from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
 
 if TYPE_CHECKING:
@@ -47,6 +48,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     keeps a large rest of a query. Any other rest is first received, into a temporary file if it is large.
     """
 
+    _session: Notifications
     arraysize: int = 1
     format = Refused("the driver chooses between text and binary for each type")
     _is_plain = False
@@ -56,8 +58,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     _declared: Sequence[str] = ()
     """The declared types of the columns, if converters need them."""
     _row_factory: RowFactory = staticmethod(tuple_row)
-    _is_alone = False
-    """Whether the statement has begun a transaction of PostgreSQL."""
     _is_fetching = False
     _fetch_began = 0.0
     _operation = ""
@@ -79,8 +79,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._next = 0
         self._trace: Callable[[Parameters], None] | None = None
         """Is told the parameters of a statement that is about to be sent, after the adapters."""
-        self._mode: str | None = None
-        """The mode of a transaction that was begun for the statement, and is begun again if another call has ended it."""
+        self._mode = c.BEGIN_NEVER
+        """How the statement begins a transaction in autocommit, for the module sqlite3."""
 
     @property
     def row_factory(self) -> RowFactory:
@@ -105,10 +105,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             return self._rowcount
         if reader.total is None and reader.is_whole:
             return len(self._rows)
-        if reader.total is None and not connection.closed:
-            with connection._inside():
-                if (opened := connection._open) is not None and opened.reader is reader:
-                    connection._keep_open_rows()
+        if isinstance(reader, CursorReader) and not reader.count() and not connection.closed:
+            connection._do(c.STEP_KEEP_ROWS)
+            reader.count()
         return -1 if reader.total is None else reader.total
 
     @property
@@ -149,15 +148,13 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         return names if converters is None or not converters.detect_types else converters.names(names)
 
     def _type_names(self) -> Sequence[str] | None:
-        return self._reader.type_names if self._reader else None
+        return self._reader.layout.type_names if self._reader else None
 
     def _types(self, reader: Reader) -> Iterable[Any]:
         """Return the types of the columns for `description`."""
         rows = self._rows
         if not rows:
-            with self._session._inside():
-                if reader.has_rest and not reader.is_aside:
-                    self._session._renew_rows(monotonic())
+            with self._session._turn:
                 rows = reader.peek(self._step)
         return types_of(reader, rows, self._session.pool._is_dqlite)
 
@@ -189,116 +186,50 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             return self
         if connection._notify_handlers:
             connection._raise_missed()
-        if attempting and isinstance(operation, str) and connection._read(operation).command != "SELECT":
+        if attempting and isinstance(operation, str) and read(operation, True).command != "SELECT":
             connection._clear_way()
         # Only an adapter of the program can apply to a value that marshal takes.
         values = None if adapters else marshalled(operation, parameters)
         if values is None:
             if not self._is_plain:
-                transaction = connection._transaction
+                transaction = adapters and self._mode != c.BEGIN_NEVER and connection._state().transaction
                 parameters = self._adapted(parameters, operation)
-                if transaction is not None and not transaction:
+                if transaction and transaction != connection._state().transaction:
                     # As in sqlite3, an adapter may end the transaction of its statement.
-                    self._mode = None
+                    self._mode = c.BEGIN_NEVER
             values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._is_dqlite)
         if self._trace is not None:
             self._trace(parameters)
         try:
             if not connection._turn.run(self._run, operation, values):
                 with connection._turn:
-                    connection._with_ticket(self._start, operation, values)
+                    self._run(operation, values)
         except BaseException as error:
             connection._note_failure(error)
-            if not isinstance(error, Error):
-                connection._end_cancelled_rows()
-            elif self._rolls_back_lost(operation, error):
-                return self
-            if not self._is_alone or not connection._end_failed_transaction(operation, error):
-                raise
-            outside = isinstance(error, Error) and error.sqlstate == NOT_IN_TRANSACTION
-            with connection._inside():
-                connection._with_ticket(self._start, operation, values, not outside)
+            raise
         if connection._notify_handlers:
             connection._call_notify_handlers()
         return self
-
-    def _rolls_back_lost(self, operation: str, error: Error) -> bool:
-        """Run a ROLLBACK that the library has refused as a query, because its transaction is lost. Return whether it is one."""
-        connection = self._session
-        statement = connection._read(operation)
-        is_refused = error.outcome == Outcome.NOT_SENT and error.kind in ("database", "disconnected")
-        if not is_refused or statement.command != "ROLLBACK":
-            return False
-        with connection._inside():
-            connection._exec(operation)
-            connection._after(statement, 0)
-        return True
 
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
         connection = self._session
         defaults = SQLITE_ADAPTERS if connection._converters else connection.pool._adapters
         return adapted(parameters, operation, connection.pool._is_dqlite, defaults)
 
-    def _start(self, ticket: Ticket, operation: str, values: Any, may_begin: bool = True) -> None:
-        connection, converters = self._session, self._session._converters
-        if connection._open is not None:
-            # Their error may end the transaction.
-            connection._keep_open_rows()
-        if connection._parked and may_begin and (self._mode == "deferred" or connection._puts_off_lock(operation)):
-            connection._write_deferred(ticket, partial(self._start, ticket, operation, values, False))
-            return
-        if not connection._autocommit:
-            self._is_alone = may_begin and connection._prepare(ticket, operation)
-        elif self._mode is not None and connection._transaction is None:
-            connection._begin_unless_open(ticket, self._mode)
+    def _run(self, operation: str, values: Any) -> None:
+        connection, converters, found = self._session, self._session._converters, None
         if converters is None or not converters.detect_types or self._is_plain:
-            self._run(operation, values, ticket)
-            return
-        ask = connection._plain_list
-        found = None if converters.derived is None else converters.derived.of(operation, ask)
-        self._run(operation, values, ticket)
-        if self._reader is not None and self._reader.columns:
-            try:
-                self._declared = converters.declared(operation, self._reader.type_names, found, ask)
-            except BaseException:
-                self._forget()
-                raise
-
-    def _run(self, operation: str, values: Any, ticket: Ticket | None = None) -> None:
-        """Send a statement. Without a ticket, the call has just begun, and `_start` is left out unless it has work."""
-        connection, prepared = self._session, ticket
-        if ticket is None:
-            ticket, converters = connection._ticket, connection._converters
-            if (
-                connection._open is not None
-                or self._mode is not None
-                or (converters is not None and converters.detect_types)
-                or (not connection._autocommit and connection._begins_with(operation))
-            ):
-                connection._with_ticket(self._start, operation, values)
-                return
-        is_default = prepared is None and connection.timeout is None and connection._until is None
-        query, turn = connection._query, connection._turn
-        self._number, turn.rows_handle = query.count + 1, turn.handle
-        try:
-            reader, rows, affected, self._returned_id = query.run(
-                ticket, operation, values, TIMEOUT_DEFAULT if is_default else connection._timeout(), turn.handle
-            )
-        except Error as error:
-            if prepared is not None or not is_overtaken(ticket, error):
-                raise
-            connection._with_ticket(self._start, operation, values)
-            return
-        if not reader.done and reader.outcome == Outcome.UNKNOWN and not connection._has_transaction():
-            reader.read_ahead(operation, connection.pool._is_dqlite, connection._timeout())
+            converters = None
+        elif converters.derived is not None:
+            found = converters.derived.of(operation, connection._plain_list)
+        query, begin = connection._query, self._mode if connection._autocommit else connection._mode
+        self._number = query.count + 1
+        reader, rows, affected, self._returned_id = query.run(connection, operation, values, begin)
+        if converters is not None and reader.columns:
+            self._declared = converters.declared(operation, reader.layout.type_names, found, connection._plain_list)
         self._reader, self._operation = reader, operation
         if reader.columns:
             self._next, self._rows = 0, rows
-            if not reader.done:
-                connection._reading(reader, self, operation, self._is_alone)
-            is_watched = (connection._begun or connection._has_commands) and not connection._may_write
-            if is_watched and not read(operation, connection.pool._is_dqlite).only_reads:
-                connection._may_write = True
             return
         # SQLite keeps the count of the previous statement if the current one cannot write rows. PostgreSQL also has a
         # count for MERGE, COPY and others.
@@ -307,7 +238,8 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         counts = statement.writes or (affected > 0 and not is_dqlite)
         self._rowcount = affected if counts else -1
         self._lastrowid = self._returned_id or None
-        connection._after(statement, affected)
+        if affected > 0 or not statement.writes:
+            connection._written = True
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
         """Run one statement with each set of parameters, several hundred in one round trip. Rows that the statements
@@ -344,8 +276,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         self._check()
         text = _script.encode(script)
         self._forget()
-        with self._session._inside():
-            if (self._session._transaction is None or self._session._is_implicit) and not self._session._blocks:
+        with self._session._turn:
+            state = self._session._state()
+            if (not state.transaction or state.is_implicit) and not self._session._blocks:
                 self._session.commit()
             self._run_script(text, self.execute, not self._session._calls_back)
         return self
@@ -370,10 +303,10 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if reader.is_whole:
             return False
         if self._is_fetching and self._session._turn.is_mine:
-            raise refusal("the cursor is fetching rows in the call that this one has interrupted; use another cursor")
+            raise ProgrammingError("the cursor is fetching rows in the call that this one has interrupted; use another cursor")
         try:
             self._is_fetching = True
-            with self._session._inside():
+            with self._session._turn:
                 if self._next < len(self._rows):
                     # A signal handler or a finalizer has just fetched them.
                     return True
@@ -381,26 +314,15 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                     self._check_reader(reader)
                     return False
                 self._next, self._rows = 0, []
-                if reader.is_cancelled:
-                    reader.is_cancelled = False
+                query, self._session._turn.began = self._session._query, self._fetch_began
+                if query.is_cancelled and query.count == self._number:
+                    query.is_cancelled = False
                     self._session._turn.cancel()
-                if not reader.has_left:
-                    self._session._renew_rows(self._fetch_began)
-                    if self._session._may_write and reader.is_native:
-                        rows = min(rows, self._session._await_rows(reader, self._fetch_began))
-                if reader.has_left:
-                    self._session._resume_rows(reader)
                 found = reader.fetch(rows)
                 self._check_reader(reader)
                 self._rows = found
-        except Error as error:
+        except Error:
             self._check_reader(reader)
-            opened = self._session._open
-            if opened is not None and opened.reader is reader and not is_of_row(error):
-                self._session._rows_failed(opened, error)
-            raise
-        except BaseException:
-            self._session._end_cancelled_rows()
             raise
         finally:
             self._is_fetching = False
@@ -419,7 +341,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             assert self._reader is not None
             make = converters.before(make, self._reader.names, self._declared)
         if self._session._parse_json is not None and self._reader is not None:
-            make = parsing(make, self._reader.type_numbers, self._session._parse_json)
+            make = parsing(make, self._reader.layout.numbers, self._session._parse_json)
         self._make = make
         return make
 
@@ -524,26 +446,24 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
         self._check_last()
+        handle = RowsHandle()
+        self._session._do(c.STEP_RENEW_ROWS)
+        invoke(library.quorate_connection_rows_again, self._session._handle, byref(handle))
         self._rows = []
-        rest = reader.take_handle()
-        try:
-            handle = self._session._rows_again()
-            self._check_last()
-            return handle
-        finally:
-            if rest is not None:
-                rest.free()
+        reader.take_handle()
+        self._check_last()
+        return handle
 
     def _check_last(self) -> None:
         if self._number != self._session._query.count:
             raise self._misuse("the connection has run another statement since; run this one again to read its rows as Arrow")
 
     def _inside(self) -> Any:
-        return self._session._inside()
+        return self._session._turn
 
     def _forget(self) -> None:
         self._description, self._step = None, FIRST_ROWS
-        self._was_used, self._is_alone = True, False
+        self._was_used = True
         self._make = tuple if self._row_factory is tuple_row else None
         self._rowcount, self._lastrowid = -1, None
         if self._reader is not None:
@@ -553,9 +473,9 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         reader, self._reader = self._reader, None
         self._rows, self._next, self._stream = [], 0, None
         # Beneath a signal handler, they are left to the next statement.
-        if reader is not None and not reader.done and not self._session._refuses_guests():
-            with self._session._inside():
-                self._session._discard_rows(reader)
+        if reader is not None and not reader.done and (rest := reader.take_handle()) and not self._session._is_interrupted():
+            with self._session._turn:
+                self._session._call(library.quorate_cursor_close, rest)
 
     def _check(self) -> None:
         if self._closed:
@@ -576,7 +496,7 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
         if not self._closed:
             self._closed = True
             reader = self._reader
-            if reader is not None and (reader.is_whole or reader.total is not None):
+            if reader is not None and (not isinstance(reader, CursorReader) or reader.count()):
                 self._rowcount, self._lastrowid = self.rowcount, self.lastrowid
             if not self._session.closed:
                 self._drop()

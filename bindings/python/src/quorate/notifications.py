@@ -7,15 +7,15 @@ from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from ctypes import CFUNCTYPE, POINTER, addressof, byref, c_char, c_int32, c_size_t, c_void_p, cast
 from time import monotonic
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._callbacks import check_function, give, guarded, with_pointer
 from quorate._errors import Diagnostic, Error, NotSupportedError, _read, invoke
-from quorate._interrupt import ConnectionLock, invoke_interruptible
+from quorate._interrupt import invoke_interruptible
 from quorate._library import check_timeout, library, milliseconds, text_at
 from quorate._owner import Handle
-from quorate._source import Source
+from quorate._session import Session
 
 NoticeFunction = Callable[[Diagnostic], object]
 # The library's NoticeFn, with the fields as a pointer and not as a number.
@@ -50,12 +50,9 @@ def _set_handlers(handle: c_void_p, setter: Any, handlers: Callable[[], Iterable
     give(handle, setter, cast(_NoticeFn(with_pointer(call)), c.NoticeFn))
 
 
-class Notifications:
+class Notifications(Session):
     """The notices and notifications of a connection."""
 
-    pool: Source
-    _turn: ConnectionLock
-    _open: Any
     _notice_handlers: tuple[NoticeFunction, ...] = ()
     _notify_handlers: tuple[Callable[[Notify], object], ...] = ()
     _missed: Error | None = None
@@ -65,12 +62,14 @@ class Notifications:
     _is_waiting = False
     _is_closing = False
 
-    if TYPE_CHECKING:
+    def _end(self, step: int) -> None:
+        super()._end(step)
+        self._call_notify_handlers()
 
-        def _check(self) -> Any: ...
-        def _keep_open_rows(self, in_memory: bool = False) -> None: ...
-        def _at_rest(self, function: Callable[..., Any], *arguments: Any) -> Any: ...
-        def _timeout(self) -> int: ...
+    def _admit_guest(self) -> None:
+        if self._is_waiting and not self._turn.is_cancelled and self._is_interrupted():
+            self._goes_on = self._turn.cancel()
+        super()._admit_guest()
 
     def add_notice_handler(self, callback: NoticeFunction) -> None:
         """Register a callback that receives a Diagnostic for each notice and warning on this connection, instead of the
@@ -122,10 +121,10 @@ class Notifications:
             return
         # The call before has succeeded, and must not seem to have failed.
         with suppress(Error), self._turn:
-            while self._notify_handlers and self._open is None and (found := self._arrived()) is not None:
+            while self._notify_handlers and not self._state().is_reading and (found := self._arrived()) is not None:
                 for handler in self._notify_handlers:
                     self._turn.began = monotonic()
-                    self._at_rest(guarded, handler, found)
+                    guarded(handler, found)
 
     def _arrived(self) -> Notify | None:
         try:
@@ -152,10 +151,9 @@ class Notifications:
     def listen(self, channel: str) -> None:
         """Listen on a PostgreSQL channel. The name is used verbatim, as in `pg_notify`. Unlike the LISTEN statement, this
         does not begin a transaction."""
-        handle, name = self._check(), channel.encode()
+        name = channel.encode()
         with self._turn:
-            self._keep_open_rows()
-            invoke_interruptible(library.quorate_connection_listen, handle, name, len(name), self._timeout(), self._turn.handle)
+            self._call(library.quorate_connection_listen, name, len(name))
 
     def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Generator[Notify, None, None]:
         """Yield notifications as they arrive, until `timeout` seconds have passed in total (by default, forever) or
@@ -170,8 +168,14 @@ class Notifications:
             check_timeout(timeout)
         end, count = monotonic() + (float("inf") if timeout is None else timeout), 0
         while stop_after is None or count < stop_after:
-            if (found := self._next_notification(max(0.0, end - monotonic()))) is None:
-                return
+            self._goes_on = False
+            try:
+                if (found := self._next_notification(max(0.0, end - monotonic()))) is None:
+                    return
+            except Error as error:
+                if error.kind == "cancelled" and self._goes_on:
+                    continue
+                raise
             count += 1
             yield found
 
@@ -185,7 +189,7 @@ class Notifications:
         handle, found, length = self._check(), _NotificationHandle(), c_size_t()
         wait = library.quorate_connection_wait_for_notification
         with self._turn:
-            self._keep_open_rows()
+            self._do(c.STEP_SET_ROWS_ASIDE)
             try:
                 self._is_waiting = timeout > 0
                 if self._is_closing:

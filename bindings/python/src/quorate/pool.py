@@ -36,6 +36,7 @@ from quorate._owner import PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
 from quorate._source import Source
+from quorate._statements import read
 from quorate._stored_time import without_form
 from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
@@ -169,29 +170,20 @@ class Pool(Source, Closing):
 
         return last_call
 
-    def _encode(self, parameters: Parameters, sql: str) -> Any:
-        return encode(adapted(parameters, sql, self._is_dqlite, self._adapters), sql, self._is_dqlite)
+    def _send(self, function: Any, sql: str, parameters: Parameters, timeout: float | None, output: Any) -> Any:
+        """Run a statement, and return its output."""
+        values = encode(adapted(parameters, sql, self._is_dqlite, self._adapters), sql, self._is_dqlite)
+        text, error, bounds = sql.encode(), c_void_p(), (milliseconds(timeout), cancel_handle())
+        check_call(function(self._handle, text, len(text), values, len(values), *bounds, byref(output), byref(error)), error)
+        raise_pending()
+        return output
 
     def exec(self, sql: str, parameters: Parameters = (), *, timeout: float | None = None) -> Result:
         """Run a statement on a connection of the pool, and return its Result. Rows are discarded.
 
         A statement that cannot have been applied is retried until the timeout; one whose outcome is unknown is not.
         """
-        values, text, result, error = self._encode(parameters, sql), sql.encode(), c.Result(), c_void_p()
-        status = library.quorate_pool_exec(
-            self._handle,
-            text,
-            len(text),
-            values,
-            len(values),
-            milliseconds(timeout),
-            cancel_handle(),
-            byref(result),
-            byref(error),
-        )
-        check_call(status, error)
-        raise_pending()
-        return Result.of(result)
+        return Result.of(self._send(library.quorate_pool_exec, sql, parameters, timeout, c.Result()))
 
     def query(
         self,
@@ -208,10 +200,10 @@ class Pool(Source, Closing):
         rows, or all rows of an INSERT, UPDATE or DELETE, and raises any commit error itself. For a larger result, the
         error is raised after the last row, or by `close`.
         """
-        reader = self._read(library.quorate_pool_query, sql, parameters, timeout)
-        reader.read_ahead(sql, self._is_dqlite, c.TIMEOUT_DEFAULT)
+        reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer())
+        rows = Rows(reader, row_factory, read(sql, self._is_dqlite).writes)
         raise_pending()
-        return Rows(reader, row_factory)
+        return rows
 
     def scan(
         self,
@@ -231,25 +223,8 @@ class Pool(Source, Closing):
 
         Raise NotSupportedError on dqlite and PostgreSQL, whose queries have no such limit.
         """
-        reader = self._read(library.quorate_pool_scan, sql, parameters, timeout)
-        raise_pending()
-        return Rows(reader, row_factory)
-
-    def _read(self, start: Callable[..., int], sql: str, parameters: Parameters, timeout: float | None) -> Reader:
-        values, text, rows, error = self._encode(parameters, sql), sql.encode(), RowsHandle(), c_void_p()
-        status = start(
-            self._handle,
-            text,
-            len(text),
-            values,
-            len(values),
-            milliseconds(timeout),
-            cancel_handle(),
-            byref(rows),
-            byref(error),
-        )
-        check_call(status, error)
-        return Reader(rows, Buffer())
+        handle = self._send(library.quorate_pool_scan, sql, parameters, timeout, RowsHandle())
+        return Rows(Reader(handle, Buffer()), row_factory)
 
     def query_row(
         self,
@@ -261,10 +236,7 @@ class Pool(Source, Closing):
     ) -> Any:
         """Run a statement and return its first row, or None if it has none. When this returns, the statement has
         finished and its writes are committed."""
-        values, text, first = self._encode(parameters, sql), sql.encode(), RowsHandle()
-        query, limit = library.quorate_pool_query_first, milliseconds(timeout)
-        invoke_interruptible(query, self._handle, text, len(text), values, len(values), limit, cancel_handle(), byref(first))
-        raise_pending()
+        first = self._send(library.quorate_pool_query_first, sql, parameters, timeout, RowsHandle())
         if not first:
             return None
         with Rows(Reader(first, Buffer()), row_factory) as rows:

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from ctypes import byref
+from contextlib import suppress
+from ctypes import byref, c_bool, c_void_p
 from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._closing import Closing
 from quorate._decode import Buffer
 from quorate._ending import end
-from quorate._errors import Error, InterfaceError
-from quorate._interrupt import invoke_interruptible
+from quorate._errors import Error, InterfaceError, Outcome
+from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library
 from quorate._owner import Owner, ResultsHandle, RowsHandle
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate.arrow import ArrowRows
 from quorate.rows import RowFactory, maker_of
+
+# How many bytes of rows are received at once to learn whether their statement is committed.
+_READ_AHEAD = 1 << 20
 
 
 class Result(NamedTuple):
@@ -41,11 +45,28 @@ class Rows(Owner, ArrowRows, Closing):
     after it.
     """
 
-    def __init__(self, reader: Reader, row_factory: RowFactory | None) -> None:
+    _awaits_commit = False
+
+    def __init__(self, reader: Reader, row_factory: RowFactory | None, writes: bool | None = None) -> None:
         self._reader: Reader = reader
+        if writes is not None:
+            self._read_ahead(writes)
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
         self._make = maker_of(row_factory, reader.names, self)
+
+    def _read_ahead(self, writes: bool) -> None:
+        """Receive the rows unless their statement is known to write nothing, and raise the error that ends them. The text
+        decides only how many rows are worth the memory."""
+        reader, ended, limit = self._reader, c_bool(), sys.maxsize if writes else _READ_AHEAD
+        if reader._handle is not None and reader.outcome == Outcome.UNKNOWN:
+            try:
+                receive = library.quorate_rows_read_ahead
+                invoke_interruptible(receive, reader._handle, limit, c.TIMEOUT_DEFAULT, None, byref(ended))
+            except BaseException:
+                reader.take_handle().free()
+                raise
+            self._awaits_commit = not ended
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -97,26 +118,24 @@ class Rows(Owner, ArrowRows, Closing):
         return self._reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
-        handle = reader.take_handle()
+        handle: RowsHandle | None = reader.take_handle()
         if handle is None:
             raise self._misuse("the rows were fetched already; run the statement again to read them as Arrow")
         return handle
 
-    @contextmanager
-    def _inside(self) -> Iterator[None]:
-        yield
-
     def close(self) -> None:
         """Stop reading, and return the connection to the pool. Raise the error if the statement fails after the rows
         that were read."""
-        self._stream = None
-        self._reader.close()
+        self._stream, error = None, c_void_p()
+        if self._reader._handle is not None:
+            check_call(library.quorate_rows_close(self._reader.take_handle(), byref(error)), error)
+        self._reader.take_handle()
 
     def __del__(self) -> None:
         # Freeing the rows could undo their statement in silence. Python prints an error that is raised here.
-        if self._reader.awaits_commit and end.last_thread is None:
+        if self._awaits_commit and end.last_thread is None:
             with suppress(InterfaceError):
-                self._reader.close()
+                self.close()
 
 
 def answers_of(results: ResultsHandle) -> list[Result | list[tuple[Any, ...]] | Error]:

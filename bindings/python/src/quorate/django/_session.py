@@ -162,7 +162,7 @@ class Session:
         finally:
             self._lost = None
             # A refused commit has changed nothing, so the steps of a transaction that stays open can still be run again.
-            if self.native._transaction is None:
+            if not self.native._state().transaction:
                 self._journal = None
             self._forget_types()
 

@@ -129,9 +129,8 @@ class Blob:
 
     def _receive(self, value: bytearray, end: int) -> bool:
         """Add parts to a value until it has `end` bytes. Return false if the result lacks one."""
-        if self._rest and self._rest._reader:
-            # An earlier `interrupt` has found no call to stop.
-            self._rest._reader.is_cancelled = False
+        # An earlier `interrupt` has found no call to stop.
+        self._session._open()._query.is_cancelled = False
         with translated:
             while len(value) < end:
                 row = self._rest and self._rest.fetchone()
@@ -257,7 +256,7 @@ class Blob:
         sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()} AND substr({whole}, ?, ?) = ?"
         if not _run(self._session, sql, start, data, start + len(data) + 1, low + 1, len(old), old).rowcount:
             raise _failure("query aborted", _ABORT)
-        self._session._open()._uncounted_changes += 1
+        self._session._uncounted_changes += 1
 
     def _place(self) -> tuple[bytes, bytes, int, int]:
         # SQLite ignores the case of ASCII letters.

@@ -23,6 +23,7 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 import quorate
+from quorate import _declarations as c
 from quorate import _gevent
 from quorate._callbacks import report_ignored
 from quorate._ending import end
@@ -123,7 +124,7 @@ class Callbacks:
     def define(self, native: quorate.Connection, definition: Definition) -> None:
         """Define a function, or replace the one of its name and number of arguments."""
         native._turn.accept_errands()
-        with native._inside():
+        with native._turn:
             self._connect(native)
             number = max(self._definitions, default=0) + 1
             self._send(native, number, definition)
@@ -135,7 +136,7 @@ class Callbacks:
         # A connection whose transaction is lost accepts nothing else.
         is_too_late = _gevent.gevent and end.last_thread is not None
         if self.are_defined and read(sql, True).command != "ROLLBACK" and not is_too_late:
-            with native._inside():
+            with native._turn:
                 self._connect(native)
 
     def may_be_called(self, native: quorate.Connection, sql: str) -> bool:
@@ -158,13 +159,13 @@ class Callbacks:
             try:
                 if self.is_cut_off:
                     self.restore(native, sql)
-                if native._open is not None:
-                    native._keep_open_rows()
+                if native._state().is_reading:
+                    native._do(c.STEP_SET_ROWS_ASIDE)
                 self._was_called, self._raised = False, None
                 result = execute(*arguments)
-                if native._open is not None and (self._was_called or self._is_named_in(sql)):
+                if native._state().is_reading and (self._was_called or self._is_named_in(sql)):
                     # The node would go on calling while the program does something else.
-                    native._keep_open_rows(in_memory=True)
+                    native._do(c.STEP_KEEP_ROWS)
             except BaseException as error:
                 if isinstance(error, Error) and error.code in _UNANSWERED and self.is_cut_off and native._turn.is_cancelled:
                     # `_reply` has hung up, and the node has noticed that before the interrupt.
@@ -198,17 +199,16 @@ class Callbacks:
         if self._socket is not None:
             return
         if not native.pool._runs_here:
-            raise _not_supported(_NO_NODE)
+            raise NotSupportedError(_NO_NODE)
         name, secret = os.urandom(16).hex(), os.urandom(16)
         # For the driver this is a setting: it gives the session to no other user, and does not replace it in silence.
-        native._keep_open_rows()
         try:
-            native._exec(_MARK)
+            native._do(c.STEP_EXEC, _MARK)
         except Error as error:
             # The driver reports the loss of a session with settings once. If the functions were all, nothing is lost.
-            if self._has_settings or error.kind != "closed" or native._has_transaction():
+            if self._has_settings or error.kind != "closed" or native.in_transaction:
                 raise
-            native._exec(_MARK)
+            native._do(c.STEP_EXEC, _MARK)
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind(_SOCKET_PREFIX + name)
             listener.listen()
@@ -217,7 +217,7 @@ class Callbacks:
             except Error as error:
                 if error.code != 1:
                     raise
-                raise _not_supported(_NO_NODE if "no such function" in str(error) else str(error)) from None
+                raise NotSupportedError(_NO_NODE if "no such function" in str(error) else str(error)) from None
             (self._socket, self._mailbox), self.is_cut_off = accept(listener, secret, native._time_left()), False
         self._aggregates.clear()
         try:
@@ -240,7 +240,7 @@ class Callbacks:
                 self._reader = reader
                 return
         if _gevent.gevent:
-            raise _not_supported("under gevent, a function cannot be defined after the exit handlers: define it earlier")
+            raise NotSupportedError("under gevent, a function cannot be defined after the exit handlers: define it earlier")
         served[1].post(partial(_serve_in_turn, *served))
 
     def _prepare_end(self) -> None:
@@ -323,12 +323,6 @@ class Callbacks:
 def _identity(one: Definition) -> tuple[bytes, int | None]:
     # SQLite ignores the case of ASCII letters.
     return one.name.encode().lower(), None if one.kind == Kind.COLLATION else one.arguments
-
-
-def _not_supported(text: str) -> NotSupportedError:
-    error = NotSupportedError(text)
-    error.kind = "unsupported"
-    return error
 
 
 def _cancelled(answer: Error) -> OperationalError:

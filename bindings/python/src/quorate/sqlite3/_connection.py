@@ -100,7 +100,7 @@ class Connection(Functions):
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:
                 with closing(native.cursor()) as first:
-                    [(native._uncounted_changes,)] = first.execute("SELECT total_changes()")
+                    [(session._uncounted_changes,)] = first.execute("SELECT total_changes()")
                     session._converters.learn(first._type_names())
             native._converters = session._converters
             session._native = native
@@ -157,7 +157,9 @@ class Connection(Functions):
     def total_changes(self) -> int:
         """The number of rows that the connection has inserted, updated or deleted. The count resets when the leader changes."""
         self._quorate._check_not_called_back()
-        return max(0, _total_changes(self._quorate._open(in_any_thread=True)))
+        native = self._quorate._open(in_any_thread=True)
+        [(changes,)] = native._plain_rows("SELECT total_changes()", ())
+        return max(0, int(changes - native._state().undone_changes) - self._quorate._uncounted_changes)
 
     @overload
     def cursor(self) -> Cursor: ...
@@ -298,11 +300,6 @@ def _finish(connection: Connection, method: str) -> None:
         getattr(connection, method)()
     finally:
         finishing.discard(thread)
-
-
-def _total_changes(native: quorate.Connection) -> int:
-    [(changes,)] = native._plain_rows("SELECT total_changes()", ())
-    return int(changes) - native._uncounted_changes
 
 
 def _checked_level(level: object) -> str | None:

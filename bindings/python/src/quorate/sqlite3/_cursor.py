@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import quorate
 from quorate import _script
+from quorate._declarations import BEGIN_NEVER
 from quorate._decode import Row
 from quorate._errors import Error
 from quorate._library import shown
@@ -88,7 +89,7 @@ class Cursor:
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
         native = self.__open()
-        native._trace = native._mode = None
+        native._trace, native._mode = None, BEGIN_NEVER
         self.__maker = _NO_MAKER
         return self.__run(self.__connection._quorate, native, sql, parameters)
 

@@ -20,9 +20,10 @@ from typing import Any
 
 from quorate import _many
 from quorate._adapters import adapters
-from quorate._attempt import Attempt
+from quorate._declarations import BEGIN_NEVER
 from quorate._errors import Error, mark_unknown
 from quorate._query import PLAIN
+from quorate._session import attempting
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
@@ -34,11 +35,6 @@ _PART = 1024
 # Outside of a transaction: the least rows of a part, and the seconds that a larger one should take.
 # An interrupt waits as long again.
 _SMALL_PART, _PART_TIME = 32, 1.0
-# Whether a trigger or a constraint may end a transaction.
-_SCHEMA_ROLLS_BACK = " OR ".join(
-    f"EXISTS (SELECT 1 FROM {table} WHERE instr(lower(sql), 'rollback') AND lower(sql) GLOB '*[^a-z0-9_]rollback[^a-z0-9_]*')"
-    for table in ("sqlite_master", "sqlite_temp_master")
-)
 
 
 class Many:
@@ -54,7 +50,7 @@ class Many:
     def run(self, sets: Iterable[Parameters], is_alone: bool) -> None:
         """Run the statements, and give the cursor the number of all their rows. With `is_alone`, only the call has `sets`."""
         self._cursor._forget()
-        self._cursor._mode = None
+        self._cursor._mode = BEGIN_NEVER
         if self._session._progress is not None:
             self._session._progress.restart()
         try:
@@ -86,7 +82,7 @@ class Many:
 
     def _run_collection(self, sets: Iterable[Parameters]) -> None:
         session, cursor, rest = self._session, self._cursor, iter(sets)
-        least = size = _PART if session._implicit_mode() or cursor.connection.in_transaction else _SMALL_PART
+        least = size = _PART if session._implicit_mode() != BEGIN_NEVER or cursor.connection.in_transaction else _SMALL_PART
         while True:
             part: list[Parameters] = []
             try:
@@ -138,7 +134,8 @@ class Many:
         # The adapters have had the rows.
         self._cursor._is_plain = True
         try:
-            if not self._has_run and (connection._transaction is None or connection._is_deferred) and connection.in_transaction:
+            state = connection._state()
+            if not self._has_run and state.in_transaction and (state.is_deferred or not state.transaction):
                 # A transaction that has read can no longer wait for the lock.
                 self._run_one(sql, part[0])
                 part = part[1:]
@@ -166,19 +163,21 @@ class Many:
         connection = self._cursor.connection
         many = _many.Many(connection, sql)
         with connection._turn:
-            attempt = Attempt(connection)
-            if attempt.is_alone and self._cursor._mode is not None:
-                # Another call has just ended the transaction, and the first row begins the next one.
-                return False
+            is_alone = self._cursor._mode == BEGIN_NEVER and not connection._state().in_transaction
+            connection._clear_way()
             try:
-                if not attempt.run(partial(many.write, part, self._are_plain), _SCHEMA_ROLLS_BACK):
+                if is_alone:
+                    attempting.add(connection)
+                if not many.attempt(part, self._are_plain, self._cursor._mode):
                     return False
             except BaseException as error:
                 # The exception of a signal handler replaces the driver's.
                 failure = error if isinstance(error, Error) else error.__cause__
-                if attempt.is_alone and isinstance(failure, Error) and failure.kind == "cancelled":
+                if is_alone and isinstance(failure, Error) and failure.kind == "cancelled":
                     self._interrupted = part[: many.succeeded]
                 raise
+            finally:
+                attempting.discard(connection)
         self._count(many.rows, many.last_insert_id)
         return True
 

@@ -12,6 +12,7 @@ from weakref import ref
 
 import quorate
 import quorate._errors as errors
+from quorate import _declarations as c
 from quorate._converters import Converters
 from quorate._statements import read
 from quorate.sqlite3._bindings import expanded
@@ -29,6 +30,7 @@ _NOT_COMPILED = re.compile(
 )
 # SQLite's codes.
 _READ_ONLY, _FULL = 8, 13
+_MODES = {None: c.BEGIN_NEVER, "IMMEDIATE": c.BEGIN_IMMEDIATE, "EXCLUSIVE": c.BEGIN_EXCLUSIVE}
 
 T = TypeVar("T")
 Execute = Callable[[str, Any], object]
@@ -55,6 +57,8 @@ class Session:
         self._is_promised = False
         # The threads on which the module is calling the connection's `commit` or `rollback`.
         self._finishing: set[int] = set()
+        # The part of the node's `total_changes()` that is not the program's.
+        self._uncounted_changes = 0
         self._blobs: set[ref[Any]] = set()
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
@@ -118,34 +122,26 @@ class Session:
 
     def _begin_deferred(self) -> None:
         self._owes_begin = True
-        self._begin("deferred")
+        self._begin(c.BEGIN_DEFERRED)
         self._owes_begin = False
 
-    def _begin(self, mode: str) -> bool:
+    def _begin(self, mode: int) -> bool:
         """Begin a transaction. Return false if another call has just done so."""
-        native = self._open()
-        with native._turn:
-            return native._with_ticket(native._begin_unless_open, mode)
+        return self._open()._do(c.STEP_BEGIN_UNLESS_OPEN, begin=mode)
 
-    def _implicit_mode(self) -> str | None:
-        """Return the mode of the transaction that a write begins. It takes the lock at once in any mode."""
-        if self._level is None or self._autocommit != LEGACY_TRANSACTION_CONTROL:
-            return None
-        return "exclusive" if self._level == "EXCLUSIVE" else "immediate"
+    def _implicit_mode(self) -> int:
+        """Return how a write begins a transaction."""
+        return _MODES.get(self._level, c.BEGIN_UNCHOSEN) if self._autocommit == LEGACY_TRANSACTION_CONTROL else c.BEGIN_NEVER
 
     def _run(self, cursor: quorate.Cursor, execute: Execute, text: Text, parameters: object, is_single: bool = False) -> None:
         """The caller translates the errors. `is_single` is false for a part of an `executemany`."""
         if self._callbacks.is_cut_off:
             self._callbacks.restore(self._open(), text.sql)
-        cursor._mode = mode = self._implicit_mode() if text.writes else None
+        cursor._mode = mode = self._implicit_mode() if text.writes else c.BEGIN_NEVER
         has_begun = False
-        if mode is not None and not self._is_promised and not self._open().in_transaction:
+        if mode != c.BEGIN_NEVER and not self._is_promised and not self._open().in_transaction:
             self._tell(f"BEGIN {self._level}")
-            if is_single and self._level in ("", "DEFERRED") and self._open()._finishes_results(text.sql):
-                # The cursor begins it, so that no read of another thread comes before the write.
-                cursor._mode, has_begun = "deferred", True
-            else:
-                has_begun = self._begin_for_write()
+            has_begun = self._begin_for_write(text.sql if is_single else "")
         if self._progress is not None and is_single:
             self._progress.restart()
         try:
@@ -161,11 +157,12 @@ class Session:
         cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
         if cannot_run and error.outcome != errors.Outcome.UNKNOWN and self._native is not None:
             self._is_promised = False
-            self._native._roll_back_unwritten()
+            with suppress(errors.Error):
+                self._native._do(c.STEP_ROLL_BACK_UNWRITTEN)
 
     def _promise_transaction(self) -> bool:
         """Open the transaction of a write that may not come, and so takes no lock yet. Return whether it needs one."""
-        if self._implicit_mode() is None or self._is_promised or self._open().in_transaction:
+        if self._implicit_mode() == c.BEGIN_NEVER or self._is_promised or self._open().in_transaction:
             return False
         self._tell(f"BEGIN {self._level}")
         self._is_promised = self._level in ("", "DEFERRED")
@@ -178,11 +175,11 @@ class Session:
             try:
                 self._callbacks.restore(self._open(), sql)
                 # With the lock, what the transaction reads first is still current when it writes.
-                self._begin("deferred") if read(sql, True).rules_transaction else self._begin_for_write()
+                self._begin(c.BEGIN_DEFERRED) if read(sql, True).rules_transaction else self._begin_for_write()
             except errors.Error as error:
                 if error.kind != "busy" or not read(sql, True).only_reads:
                     raise
-                self._begin("deferred")
+                self._begin(c.BEGIN_DEFERRED)
             self._is_promised = False
 
     def _send(self, execute: Execute, text: Text, parameters: object) -> None:
@@ -236,18 +233,20 @@ class Session:
                 native.rollback()
                 self._keep_open()
 
-    def _begin_for_write(self) -> bool:
+    def _begin_for_write(self, sql: str = "") -> bool:
         """Begin the transaction that a write needs. Return false if another call has just done so."""
+        native, mode = self._open(), c.BEGIN_IMMEDIATE if self._implicit_mode() == c.BEGIN_NEVER else self._implicit_mode()
+        native._clear_way()
         try:
-            return self._begin(self._implicit_mode() or "immediate")
+            return native._do(c.STEP_PREPARE, sql, mode) if sql else self._begin(mode)
         except errors.Error as error:
             if error.code != _READ_ONLY or self._level not in ("", "DEFERRED"):
                 raise
             # In sqlite3 it is the statement that fails, and its transaction stays open.
-            return self._begin("deferred")
+            return self._begin(c.BEGIN_DEFERRED)
 
     def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
-        last, cursor._mode = "", None
+        last, cursor._mode = "", c.BEGIN_NEVER
 
         def run(sql: str) -> None:
             nonlocal last

@@ -1,0 +1,412 @@
+//! Sessions for Python
+//!
+//! These functions give a connection the rules of Python's DB-API: a statement begins the transaction that it needs, and the
+//! rows of a cursor outlive all other calls on the connection. Each decision is made within one call, so a signal handler or a
+//! finalizer may use the connection between any two, and after `quorate_cancel_complete` also during one. Do not mix them with
+//! `quorate_connection_begin`.
+
+use std::ffi::c_char;
+use std::ptr::{null, null_mut};
+use std::sync::Arc;
+
+use crate::connection::Connection;
+use crate::error::{Error, ErrorKind, Result};
+use crate::ffi::batch::quorate_batch;
+use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
+use crate::ffi::cancel::{bounds, quorate_cancel};
+use crate::ffi::connection::quorate_connection;
+use crate::ffi::error::quorate_error;
+use crate::ffi::pickle::answer::Pickle;
+use crate::ffi::pickle::sets::Sets;
+use crate::ffi::pickle::{quorate_pickled_query, whole, with_query, write_first_rows};
+use crate::ffi::shared_connection::session::Unread;
+use crate::ffi::status::{Failure, quorate_outcome, quorate_status};
+use crate::ffi::steps::quorate_many;
+use crate::ffi::suspended::completable;
+use crate::ffi::view::{put, slice, slice_mut, text};
+use crate::pool::driver::ExecResult;
+use crate::sql::TransactionMode;
+use crate::value::row::Columns;
+
+/// How a transaction begins. On dqlite, a write or a savepoint needs one. On PostgreSQL, any statement that can run in one does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i32)]
+#[expect(dead_code, reason = "names the numbers for C")]
+pub enum quorate_begin {
+    /// As `QUORATE_TRANSACTION_MODE_DEFERRED`.
+    Deferred = 0,
+    /// As `QUORATE_TRANSACTION_MODE_IMMEDIATE`.
+    Immediate = 1,
+    /// As `QUORATE_TRANSACTION_MODE_EXCLUSIVE`.
+    Exclusive = 2,
+    /// Immediate, or deferred for a write before which the node has to finish open results.
+    Unchosen = 3,
+    /// A statement begins none.
+    Never = 4,
+}
+
+impl quorate_begin {
+    pub(super) fn mode(number: i32) -> Result<TransactionMode> {
+        match number {
+            0 => Ok(TransactionMode::Deferred),
+            1 | 3 => Ok(TransactionMode::Immediate),
+            2 => Ok(TransactionMode::Exclusive),
+            _ => Err(Error::new(
+                ErrorKind::Misuse,
+                "transaction_mode may be deferred, immediate, exclusive",
+            )),
+        }
+    }
+}
+
+/// What `quorate_session_step` does. Its answer is true unless stated otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(i32)]
+pub enum quorate_step {
+    /// Begins a transaction, or continues one that has written nothing.
+    Begin = 0,
+    /// Begins a transaction, and answers false if one is open.
+    BeginUnlessOpen = 1,
+    /// Begins the transaction that `sql` needs ahead of it, and answers whether it needs one.
+    Prepare = 2,
+    /// Commits the transaction, if there is one.
+    Commit = 3,
+    /// The same, but keeps the transaction if SQLite refuses and keeps it, as for a deferred foreign key.
+    CommitOrKeep = 4,
+    /// Rolls back the transaction, if there is one.
+    RollBack = 5,
+    /// Rolls back a transaction that a call has begun, or answers false if it may have written.
+    RollBackUnwritten = 6,
+    /// Rolls back, and answers as `quorate_connection_can_roll_back` would have.
+    RollBackAttempt = 7,
+    /// Has later transactions run `SET TRANSACTION` with `sql`, unless that is empty.
+    Characterize = 8,
+    /// Runs `sql`, which begins no transaction and counts as no write.
+    Exec = 9,
+    /// Runs the writes in `sql` in the open transaction of dqlite, or answers false and leaves none of them.
+    TryExec = 10,
+    /// Records that the transaction may have written, as by COPY.
+    NoteWrite = 11,
+    /// Takes open rows off the connection, as the next statement would.
+    SetRowsAside = 12,
+    /// Receives all of them into memory.
+    KeepRows = 13,
+    /// Gives them the timeout and the cancel handle of this call.
+    RenewRows = 14,
+    /// Discards them if their statement has yet to reach its commit, and returns its error.
+    FinishRows = 15,
+    /// The same, also if an Arrow stream has them.
+    FinishStream = 16,
+    /// Ends them as `quorate_rows_free` does.
+    AbandonRows = 17,
+    /// Ends them if they were cancelled, so that the next statement does not fail for them.
+    EndCancelledRows = 18,
+    /// Returns, once, the error of unread rows that has aborted the transaction.
+    ReportRows = 19,
+}
+
+impl quorate_step {
+    fn of(number: i32) -> Option<Self> {
+        use quorate_step::*;
+        let all = [
+            Begin,
+            BeginUnlessOpen,
+            Prepare,
+            Commit,
+            CommitOrKeep,
+            RollBack,
+            RollBackUnwritten,
+            RollBackAttempt,
+            Characterize,
+            Exec,
+            TryExec,
+            NoteWrite,
+            SetRowsAside,
+            KeepRows,
+            RenewRows,
+            FinishRows,
+            FinishStream,
+            AbandonRows,
+            EndCancelledRows,
+            ReportRows,
+        ];
+        all.into_iter().find(|step| *step as i32 == number)
+    }
+}
+
+/// The state of a session.
+#[derive(Debug, Clone, Copy, Default)]
+#[repr(C)]
+pub struct quorate_session_state {
+    /// The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
+    pub transaction: u64,
+    /// The part of `total_changes()` that is of writes which were tried and undone.
+    pub undone_changes: i64,
+    /// As `quorate_connection_in_transaction`.
+    pub in_transaction: bool,
+    /// Whether the transaction was begun for a statement.
+    pub is_implicit: bool,
+    /// Whether a call has begun it without the write lock.
+    pub is_deferred: bool,
+    /// Whether it may have written, as far as the texts of its statements tell.
+    pub may_write: bool,
+    /// Whether rows are on the connection.
+    pub is_reading: bool,
+    /// Whether their statement has yet to reach its commit.
+    pub awaits_commit: bool,
+}
+
+/// The rows of a statement behind those that came with its answer.
+pub struct quorate_cursor {
+    unread: Arc<Unread>,
+}
+
+/// Gets the state of a session. Never blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_session_inspect(
+    connection: *const quorate_connection,
+    out_state: *mut quorate_session_state,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_state, "out_state"), || {
+        let shared = borrow(connection, "connection")?.shared();
+        shared.enter_for(true)?.session_state()
+    })
+}
+
+/// Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` may be NULL if `sql_len` is 0; `cancel` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_session_step(
+    connection: *const quorate_connection,
+    step: i32,
+    begin: i32,
+    sql: *const c_char,
+    sql_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_answer: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    completable(
+        cancel,
+        out_error,
+        Out(out_answer, "out_answer"),
+        move || {
+            let mut inside = borrow(connection, "connection")?.enter()?;
+            let unknown = || Failure::misuse(format!("{step} is not a quorate_step"));
+            let step = quorate_step::of(step).ok_or_else(unknown)?;
+            let (sql, bounds) = (text(sql, sql_len, "sql")?, bounds(timeout_ms, cancel)?);
+            inside.turn(&bounds, |turn| Ok(turn.step(step, begin, sql)?))
+        },
+    )
+}
+
+/// Runs a statement, like `quorate_connection_query_pickle`. If `query->sql` is NULL, the buffer begins with the statement, as
+/// `quorate_connection_query_marshal` takes it. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
+///
+/// If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
+/// instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_session_query_local` is worth
+/// trying the next time.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_session_query(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    begin: i32,
+    out_cursor: *mut *mut quorate_cursor,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    completable(
+        whole(query).map_or(null(), |one| one.cancel),
+        out_error,
+        Out(out_cursor, "out_cursor"),
+        move || {
+            let mut inside = borrow(connection, "connection")?.enter()?;
+            inside.last_query = query.addr();
+            let query = whole(query)?;
+            let buffer = || slice_mut(query.buffer, query.buffer_len, "buffer");
+            Pickle::new(buffer()?)?;
+            inside.turn(&bounds(query.timeout_ms, query.cancel)?, |turn| {
+                let started = with_query(query, |sql, params| Ok(turn.start(sql, params, begin)?))?;
+                let Some(started) = started else {
+                    let mut pickle = Pickle::new(buffer()?)?;
+                    pickle.begin(&Columns::default());
+                    pickle.end(true, ExecResult::default());
+                    return Ok(null_mut());
+                };
+                let max_rows = turn.first_rows(query.max_rows);
+                if write_first_rows(turn.inside(), max_rows, buffer()?, true)?.is_none() {
+                    return Ok(null_mut());
+                }
+                let unread = turn.open_rows(started)?;
+                Ok(give(quorate_cursor { unread }))
+            })
+        },
+    )
+}
+
+/// Like `quorate_session_query`, for an event loop: it waits for nothing, and calls no callback. It runs only a query that the
+/// local pages of an embedded database answer within some milliseconds, and only with the same `query` structure as the
+/// connection's last such call. Other threads wait for it, so it needs no lock of the caller.
+///
+/// Returns `QUORATE_STATUS_UNSUPPORTED` for any other statement. In that case nothing was run, and the buffer is unchanged.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_session_query_local(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    out_cursor: *mut *mut quorate_cursor,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_cursor, "out_cursor"), || {
+        let not_local = || Error::new(ErrorKind::Unsupported, "the statement needs the server");
+        let mut inside = borrow(connection, "connection")?.shared().enter_for(true)?;
+        if inside.has_open_cursor() || inside.is_reading() || inside.last_query != query.addr() {
+            return Err(not_local().into());
+        }
+        let query = whole(query)?;
+        let buffer = || slice_mut(query.buffer, query.buffer_len, "buffer");
+        Pickle::new(buffer()?)?;
+        let bounds = bounds(query.timeout_ms, query.cancel)?;
+        with_query(query, |sql, params| {
+            let connection = inside.begin(&bounds)?;
+            match connection.answer_locally(sql, params) {
+                true => Ok(connection.start_query(sql, params)?),
+                false => Err(not_local().into()),
+            }
+        })?;
+        if write_first_rows(&mut inside, query.max_rows, buffer()?, true)?.is_none() {
+            return Ok(null_mut());
+        }
+        let unread = inside.turn(&bounds, |turn| turn.open_local_rows())?;
+        Ok(give(quorate_cursor { unread }))
+    })
+}
+
+/// Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
+/// `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `cancel` may be NULL.
+///
+/// With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
+/// `out_applied` is false and there is no error: run them one by one.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_session_write(
+    connection: *const quorate_connection,
+    sql: *const c_char,
+    sql_len: usize,
+    sets: *const u8,
+    sets_len: usize,
+    batch: *const quorate_batch,
+    many: *mut quorate_many,
+    begin: i32,
+    is_attempt: bool,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_applied: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    completable(
+        cancel,
+        out_error,
+        Out(out_applied, "out_applied"),
+        move || {
+            let mut inside = borrow(connection, "connection")?.enter()?;
+            let sql = text(sql, sql_len, "sql")?;
+            let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
+            let (batch, sets) = (batch.as_ref(), slice(sets, sets_len, "sets")?);
+            let sets = batch.is_none().then(|| Sets::read(sets)).transpose()?;
+            let sets = sets.as_ref().map(Sets::all).unwrap_or_default();
+            let mut write = |connection: &mut Connection| {
+                many.add(|all| match batch {
+                    Some(batch) => all.send(connection, &batch.lock()),
+                    None => all.send_each(connection, sql, &sets),
+                })
+            };
+            inside.turn(&bounds(timeout_ms, cancel)?, |turn| {
+                turn.prepare_many(sql, begin)?;
+                Ok(match is_attempt {
+                    true => turn.attempt_rows(write)?,
+                    false => write(turn.for_writes()?).map(|()| true)?,
+                })
+            })
+        },
+    )
+}
+
+/// Like `quorate_rows_fetch_pickle`, for a cursor of `connection`, with bounds of its own. It may return no rows before their
+/// end. After `QUORATE_STATUS_CONVERSION`, the next call continues behind that row. `cancel` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cursor_fetch(
+    connection: *const quorate_connection,
+    cursor: *const quorate_cursor,
+    max_rows: usize,
+    buffer: *mut u8,
+    buffer_len: usize,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    completable(cancel, out_error, (), move || {
+        let shared = borrow(connection, "connection")?.shared();
+        let unread = &borrow(cursor, "cursor")?.unread;
+        let mut pickle = Pickle::new(slice_mut(buffer, buffer_len, "buffer")?)?;
+        pickle.begin(&unread.columns);
+        let bounds = bounds(timeout_ms, cancel)?;
+        let done = unread.fetch(shared, &bounds, max_rows, |row, _| pickle.row(row));
+        let done = done.map_err(|failure| failure.after_run(unread.outcome))?;
+        let last_insert_id = unread.counts.get().map_or(0, |counts| counts.1);
+        pickle.end(
+            done,
+            ExecResult {
+                last_insert_id,
+                rows_affected: 0,
+            },
+        );
+        Ok(())
+    })
+}
+
+/// Ends the rows of a cursor of `connection`. Returns their error if their statement may write. `cancel` may be NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cursor_close(
+    connection: *const quorate_connection,
+    cursor: *const quorate_cursor,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    completable(cancel, out_error, (), move || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let unread = &borrow(cursor, "cursor")?.unread;
+        inside.turn(&bounds(timeout_ms, cancel)?, |turn| {
+            Ok(turn.discard(unread)?)
+        })
+    })
+}
+
+/// Like `quorate_rows_outcome`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cursor_outcome(cursor: *const quorate_cursor) -> quorate_outcome {
+    answer(quorate_outcome::Unknown, || {
+        Some(cursor.as_ref()?.unread.outcome.into())
+    })
+}
+
+/// Reports whether the rows have left their connection. If so, `out_total` gets the number of all rows of the statement, or -1
+/// unless all were received, and `out_rowid` the last row id. Both may be NULL. Returns false for NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cursor_counts(
+    cursor: *const quorate_cursor,
+    out_total: *mut i64,
+    out_rowid: *mut i64,
+) -> bool {
+    answer(false, || {
+        let (total, rowid) = *cursor.as_ref()?.unread.counts.get()?;
+        put(out_total, total);
+        put(out_rowid, rowid);
+        Some(true)
+    })
+}
+
+/// Frees a cursor, on any thread. The next call on its connection discards the rows. NULL is allowed.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_cursor_free(cursor: *mut quorate_cursor) {
+    free(cursor)
+}
