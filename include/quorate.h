@@ -952,6 +952,14 @@ enum quorate_step
      * Returns, once, the error of unread rows that has aborted the transaction.
      */
     QUORATE_STEP_REPORT_ROWS = 19,
+    /**
+     * Rolls back a transaction that SQLite has undone after an error, or answers false.
+     */
+    QUORATE_STEP_ROLL_BACK_UNDONE = 20,
+    /**
+     * The same after an interrupted write, for any transaction in which a call has failed.
+     */
+    QUORATE_STEP_ROLL_BACK_INTERRUPTED = 21,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -2253,6 +2261,14 @@ const char *quorate_error_sqlstate(const struct quorate_error *error,
 const char *quorate_error_field(const struct quorate_error *error,
                                 int32_t field,
                                 size_t *out_len);
+
+/**
+ * Returns all of an error as a JSON object, for Python: `class` is its class in PEP 249, `text` its text in Python's words, and
+ * the others are the attributes of the package's exceptions. Free the buffer. Returns NULL for NULL.
+ *
+ * Since 0.5.0.
+ */
+struct quorate_buffer *quorate_error_for_python(const struct quorate_error *error);
 
 /**
  * Returns the address of the node that the call went to, or NULL if it went to none. `out_len` may be NULL.

@@ -44,10 +44,16 @@ pub unsafe extern "C" fn quorate_error_row_range(
         let range = rows.and_then(|rows| rows.ranges().get(index));
         put(out_first, range.map_or(0, |range| range.first));
         put(out_last, range.map_or(0, |range| range.last));
-        Some(match range?.outcome {
+        Some(range?.outcome.into())
+    })
+}
+
+impl From<RowOutcome> for quorate_row_outcome {
+    fn from(outcome: RowOutcome) -> Self {
+        match outcome {
             RowOutcome::NotWritten => quorate_row_outcome::NotWritten,
             RowOutcome::Written => quorate_row_outcome::Written,
             RowOutcome::Unknown => quorate_row_outcome::Unknown,
-        })
-    })
+        }
+    }
 }

@@ -103,6 +103,10 @@ pub enum quorate_step {
     EndCancelledRows = 18,
     /// Returns, once, the error of unread rows that has aborted the transaction.
     ReportRows = 19,
+    /// Rolls back a transaction that SQLite has undone after an error, or answers false.
+    RollBackUndone = 20,
+    /// The same after an interrupted write, for any transaction in which a call has failed.
+    RollBackInterrupted = 21,
 }
 
 impl quorate_step {
@@ -129,6 +133,8 @@ impl quorate_step {
             AbandonRows,
             EndCancelledRows,
             ReportRows,
+            RollBackUndone,
+            RollBackInterrupted,
         ];
         all.into_iter().find(|step| *step as i32 == number)
     }

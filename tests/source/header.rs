@@ -593,6 +593,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "depends on the statements: steps.c",
     ),
     (
+        "quorate_error_for_python",
+        "the model reads no JSON: Python's tests",
+    ),
+    (
         "quorate_cancel_complete",
         "the model has no signal handlers: pickle.c, and Python's test_reentry.py",
     ),

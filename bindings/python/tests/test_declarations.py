@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -19,9 +20,10 @@ def test_the_declarations_match_the_header() -> None:
     assert done.returncode == 0, done.stderr
 
 
-def test_every_exported_function_is_declared() -> None:
-    exported = (ROOT / "include/symbols.txt").read_text().split()
-    assert sorted(_declarations.FUNCTIONS) == sorted(name for name in exported if name.startswith("quorate_"))
+def test_every_function_that_the_package_names_is_declared() -> None:
+    exported = set((ROOT / "include/symbols.txt").read_text().split())
+    sources = " ".join(file.read_text() for file in (ROOT / "bindings/python/src").rglob("*.py"))
+    assert _declarations.FUNCTIONS.keys() == exported & set(re.findall(r"\w+", sources))
 
 
 STRUCTURES = {
@@ -29,8 +31,7 @@ STRUCTURES = {
     "quorate_value_data": _declarations.ValueData,
     "quorate_timestamp": _declarations.Timestamp,
     "quorate_result": _declarations.Result,
-    "quorate_column": _declarations.Column,
-    "quorate_value_buffer": _declarations.ValueBuffer,
+    "quorate_session_state": _declarations.SessionState,
     "quorate_sql": _declarations.Sql,
     "quorate_span": _declarations.Span,
 }

@@ -286,9 +286,10 @@ def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch)
 
     def handle():
         if not db._native._is_interrupted() or handled:
-            return
+            return None
         if not workers.submit(is_locked).result():
-            return db._native._turn.ask_after(0)
+            db._native._turn.ask_after(0)
+            return
         handled.append(True)
         with other:
             other.execute("INSERT INTO t VALUES (0)")

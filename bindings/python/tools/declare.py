@@ -1,5 +1,7 @@
 """Writes src/quorate/_declarations.py: the numbers, structures and functions of include/quorate.h for ctypes.
 
+The import looks up each function, so it has only those that the package or its tests name.
+
     python3 bindings/python/tools/declare.py [--check]
 
 With --check it writes nothing, and exits with status 1 if the file does not match the header.
@@ -64,6 +66,22 @@ class Header:
             enums[name] = re.findall(r"(QUORATE_\w+) = (\d+)", body)
         return enums
 
+    def keep(self, words):
+        """Drop the functions and enumerations that are not named, and the types that only those functions need."""
+        self.functions = [one for one in self.functions if one[1] in words]
+        parts = dict(self.structs) | {name: arguments for _, name, arguments in self.callbacks}
+        needed, texts = set(), [" ".join(one) for one in self.functions]
+        for text in texts:
+            new = (parts.keys() & re.findall(r"\w+", text)) - needed
+            needed |= new
+            texts += [parts[name] for name in new]
+        self.structs = [one for one in self.structs if one[0] in needed]
+        self.callbacks = [one for one in self.callbacks if one[1] in needed]
+        for name, members in self.enums.items():
+            prefix = name.upper() + "_"
+            if not {one.removeprefix("QUORATE_") for one in (prefix, *dict(members))} & words:
+                members.clear()
+
     def type(self, words):
         """Return the ctypes type of a C type, given as in the header."""
         words = words.replace("const", " ").replace("struct ", " ").replace("union ", " ")
@@ -107,15 +125,23 @@ def class_name(name):
     return "".join(part.capitalize() for part in name.removeprefix("quorate_").split("_"))
 
 
+def named():
+    """Return the words in the sources that use the declarations."""
+    folders = ("bindings/python/src", "bindings/python/tests", "tests/equivalence")
+    files = (file for folder in folders for file in (ROOT / folder).rglob("*.py") if file != OUTPUT)
+    return {word for file in files for word in re.findall(r"\w+", file.read_text(encoding="utf-8"))}
+
+
 def generate(text):
     header = Header(text)
+    header.keep(named())
     lines = [START]
     for name, value in header.macros:
         value = "2**63 - 1" if value == "INT64_MAX" else value
         lines.append(f"{name.removeprefix('QUORATE_')} = {value}\n")
     lines.append("NUL_TERMINATED = 2 ** (8 * ctypes.sizeof(c_size_t)) - 1\n")
     for _, members in sorted(header.enums.items()):
-        lines.append("\n")
+        lines.append("\n" if members else "")
         lines += [f"{member.removeprefix('QUORATE_')} = {value}\n" for member, value in members]
     for name, body in header.structs:
         base = "ctypes.Union" if name in header.unions else "ctypes.Structure"

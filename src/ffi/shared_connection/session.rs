@@ -91,6 +91,7 @@ impl<'a> Inside<'a> {
             began: bounds.deadline.is_none().then(Moment::now),
         };
         let result = run(&mut turn);
+        turn.session.transaction.has_failed |= result.is_err();
         turn.forget_ended();
         self.session = Some(session);
         result
@@ -186,6 +187,8 @@ impl<'t> Turn<'t, '_> {
                 return Ok(self.roll_back_unwritten());
             }
             quorate_step::RollBackAttempt => return Ok(self.roll_back_attempt()),
+            quorate_step::RollBackInterrupted => return Ok(self.follow_sqlite(true)),
+            quorate_step::RollBackUndone => return Ok(self.follow_sqlite(false)),
             quorate_step::Characterize => sql.clone_into(&mut self.session.characteristics),
             quorate_step::Exec => self.exec(sql)?,
             quorate_step::TryExec => {

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from functools import partial
 from typing import TypeVar
 
 from quorate import _gevent, _interrupt
@@ -20,25 +19,15 @@ def run_in_thread(work: Callable[[], T]) -> T:
     cooperate()
     if threading.get_ident() != _interrupt._main.thread or end.has_begun:
         return work()
-    answers: list[T] = []
-    failures: list[BaseException] = []
     done = threading.Event()
-
-    def run() -> None:
-        try:
-            _record(work, answers, failures)
-        finally:
-            done.set()
-
+    job = _gevent.Job(work, done.set)
     try:
-        threading.Thread(target=run, name="quorate", daemon=True).start()
+        threading.Thread(target=job.run, name="quorate", daemon=True).start()
     except RuntimeError:
         # Python 3.12 and later start no threads for exit handlers.
         return work()
     done.wait()
-    if failures:
-        raise failures.pop()
-    return answers.pop()
+    return job.result()
 
 
 def run_to_end(work: Callable[[], T]) -> T:
@@ -46,24 +35,14 @@ def run_to_end(work: Callable[[], T]) -> T:
     if not _gevent.gevent:
         return work()
     # gevent would print an exception that leaves the helper thread.
-    answers: list[T] = []
-    failures: list[BaseException] = []
-    result, raised = _gevent.wait_for(partial(_record, work, answers, failures), _cancel_own_calls)
+    job = _gevent.Job(work)
+    result, raised = _gevent.wait_for(job.run, _cancel_own_calls)
     try:
         if raised is not None:
             raise raised
         result()
-        if failures:
-            raise failures.pop()
-        return answers.pop()
+        return job.result()
     finally:
         # See check_call.
         del raised
-        failures.clear()
-
-
-def _record(work: Callable[[], T], answers: list[T], failures: list[BaseException]) -> None:
-    try:
-        answers.append(work())
-    except BaseException as error:
-        failures.append(error)
+        job._failures.clear()

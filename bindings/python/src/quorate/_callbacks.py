@@ -15,6 +15,7 @@ from contextlib import suppress
 from ctypes import c_void_p
 from functools import partial
 from operator import attrgetter
+from types import SimpleNamespace
 from typing import Any, NamedTuple, Optional
 
 from quorate import _declarations as c
@@ -90,23 +91,15 @@ def report_ignored(error: BaseException, function: object) -> None:
     """Pass an exception of a function of the program to `sys.unraisablehook`."""
     # Ctrl-C must end the call during which the function was called.
     if isinstance(error, Exception) or not raise_later(error):
-        told = _Unraisable(error, function)
+        told: Any = SimpleNamespace(exc_type=type(error), exc_value=error, exc_traceback=error.__traceback__, object=function)
+        told.err_msg = "Exception ignored in a callback of quorate"
         if sys.unraisablehook is sys.__unraisablehook__:
             # The default hook accepts only what the interpreter itself has created.
             with suppress(Exception):
                 print(f"{told.err_msg}: {function!r}", file=sys.stderr)
                 traceback.print_exception(told.exc_type, error, told.exc_traceback)
         else:
-            sys.unraisablehook(told)  # type: ignore[arg-type]
-
-
-class _Unraisable:
-    def __init__(self, error: BaseException, function: object) -> None:
-        self.exc_type = type(error)
-        self.exc_value = error
-        self.exc_traceback = error.__traceback__
-        self.err_msg = "Exception ignored in a callback of quorate"
-        self.object = function
+            sys.unraisablehook(told)
 
 
 class Entry(threading.local):

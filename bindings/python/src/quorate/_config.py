@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from ctypes import byref, c_size_t, c_void_p
+from ctypes import byref, c_void_p
 from datetime import timedelta
 from typing import Any
 from urllib.parse import quote
@@ -14,7 +14,7 @@ from urllib.parse import quote
 from quorate._callbacks import DialFunction, LogFunction, set_dial, set_log
 from quorate._credentials import set_password
 from quorate._errors import ProgrammingError, invoke
-from quorate._library import library, text_at
+from quorate._library import library
 from quorate._owner import BufferHandle, ConfigHandle
 
 # Written for an infinite duration, in seconds: more than the longest one of the library.
@@ -54,7 +54,7 @@ def resolved(url: str) -> str:
     with configured(url, {}, None, None) as config:
         invoke(library.quorate_config_url, config, byref(buffer))
     # The library leaves out options that may be secrets.
-    return _text(buffer).partition("?")[0] + "".join(url.partition("?")[1:])
+    return buffer.text().partition("?")[0] + "".join(url.partition("?")[1:])
 
 
 def located(url: str | None, options: dict[str, Any]) -> str:
@@ -79,14 +79,7 @@ def name_of(config: c_void_p) -> str:
     """Return the name of the database."""
     buffer = BufferHandle()
     invoke(library.quorate_config_name, config, byref(buffer))
-    return _text(buffer)
-
-
-def _text(buffer: BufferHandle) -> str:
-    length = c_size_t()
-    text = text_at(library.quorate_buffer_data(buffer, byref(length)), length.value) if buffer else ""
-    buffer.free()
-    return text
+    return buffer.text()
 
 
 def sets_option(url: str, name: str) -> bool:
@@ -150,7 +143,7 @@ def option_of(config: c_void_p, name: str) -> str:
     """Return the value of an option, which is empty if it has none."""
     value, option = BufferHandle(), name.encode()
     invoke(library.quorate_config_get, config, option, len(option), byref(value))
-    return _text(value)
+    return value.text()
 
 
 def seconds(config: c_void_p, name: str) -> float | None:

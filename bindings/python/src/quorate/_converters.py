@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from quorate._adapters import PARSE_COLNAMES, PARSE_DECLTYPES, converters
@@ -27,9 +27,9 @@ def as_sqlite_text(value: Any) -> str:
 class Converters:
     """The state of `detect_types` and `text_factory` on one connection."""
 
-    def __init__(self, detect_types: int, spell: Callable[[Any], str] = str) -> None:
+    def __init__(self, detect_types: int, spell: Callable[[Any], str] = str, known: Mapping[str, Any] = converters) -> None:
         """`spell` returns the text that a converter gets for a number or a string."""
-        self.detect_types, self._spell = detect_types, spell
+        self.detect_types, self._spell, self._known = detect_types, spell, known
         self.text_factory: Callable[[bytes], Any] = str
         self.are_idle = not detect_types
         """Whether the program has asked for neither."""
@@ -60,23 +60,25 @@ class Converters:
 
     def before(self, make: Callable[[Row], Any], names: Sequence[str], declared: Sequence[str]) -> Callable[[Row], Any]:
         """Return the function that converts the values of a row, and passes them to `make`."""
-        chosen = {}
-        for index, name in enumerate(names):
-            in_name = _IN_NAME.match(name) if self.detect_types & PARSE_COLNAMES else None
-            kinds = [in_name[2]] if in_name else []
-            kinds += declared[index : index + 1]
-            found = [converters[kind.upper()] for kind in kinds if kind.upper() in converters]
-            if found:
-                chosen[index] = found[0]
-        text = self.text_factory
+        known, text = self._known, self.text_factory
+        chosen = {index: known[kind] for index, kind in enumerate(declared) if kind in known}
+        for index, name in enumerate(names) if self.detect_types & PARSE_COLNAMES and "[" in "".join(names) else ():
+            if (found := _IN_NAME.match(name)) and found[2].upper() in known:
+                chosen[index] = known[found[2].upper()]
         if not chosen and text is str:
             return make
+        places = [index for index in range(len(names)) if index in chosen or text is not str]
 
-        def convert(index: int, value: Any) -> Any:
-            if index not in chosen:
-                return text(value.encode()) if text is not str and isinstance(value, str) else value
-            stored = value if value is None or isinstance(value, bytes) else self._spell(value).encode()
-            # sqlite3 takes an empty value for NULL here.
-            return chosen[index](stored) if stored else None
+        def convert(row: Row) -> Any:
+            values = list(row)
+            for index in places:
+                value = values[index]
+                if index in chosen:
+                    stored = value if value is None or isinstance(value, bytes) else self._spell(value).encode()
+                    # sqlite3 takes an empty value for NULL here.
+                    values[index] = chosen[index](stored) if stored else None
+                elif isinstance(value, str):
+                    values[index] = text(value.encode())
+            return make(tuple(values))
 
-        return lambda row: make(tuple(map(convert, range(len(row)), row)))
+        return convert

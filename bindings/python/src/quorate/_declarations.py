@@ -21,11 +21,6 @@ BEGIN_EXCLUSIVE = 2
 BEGIN_UNCHOSEN = 3
 BEGIN_NEVER = 4
 
-COLUMN_DETAIL_WITHOUT_TIME_ZONE = 0
-COLUMN_DETAIL_PRECISION = 1
-COLUMN_DETAIL_SCALE = 2
-COLUMN_DETAIL_TYPE_NUMBER = 3
-
 COPY_DIRECTION_ANY = 0
 COPY_DIRECTION_IN = 1
 COPY_DIRECTION_OUT = 2
@@ -40,20 +35,6 @@ EVENT_KIND_INSTANCE_WENT = 4
 EVENT_KIND_INSTANCE_MOVED = 5
 EVENT_KIND_INSTANCE_STATE = 6
 EVENT_KIND_INSTANCE_ROLE = 7
-
-FIELD_SEVERITY = 1
-FIELD_POSITION = 2
-FIELD_INTERNAL_POSITION = 3
-FIELD_INTERNAL_QUERY = 4
-FIELD_WHERE = 5
-FIELD_SCHEMA = 6
-FIELD_TABLE = 7
-FIELD_COLUMN = 8
-FIELD_DATA_TYPE = 9
-FIELD_CONSTRAINT = 10
-FIELD_FILE = 11
-FIELD_LINE = 12
-FIELD_ROUTINE = 13
 
 LOG_LEVEL_ERROR = 1
 LOG_LEVEL_WARN = 2
@@ -153,11 +134,8 @@ STEP_FINISH_STREAM = 16
 STEP_ABANDON_ROWS = 17
 STEP_END_CANCELLED_ROWS = 18
 STEP_REPORT_ROWS = 19
-
-TRANSACTION_MODE_DEFERRED = 0
-TRANSACTION_MODE_IMMEDIATE = 1
-TRANSACTION_MODE_EXCLUSIVE = 2
-TRANSACTION_MODE_CONFIGURED = 3
+STEP_ROLL_BACK_UNDONE = 20
+STEP_ROLL_BACK_INTERRUPTED = 21
 
 TYPE_NULL = 0
 TYPE_BOOL = 1
@@ -301,46 +279,6 @@ class Span(ctypes.Structure):
     ]
 
 
-class Column(ctypes.Structure):
-    _fields_ = [
-        ("kind", c_int32),
-        ("values", c_void_p),
-        ("offsets", POINTER(c_size_t)),
-        ("bytes", c_void_p),
-        ("bytes_capacity", c_size_t),
-        ("bytes_needed", c_size_t),
-        ("validity", c_void_p),
-        ("null_count", c_size_t),
-    ]
-
-
-class ValueBuffer(ctypes.Structure):
-    _fields_ = [
-        ("values", POINTER(Value)),
-        ("bytes", c_void_p),
-        ("bytes_capacity", c_size_t),
-        ("bytes_used", c_size_t),
-        ("bytes_needed", c_size_t),
-    ]
-
-
-class RawColumn(ctypes.Structure):
-    _fields_ = [
-        ("type_number", c_uint32),
-        ("type_modifier", c_int32),
-        ("table_number", c_uint32),
-        ("table_column", c_void_p),
-        ("type_size", c_void_p),
-        ("is_binary", c_bool),
-    ]
-
-
-class CommandTag(ctypes.Structure):
-    _fields_ = [
-        ("text", c_char * 64),
-    ]
-
-
 class PickledQuery(ctypes.Structure):
     _fields_ = [
         ("size", c_size_t),
@@ -448,9 +386,6 @@ CredentialsFn = CFUNCTYPE(c_int32, c_void_p, POINTER(Credentials))
 VerifyFn = CFUNCTYPE(c_int32, c_void_p, c_void_p, c_size_t, POINTER(Bytes), c_size_t)
 
 
-TransactionFn = CFUNCTYPE(c_int32, c_void_p, c_void_p, POINTER(c_void_p))
-
-
 NoticeFn = CFUNCTYPE(None, c_void_p, c_int32, c_void_p)
 
 
@@ -463,62 +398,33 @@ BeginFn = CFUNCTYPE(c_void_p, c_void_p)
 HookFn = CFUNCTYPE(None, c_void_p, POINTER(Report))
 
 
-StoreGetFn = CFUNCTYPE(c_int32, c_void_p, c_void_p)
-
-
-StoreSetFn = CFUNCTYPE(c_int32, c_void_p, c_void_p)
-
-
 RolesFn = CFUNCTYPE(None, c_void_p, c_uint64, c_void_p)
 
 
 # The result type and the argument types of each function.
 FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
-    "quorate_status_text": (c_void_p, [c_int32]),
-    "quorate_error_status": (c_int32, [c_void_p]),
-    "quorate_error_outcome": (c_int32, [c_void_p]),
-    "quorate_error_is_retryable": (c_bool, [c_void_p]),
-    "quorate_error_code": (c_bool, [c_void_p, POINTER(c_int32)]),
-    "quorate_error_text": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_message": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_code_message": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_detail": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_hint": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_token": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_sqlstate": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_field": (c_void_p, [c_void_p, c_int32, POINTER(c_size_t)]),
-    "quorate_error_node": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_error_causes": (c_size_t, [c_void_p]),
-    "quorate_error_cause_node": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
-    "quorate_error_cause": (c_void_p, [c_void_p, c_size_t]),
+    "quorate_error_for_python": (c_void_p, [c_void_p]),
     "quorate_error_free": (None, [c_void_p]),
     "quorate_config_new": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_config_set": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_config_set_store": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
     "quorate_config_set_log": (c_int32, [c_void_p, LogFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_dial": (c_int32, [c_void_p, DialFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_get": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_config_name": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_config_url": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_config_copy": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_config_free": (None, [c_void_p]),
     "quorate_config_set_event": (c_int32, [c_void_p, EventFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_balance": (c_int32, [c_void_p, BalanceFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_credentials": (c_int32, [c_void_p, CredentialsFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_config_set_tls_verifier": (c_int32, [c_void_p, VerifyFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
-    "quorate_config_set_tls_identity": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_pool_open": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_open_config": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_pool_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_exec": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
     "quorate_pool_query": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_scan": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_send_batch": (c_int32, [c_void_p, c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_pool_begin": (c_int32, [c_void_p, c_int32, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_acquire": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_settle": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_pool_ping": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_pool_discover": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_pool_wait_balanced": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_pool_reset": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_pool_stat": (c_int32, [c_void_p, c_int32, POINTER(c_uint64), POINTER(c_void_p)]),
@@ -528,27 +434,12 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_endpoints_len": (c_size_t, [c_void_p]),
     "quorate_endpoints_get": (POINTER(Endpoint), [c_void_p, c_size_t]),
     "quorate_endpoints_free": (None, [c_void_p]),
-    "quorate_connection_exec": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
-    "quorate_connection_query": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_scan": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_send_batch": (c_int32, [c_void_p, c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_prepare": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_begin": (c_int32, [c_void_p, c_int32, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_refuse_writes": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_ping": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_connection_cancel_handle": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_connection_node": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_in_transaction": (c_int32, [c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_connection_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_connection_discard": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_connection_change_user": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_connection_check_pool_call": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_connection_is_open": (c_bool, [c_void_p]),
     "quorate_connection_free": (None, [c_void_p]),
-    "quorate_connection_submit": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(Socket), POINTER(c_void_p)]),
     "quorate_connection_socket": (c_int32, [c_void_p, POINTER(Socket), POINTER(c_void_p)]),
-    "quorate_connection_set_socket_data": (c_int32, [c_void_p, c_void_p, DestroyFn, POINTER(c_void_p)]),
-    "quorate_pool_acquire_for": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_pool_sharding_key": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_sharding_key_table": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_sharding_key_tier": (c_void_p, [c_void_p, POINTER(c_size_t)]),
@@ -556,96 +447,21 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_sharding_key_column_name": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
     "quorate_sharding_key_bucket": (c_int32, [c_void_p, POINTER(Value), c_size_t, POINTER(c_uint64), POINTER(c_void_p)]),
     "quorate_sharding_key_acquire": (c_int32, [c_void_p, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_sharding_key_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_sharding_key_free": (None, [c_void_p]),
-    "quorate_transaction_exec": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
-    "quorate_transaction_query": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_transaction_send_batch": (c_int32, [c_void_p, c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_transaction_commit": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_transaction_rollback": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_transaction_savepoint": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_transaction_release": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_transaction_undo": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_transaction_connection": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_transaction_free": (None, [c_void_p]),
-    "quorate_pool_transaction": (c_int32, [c_void_p, c_int32, TransactionFn, c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_statement_sql": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_statement_parameters": (c_size_t, [c_void_p]),
-    "quorate_statement_parameter_type": (c_uint32, [c_void_p, c_size_t]),
-    "quorate_statement_exec": (c_int32, [c_void_p, c_void_p, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
-    "quorate_statement_query": (c_int32, [c_void_p, c_void_p, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_statement_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_statement_free": (None, [c_void_p]),
     "quorate_sql_read": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Sql), POINTER(c_void_p)]),
     "quorate_sql_changes_session": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_sql_parameters": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Span), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_sql_pyformat_parameters": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Span), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_sql_statements": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Span), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_params_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_params_add_null": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_params_add_bool": (c_int32, [c_void_p, c_char_p, c_size_t, c_bool, POINTER(c_void_p)]),
-    "quorate_params_add_int64": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, POINTER(c_void_p)]),
-    "quorate_params_add_double": (c_int32, [c_void_p, c_char_p, c_size_t, c_double, POINTER(c_void_p)]),
-    "quorate_params_add_text": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_params_add_blob": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_params_add_timestamp": (c_int32, [c_void_p, c_char_p, c_size_t, Timestamp, POINTER(c_void_p)]),
-    "quorate_params_add_date": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, POINTER(c_void_p)]),
-    "quorate_params_add_uuid": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, POINTER(c_void_p)]),
-    "quorate_params_add_decimal": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_params_add_json": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_params_values": (POINTER(Value), [c_void_p, POINTER(c_size_t)]),
-    "quorate_params_clear": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_params_free": (None, [c_void_p]),
-    "quorate_rows_columns": (c_size_t, [c_void_p]),
-    "quorate_rows_result": (c_int32, [c_void_p, POINTER(Result), POINTER(c_void_p)]),
-    "quorate_rows_column_name": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
-    "quorate_rows_column_index": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_rows_column_type": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), POINTER(c_void_p)]),
-    "quorate_rows_column_type_name": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
-    "quorate_rows_column_declared_type": (c_void_p, [c_void_p, c_size_t, POINTER(c_size_t)]),
-    "quorate_rows_column_detail": (c_int32, [c_void_p, c_size_t, c_int32, POINTER(c_int64), POINTER(c_void_p)]),
     "quorate_rows_next": (c_int32, [c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_rows_get_type": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), POINTER(c_void_p)]),
-    "quorate_rows_get_type_name": (c_int32, [c_void_p, c_size_t, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_rows_get_value": (c_int32, [c_void_p, c_size_t, POINTER(Value), POINTER(c_void_p)]),
-    "quorate_rows_is_null": (c_int32, [c_void_p, c_size_t, POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_rows_get_bool": (c_int32, [c_void_p, c_size_t, POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_rows_get_int64": (c_int32, [c_void_p, c_size_t, POINTER(c_int64), POINTER(c_void_p)]),
-    "quorate_rows_get_double": (c_int32, [c_void_p, c_size_t, POINTER(c_double), POINTER(c_void_p)]),
-    "quorate_rows_get_text": (c_int32, [c_void_p, c_size_t, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_rows_get_blob": (c_int32, [c_void_p, c_size_t, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_rows_get_timestamp": (c_int32, [c_void_p, c_size_t, POINTER(Timestamp), POINTER(c_void_p)]),
-    "quorate_rows_get_date": (c_int32, [c_void_p, c_size_t, POINTER(c_int64), POINTER(c_void_p)]),
-    "quorate_rows_get_uuid": (c_int32, [c_void_p, c_size_t, c_void_p, POINTER(c_void_p)]),
-    "quorate_rows_get_decimal": (c_int32, [c_void_p, c_size_t, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_rows_get_json": (c_int32, [c_void_p, c_size_t, POINTER(c_void_p), POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_rows_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_rows_free": (None, [c_void_p]),
     "quorate_rows_outcome": (c_int32, [c_void_p]),
     "quorate_connection_rows_outcome": (c_int32, [c_void_p]),
     "quorate_rows_read_ahead": (c_int32, [c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_rows_poll": (c_int32, [c_void_p, c_int64, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_rows_keep": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_rows_set_aside": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_rows_needs_connection": (c_bool, [c_void_p]),
-    "quorate_connection_finish_query": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_pool_query_first": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_rows_fetch_columns": (c_int32, [c_void_p, c_size_t, POINTER(Column), c_size_t, POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_rows_fetch_values": (c_int32, [c_void_p, c_size_t, POINTER(ValueBuffer), POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_pool_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_connection_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_transaction_query_row": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(ValueBuffer), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_config_set_binary_types": (c_int32, [c_void_p, POINTER(c_uint32), c_size_t, POINTER(c_void_p)]),
-    "quorate_rows_raw_column": (c_int32, [c_void_p, c_size_t, POINTER(RawColumn), POINTER(c_void_p)]),
-    "quorate_rows_fetch_raw": (c_int32, [c_void_p, c_size_t, POINTER(ValueBuffer), POINTER(c_size_t), POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_rows_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
-    "quorate_connection_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
-    "quorate_connection_query_pickle": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_connection_query_marshal": (c_int32, [c_void_p, POINTER(PickledQuery), c_void_p, c_uint32, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_connection_rows_again": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_pickle": (c_int32, [c_void_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
-    "quorate_connection_exec_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_int64, c_void_p, POINTER(Result), POINTER(c_void_p)]),
-    "quorate_connection_exec_many_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_copy_write_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_session_inspect": (c_int32, [c_void_p, POINTER(SessionState), POINTER(c_void_p)]),
     "quorate_session_step": (c_int32, [c_void_p, c_int32, c_int32, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
@@ -659,41 +475,24 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_cursor_free": (None, [c_void_p]),
     "quorate_rows_export_arrow": (c_int32, [c_void_p, c_size_t, POINTER(c_int32), c_size_t, c_void_p, POINTER(c_void_p)]),
     "quorate_arrow_stream_new": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_arrow_stream_free": (None, [c_void_p]),
     "quorate_arrow_schema_new": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
     "quorate_arrow_capsule_free": (None, [c_void_p]),
     "quorate_batch_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_batch_queue": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, POINTER(c_void_p)]),
-    "quorate_batch_stop_at_error": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_batch_len": (c_size_t, [c_void_p]),
-    "quorate_batch_clear": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_batch_free": (None, [c_void_p]),
     "quorate_results_left": (c_size_t, [c_void_p]),
-    "quorate_results_exec": (c_int32, [c_void_p, POINTER(Result), POINTER(c_void_p)]),
     "quorate_results_query": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_results_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_results_applied": (c_bool, [c_void_p]),
     "quorate_results_free": (None, [c_void_p]),
     "quorate_retry_next": (c_int32, [c_int32, c_int32, c_uint32]),
     "quorate_retry_pause": (c_uint64, [c_uint32]),
     "quorate_status_is_transient": (c_bool, [c_int32]),
-    "quorate_connection_can_roll_back": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_connection_exec_many": (c_int32, [c_void_p, c_void_p, POINTER(Many), c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_many_stays": (c_bool, [POINTER(Many)]),
-    "quorate_pool_multiplexes": (c_bool, [c_void_p]),
-    "quorate_pending_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_pending_descriptor": (c_int32, [c_void_p]),
-    "quorate_pool_queue": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_bool, c_int64, c_void_p, c_uint64, POINTER(c_bool), POINTER(c_void_p)]),
-    "quorate_pending_ended": (c_int32, [c_void_p, POINTER(c_uint64), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_pending_finish": (c_int32, [c_void_p, c_uint64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_pending_free": (None, [c_void_p]),
     "quorate_mailbox_open": (c_void_p, [c_int32, c_int64]),
     "quorate_mailbox_bytes": (c_void_p, [c_void_p]),
     "quorate_mailbox_listen": (None, [c_void_p, c_void_p]),
     "quorate_mailbox_next": (c_int32, [c_void_p]),
     "quorate_mailbox_free": (None, [c_void_p]),
     "quorate_connection_copy": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_int64, c_void_p, POINTER(c_bool), POINTER(c_bool), POINTER(c_size_t), POINTER(c_void_p)]),
-    "quorate_connection_copy_rows": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_copy_column_type": (c_uint32, [c_void_p, c_size_t]),
     "quorate_connection_copy_write": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_copy_write_rows": (c_int32, [c_void_p, POINTER(Value), c_size_t, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
@@ -703,28 +502,21 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_config_set_notice": (c_int32, [c_void_p, NoticeFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_connection_set_notice": (c_int32, [c_void_p, NoticeFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_connection_listen": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
-    "quorate_connection_refuse_listen": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_connection_wait_for_notification": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_notification_channel": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_notification_payload": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_notification_process_id": (c_int32, [c_void_p]),
     "quorate_notification_free": (None, [c_void_p]),
-    "quorate_error_row_ranges": (c_size_t, [c_void_p]),
-    "quorate_error_row_range": (c_int32, [c_void_p, c_size_t, POINTER(c_uint64), POINTER(c_uint64)]),
     "quorate_cancel_new": (c_int32, [POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_new_interrupt": (c_int32, [InterruptFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_ask": (c_int32, [c_void_p, c_uint32, POINTER(c_void_p)]),
     "quorate_cancel_set_grace": (c_int32, [c_void_p, c_uint32, POINTER(c_void_p)]),
     "quorate_cancel_complete": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
-    "quorate_cancel_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_fire": (c_int32, [c_void_p, POINTER(c_void_p)]),
-    "quorate_cancel_wait": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_is_fired": (c_bool, [c_void_p]),
     "quorate_cancel_free": (None, [c_void_p]),
     "quorate_config_set_statement_hook": (c_int32, [c_void_p, BeginFn, HookFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_report_span": (POINTER(TraceSpan), [POINTER(Report)]),
-    "quorate_cancel_set_waited": (c_int32, [c_void_p, c_uint64, POINTER(c_void_p)]),
-    "quorate_pool_report_unsent": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_uint64, POINTER(c_void_p)]),
     "quorate_callbacks_revoke": (c_int32, [DestroyFn, c_int64, POINTER(c_void_p)]),
     "quorate_buffer_data": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_buffer_free": (None, [c_void_p]),
@@ -733,13 +525,6 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_nodes_len": (c_size_t, [c_void_p]),
     "quorate_nodes_get": (c_int32, [c_void_p, c_size_t, POINTER(c_uint64), POINTER(c_void_p), POINTER(c_size_t), POINTER(c_int32), POINTER(c_void_p)]),
     "quorate_nodes_free": (None, [c_void_p]),
-    "quorate_store_new": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_store_open": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_store_new_callbacks": (c_int32, [StoreGetFn, StoreSetFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_store_get": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_store_set": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
-    "quorate_store_clone": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_store_free": (None, [c_void_p]),
     "quorate_cluster_new": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cluster_only": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cluster_view": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_uint64), POINTER(c_void_p), POINTER(c_void_p), POINTER(c_void_p)]),
@@ -763,19 +548,13 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_node_config_set_dial": (c_int32, [c_void_p, DialFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_node_config_free": (None, [c_void_p]),
     "quorate_node_start": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_node_start_within": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_node_id": (c_uint64, [c_void_p]),
-    "quorate_node_address": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_node_bind_address": (c_void_p, [c_void_p, POINTER(c_size_t)]),
-    "quorate_node_local_address": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_node_handover": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_node_stop": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_node_free": (None, [c_void_p]),
     "quorate_node_generate_id": (c_int32, [c_char_p, c_size_t, POINTER(c_uint64), POINTER(c_void_p)]),
     "quorate_node_reconfigure": (c_int32, [c_char_p, c_size_t, c_void_p, POINTER(c_void_p)]),
     "quorate_node_last_entry": (c_int32, [c_char_p, c_size_t, POINTER(c_uint64), POINTER(c_uint64), POINTER(c_void_p)]),
-    "quorate_node_library_version": (c_int32, [POINTER(c_uint32), POINTER(c_void_p)]),
-    "quorate_node_sqlite_version": (c_int32, [POINTER(c_uint32), POINTER(c_void_p)]),
     "quorate_app_config_new": (c_int32, [c_char_p, c_size_t, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_app_config_set": (c_int32, [c_void_p, c_char_p, c_size_t, c_char_p, c_size_t, POINTER(c_void_p)]),
     "quorate_app_config_set_dial": (c_int32, [c_void_p, DialFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
@@ -783,7 +562,6 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_app_config_set_log": (c_int32, [c_void_p, LogFn, c_void_p, DestroyFn, POINTER(c_void_p)]),
     "quorate_app_config_free": (None, [c_void_p]),
     "quorate_app_start": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_app_start_within": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_app_id": (c_uint64, [c_void_p]),
     "quorate_app_address": (c_void_p, [c_void_p, POINTER(c_size_t)]),
     "quorate_app_bind_address": (c_void_p, [c_void_p, POINTER(c_size_t)]),
@@ -795,5 +573,4 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_app_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_app_free": (None, [c_void_p]),
     "quorate_version": (c_uint32, []),
-    "quorate_version_text": (c_void_p, []),
 }

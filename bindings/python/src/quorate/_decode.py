@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from ctypes import c_char
 from functools import lru_cache, partial
 from types import SimpleNamespace
-from typing import Any, NamedTuple, Union
+from typing import Any, Union
 
 from quorate import _declarations as c
 from quorate._documents import Unparsed
@@ -52,47 +52,31 @@ _TYPES: dict[int, type] = {
     c.TYPE_JSON: dict,
 }
 
-# What a pickle may name; see src/ffi/pickle/answer.rs. It could also set attributes, which the first ones do not allow.
-_IMMUTABLE: dict[tuple[str, str], Any] = {
+Makers = dict[tuple[str, str], Any]
+MAKERS: Makers = {
     ("datetime", "datetime"): datetime.datetime,
     ("datetime", "date"): datetime.date,
     ("datetime", "timezone"): datetime.timezone,
     ("datetime", "timezone.utc"): datetime.timezone.utc,
     ("datetime", "timedelta"): datetime.timedelta,
     ("decimal", "Decimal"): decimal.Decimal,
-}
-_MUTABLE: dict[tuple[str, str], Callable[..., Any]] = {
     ("uuid", "UUID"): uuid.UUID,
     ("json", "loads"): json.loads,
     ("quorate._stored_time", "stored_time"): stored_time,
 }
+"""What a pickle may name; see src/ffi/pickle/answer.rs."""
 
 
 class Decoder(pickle.Unpickler):
+    makers, is_tolerant = MAKERS, False
+
     def find_class(self, module: str, name: str) -> Any:
-        if (module, name) in _IMMUTABLE:
-            return _IMMUTABLE[module, name]
-        if (module, name) in _MUTABLE:
-            return partial(_MUTABLE[module, name])
-        raise pickle.UnpicklingError(f"no value of a row is made by {module}.{name}")
-
-
-class DocumentKeeper(Decoder):
-    def find_class(self, module: str, name: str) -> Any:
-        return partial(Unparsed) if (module, name) == ("json", "loads") else super().find_class(module, name)
-
-
-class Answer(NamedTuple):
-    """The contents of a buffer that the library has filled; see src/ffi/pickle.rs."""
-
-    columns: bytes
-    rows: list[Row]
-    done: bool
-    """Whether these were the last rows."""
-    needed: int
-    """The size of the buffer that the next row needs, if this one has no room for it."""
-    rows_affected: int
-    last_insert_id: int
+        if (found := self.makers.get((module, name))) is None:
+            raise pickle.UnpicklingError(f"no value of a row is made by {module}.{name}")
+        if self.is_tolerant and callable(found):
+            return _guarded(found)
+        # A pickle could also set attributes, which the built-in types do not allow.
+        return found if module in ("datetime", "decimal") else partial(found)
 
 
 class Buffer:
@@ -103,20 +87,22 @@ class Buffer:
     # A buffer that has grown past this size is replaced at the next statement.
     LARGEST = 1 << 22
 
-    def __init__(self, decoder: type[Decoder] = Decoder) -> None:
-        self.decoder = decoder
+    def __init__(self, makers: Makers = MAKERS) -> None:
+        self.makers = makers
         self.resize(self.FIRST)
         # An unpickler works on what `peek` returns, without a copy, and calls `read` only to skip that. Any other file would
         # copy the whole buffer for one row. A pickle that asks for more gets a number or None, and fails.
         self._unread: dict[None, Any] = {}
         self._file: Any = SimpleNamespace(peek=partial(self._unread.pop, None), read=self._unread.get, readline=bytes)
 
-    def load(self, decoder: type[Decoder] | None = None) -> Any:
-        """Return the items of the Answer in the buffer."""
+    def load(self, is_tolerant: bool = False) -> Any:
+        """Return the items of a result; see src/ffi/pickle.rs. With `is_tolerant`, its rows are for `runs`."""
         if self.memory[0] == MARSHALLED:
             return marshal.loads(self.memory)
         self._unread[None] = self.memory
-        return (decoder or self.decoder)(self._file).load()
+        decoder = Decoder(self._file)
+        decoder.makers, decoder.is_tolerant = self.makers, is_tolerant
+        return decoder.load()
 
     def resize(self, size: int) -> None:
         """Replace the memory with a new buffer of `size` bytes."""
@@ -169,61 +155,31 @@ def columns_of(pickled: bytes) -> Columns:
     return Columns(found, reader.memo.copy().get(0))
 
 
-class _Unfit:
-    """A placeholder in a row for a value that Python cannot represent."""
-
-    def __init__(self, error: Exception) -> None:
-        self.error = error
-
-
 def _guarded(make: Callable[..., Any]) -> Callable[..., Any]:
     def made(*arguments: Any) -> Any:
         try:
             return make(*arguments)
         except UNFIT as error:
             # Its traceback would keep the rows alive, and their connection.
-            return _Unfit(error.with_traceback(None))
+            return error.with_traceback(None)
 
     return made
 
 
-class _TolerantDecoder(Decoder):
-    """Reads a pickle that contains values that Python cannot represent."""
-
-    def find_class(self, module: str, name: str) -> Any:
-        found = super().find_class(module, name)
-        return _guarded(found) if callable(found) else found
-
-
-class _TolerantKeeper(_TolerantDecoder, DocumentKeeper):
-    pass
-
-
-def runs(buffer: Buffer, before: int, outcome: Outcome) -> tuple[Answer, Iterator[Run]]:
-    """Return the contents of a buffer with values that Python cannot represent: the rows between those with such a
-    value, and the error of each of the latter. `before` is the number of earlier rows, and `outcome` that of the
-    statement."""
-    answer = Answer(*buffer.load(_TolerantDecoder if buffer.decoder is Decoder else _TolerantKeeper))
-    return answer, _runs(answer.rows, columns_of(answer.columns), before, outcome)
-
-
-def _runs(rows: list[Row], columns: Columns, before: int, outcome: Outcome) -> Iterator[Run]:
+def runs(rows: list[Row], columns: Columns, before: int, outcome: Outcome) -> Iterator[Run]:
+    """Yield the rows between those with a value that Python cannot represent, and the error of each of the latter. `before`
+    is the number of earlier rows, and `outcome` that of the statement."""
     run: list[Row] = []
     readers = {index: _guarded(reader) for index, reader in columns.readers.items()}
     for number, row in enumerate(adapt(rows, readers), before + 1):
-        index, error = next(((index, one.error) for index, one in enumerate(row) if isinstance(one, _Unfit)), (0, None))
+        index, error = next(((index, one) for index, one in enumerate(row) if isinstance(one, Exception)), (0, None))
         if error is None:
             run.append(row)
             continue
         if run:
             yield run
         run = []
-        yield _unfit(f'row {number}: column {index} ("{columns.names[index]}")', error, outcome)
+        text = f'row {number}: column {index} ("{columns.names[index]}"): Python cannot hold the value ({error})'
+        yield DataError(f"{text}; convert it in SQL, e.g. with CAST(… AS TEXT)", kind="conversion", outcome=outcome)
     if run:
         yield run
-
-
-def _unfit(place: str, error: Exception, outcome: Outcome) -> DataError:
-    made = DataError(f"{place}: Python cannot hold the value ({error}); convert it in SQL, e.g. with CAST(… AS TEXT)")
-    made.kind, made.outcome = "conversion", outcome
-    return made

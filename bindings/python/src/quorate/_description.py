@@ -1,10 +1,11 @@
-"""The columns of `Cursor.description`."""
+"""What the cursors share: the columns of `description`, and the plain parts of PEP 249."""
 
 from __future__ import annotations
 
 import datetime
 import decimal
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from itertools import repeat
 from typing import Any, NamedTuple
 
@@ -31,6 +32,27 @@ class Description(NamedTuple):
 
 # Pickles name it.
 Description.__module__ = "quorate.cursor"
+
+
+@lru_cache(maxsize=256)
+def described(names: tuple[str, ...]) -> tuple[tuple[Any, ...], ...]:
+    """Return a description without types, as sqlite3 has it."""
+    return tuple((name, None, None, None, None, None, None) for name in names)
+
+
+class CursorBase:
+    """What PEP 249 asks of all cursors alike."""
+
+    arraysize: int = 1
+
+    def __iter__(self: Any) -> Iterator[Any]:
+        return self  # type: ignore[no-any-return]
+
+    def setinputsizes(self, sizes: Any) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+    def setoutputsize(self, size: Any, column: Any = None) -> None:
+        """Do nothing, as PEP 249 allows."""
 
 
 def types_of(reader: Reader, rows: list[Row], is_dqlite: bool) -> Iterable[Any]:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-from ctypes import byref, c_int32, c_size_t, c_void_p
+from ctypes import byref, c_void_p
+from json import loads
 from typing import Any
 
 from quorate import _declarations as c
 from quorate._ending import end
-from quorate._library import library, text_at
-from quorate._row_outcomes import RowOutcomes, of_error
+from quorate._library import library
+from quorate._owner import BufferHandle
+from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._sqlite_codes import NAMES
 
 
@@ -78,23 +80,6 @@ class Diagnostic:
         return self.severity
 
 
-_FIELDS = {
-    "severity": c.FIELD_SEVERITY,
-    "statement_position": c.FIELD_POSITION,
-    "internal_position": c.FIELD_INTERNAL_POSITION,
-    "internal_query": c.FIELD_INTERNAL_QUERY,
-    "context": c.FIELD_WHERE,
-    "schema_name": c.FIELD_SCHEMA,
-    "table_name": c.FIELD_TABLE,
-    "column_name": c.FIELD_COLUMN,
-    "datatype_name": c.FIELD_DATA_TYPE,
-    "constraint_name": c.FIELD_CONSTRAINT,
-    "source_file": c.FIELD_FILE,
-    "source_line": c.FIELD_LINE,
-    "source_function": c.FIELD_ROUTINE,
-}
-
-
 class Error(Exception):
     """The base class of all errors of this package.
 
@@ -130,9 +115,9 @@ class Error(Exception):
     causes: list[tuple[str, Error]]
     """The error of each node, if several were tried."""
 
-    def __init__(self, *args: object) -> None:
+    def __init__(self, *args: object, **attributes: Any) -> None:
         super().__init__(*args)
-        self.causes = []
+        vars(self).update({"causes": [], **attributes})
 
     @property
     def sqlite_errorcode(self) -> int | None:
@@ -181,122 +166,48 @@ class NotSupportedError(DatabaseError):
 
 
 KINDS = {value: name.removeprefix("STATUS_").lower() for name, value in vars(c).items() if name.startswith("STATUS_")}
-
-_BY_STATUS: dict[int, type[Error]] = {
-    c.STATUS_CONFIG: ProgrammingError,
-    c.STATUS_MISUSE: ProgrammingError,
-    # For an error without a code from the server.
-    c.STATUS_DATABASE: DatabaseError,
-    c.STATUS_CONVERSION: DataError,
-    c.STATUS_NO_ROWS: DataError,
-    c.STATUS_CLOSED: InterfaceError,
-    c.STATUS_CONSTRAINT: IntegrityError,
-    c.STATUS_UNSUPPORTED: NotSupportedError,
-    c.STATUS_FORKED: InterfaceError,
-    c.STATUS_INTERNAL: InternalError,
-    c.STATUS_NULL_POINTER: InternalError,
-    c.STATUS_BUFFER_TOO_SMALL: InternalError,
-    c.STATUS_PROTOCOL: InternalError,
-}
-# The classes of SQLSTATE (PostgreSQL's manual, appendix A). Picodata uses XX000 for nearly everything.
-_BY_SQLSTATE: dict[str, type[Error]] = {
-    "0A": NotSupportedError,
-    "22": DataError,
-    "23": IntegrityError,
-    "42": ProgrammingError,
-    "XX": DatabaseError,
-}
-# SQLite's primary result codes (sqlite3.h): error, internal, corrupt, too big, mismatch, range, not a database.
-_BY_SQLITE_CODE: dict[int, type[Error]] = {
-    1: ProgrammingError,
-    2: InternalError,
-    11: InternalError,
-    18: DataError,
-    20: DataError,
-    25: ProgrammingError,
-    26: InternalError,
-}
+CLASSES = {kind.__name__: kind for kind in (*Error.__subclasses__(), *DatabaseError.__subclasses__())}
 
 
-def _class_of(status: int, code: int | None, sqlstate: str | None) -> type[Error]:
-    if status == c.STATUS_DATABASE:
-        if sqlstate is not None:
-            return _BY_SQLSTATE.get(sqlstate[:2], OperationalError)
-        if code is not None:
-            return _BY_SQLITE_CODE.get(code & 0xFF, OperationalError)
-    return _BY_STATUS.get(status, OperationalError)
+class HasExceptions:
+    """The base of a connection, on which PEP 249 also expects the exceptions."""
+
+    Warning = Warning
+    Error = Error
+    InterfaceError = InterfaceError
+    DatabaseError = DatabaseError
+    DataError = DataError
+    OperationalError = OperationalError
+    IntegrityError = IntegrityError
+    InternalError = InternalError
+    ProgrammingError = ProgrammingError
+    NotSupportedError = NotSupportedError
 
 
-# Names of the C interface in the library's own messages, and what a Python program uses instead.
-_WORDS = {
-    "use last_insert_id": "use cursor.lastrowid",
-    "run several with quorate_pool_exec, or in a batch": "run them one by one, or with pool.send_batch or executescript",
-    "; run several in a batch": "; run them one by one, or with pool.send_batch or executescript",
-    "with quorate_connection_copy": "with cursor.copy",
-    "the connection is used from two threads at once; one thread at a time may use it, its rows and its transaction": (
-        "the connection is in the middle of a call; a callback, a signal handler or an Arrow reader must use another connection"
-    ),
-    "insert rows with a batch": "insert rows with executemany",
-}
+def _read(error: c_void_p | int) -> Error:
+    described = BufferHandle()
+    described.value = library.quorate_error_for_python(error)
+    return _exception(loads(described.text()))
 
 
-def _in_python(text: str) -> str:
-    for theirs, ours in _WORDS.items():
-        text = text.replace(theirs, ours)
-    return text
-
-
-def _read(error: int) -> Error:
-    length = c_size_t()
-    number = c_int32()
-    status = library.quorate_error_status(error)
-    code = number.value if library.quorate_error_code(error, byref(number)) else None
-
-    def read(address: int | None) -> str | None:
-        return text_at(address, length.value) if address else None
-
-    sqlstate = read(library.quorate_error_sqlstate(error, byref(length)))
-    text = library.quorate_error_text(error, byref(length))
-    words, primary = text_at(text, length.value), read(library.quorate_error_message(error, byref(length)))
-    # The message of an error with a code comes from the server and stays as it is.
-    has_code = code is not None or sqlstate is not None
-    made = _class_of(status, code, sqlstate)(words if has_code else _in_python(words))
-    made.kind = KINDS.get(status, str(status))
-    number_of_outcome = library.quorate_error_outcome(error)
-    made.outcome = Outcome(number_of_outcome) if number_of_outcome in (0, 1) else Outcome.UNKNOWN
-    made.is_retryable = library.quorate_error_is_retryable(error)
-    made.token = read(library.quorate_error_token(error, byref(length)))
-    made.row_outcomes = of_error(error)
-    made.code, made._code_message = code, read(library.quorate_error_code_message(error, byref(length)))
-    made.sqlstate = sqlstate
-    fields: dict[str, str | None] = {}
-    if sqlstate is not None:
-        for name, field in _FIELDS.items():
-            fields[name] = read(library.quorate_error_field(error, field, byref(length)))
-    made.diag = Diagnostic(
-        sqlstate=sqlstate,
-        message_primary=primary if has_code else _in_python(primary or ""),
-        message_detail=read(library.quorate_error_detail(error, byref(length))),
-        message_hint=read(library.quorate_error_hint(error, byref(length))),
-        **fields,
+def _exception(found: dict[str, Any]) -> Error:
+    ranges = tuple(RowRange(first, last, RowOutcome(outcome)) for first, last, outcome in found["row_outcomes"])
+    found.update(
+        kind=KINDS.get(found["kind"], str(found["kind"])),
+        outcome=Outcome(found["outcome"]),
+        diag=Diagnostic(**found["diag"]),
+        row_outcomes=RowOutcomes(ranges) if ranges else None,
+        causes=[(node, _exception(cause)) for node, cause in found["causes"]],
     )
-    made.node = read(library.quorate_error_node(error, byref(length)))
-    for index in range(library.quorate_error_causes(error)):
-        place = text_at(library.quorate_error_cause_node(error, index, byref(length)), length.value)
-        made.causes.append((place, _read(library.quorate_error_cause(error, index))))
-    return made
+    return CLASSES[found.pop("class")](found.pop("text"), **found)
 
 
 def take(error: c_void_p, status: int) -> Error:
     """Create an exception from the library's error, and free the latter."""
     if status == c.STATUS_CLOSED:
         end.delay_thread()
-    if not error:
-        made = _BY_STATUS.get(status, OperationalError)(KINDS.get(status, f"status {status}"))
-        made.kind = KINDS.get(status, str(status))
-        return made
     try:
-        return _read(error.value or 0)
+        return _read(error)
     finally:
         library.quorate_error_free(error)
 
@@ -323,19 +234,8 @@ def mark_unknown(error: Error) -> None:
     error.outcome, error.is_retryable, error.token = Outcome.UNKNOWN, False, None
 
 
-def after_run(error: Error, outcome: Outcome) -> Error:
-    """Return an error of this package with the outcome of the statement that has run before it arose."""
-    error.outcome = outcome
-    return error
-
-
-def check(status: int, error: c_void_p) -> None:
-    """Raise the library's error, if there is one."""
-    if status:
-        raise take(error, status)
-
-
 def invoke(function: Any, *arguments: Any) -> None:
     """Call a function of the library, whose last argument receives an error, and raise that error."""
     error = c_void_p()
-    check(function(*arguments, byref(error)), error)
+    if status := function(*arguments, byref(error)):
+        raise take(error, status)

@@ -24,7 +24,7 @@ from collections.abc import Callable
 from ctypes import POINTER, c_int32, c_void_p
 from functools import partial
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any, Generic, TypeVar
 
 from quorate import _declarations as c
 from quorate._ending import end
@@ -54,6 +54,30 @@ thrown: dict[int, BaseException] = {}
 _local: Any = None
 # The hub of the main thread, once it has made a call, if gevent has patched the locks.
 _main_hub: Any = None
+
+
+class Job(Generic[T]):
+    """Work that another thread or greenlet does, and whose result or exception is taken once."""
+
+    def __init__(self, work: Callable[[], T], done: Callable[[], object] = tuple) -> None:
+        self._work, self._done = work, done
+        self._answers: list[T] = []
+        self._failures: list[BaseException] = []
+
+    def run(self, passed_on: tuple[type[BaseException], ...] = ()) -> None:
+        try:
+            self._answers.append(self._work())
+        except BaseException as error:
+            self._failures.append(error)
+            if isinstance(error, passed_on):
+                raise
+        finally:
+            self._done()
+
+    def result(self) -> T:
+        if self._failures:
+            raise self._failures.pop()
+        return self._answers.pop()
 
 
 def is_patched() -> bool:
@@ -99,27 +123,13 @@ def call_back(function: Callable[..., T], *arguments: object, from_any_thread: b
     hub = _hub_to_call(from_any_thread) if gevent else None
     if hub is None:
         return function(*arguments)
-    results: list[T] = []
-    failures: list[BaseException] = []
-    context, done = contextvars.copy_context(), _original("allocate_lock")()
-
-    def run() -> None:
-        try:
-            results.append(context.run(function, *arguments))
-        except BaseException as error:
-            failures.append(error)
-            if isinstance(error, hub.SYSTEM_ERROR):
-                # gevent passes Ctrl-C on to the main greenlet.
-                raise
-        finally:
-            done.release()
-
+    done = _original("allocate_lock")()
+    job = Job(partial(contextvars.copy_context().run, function, *arguments), done.release)
     done.acquire()
-    hub.loop.run_callback_threadsafe(gevent.spawn, run)
+    # gevent passes Ctrl-C on to the main greenlet.
+    hub.loop.run_callback_threadsafe(gevent.spawn, job.run, hub.SYSTEM_ERROR)
     done.acquire()
-    if failures:
-        raise failures.pop()
-    return results.pop()
+    return job.result()
 
 
 def call_soon(function: Callable[..., object], *arguments: object) -> None:

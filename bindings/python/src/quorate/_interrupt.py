@@ -78,20 +78,23 @@ class _SignalCheck:
         self.generator: Any = _check_signals()
         """It is running while a signal handler runs that has interrupted a call."""
         next(self.generator)
-        self._ask = c.InterruptFn(self.generator.send)
-        self.handle = self.new_handle()
+        self.ask = c.InterruptFn(self.generator.send)
+        self.handle = _new_handle(self.ask)
 
     def unfired_handle(self) -> CancelHandle:
         """Return the handle for the next call. One that was fired stays fired, so it is replaced."""
         if _is_fired(self.handle):
-            self.handle = self.new_handle()
+            self.handle = _new_handle(self.ask)
         return self.handle
 
-    def new_handle(self) -> CancelHandle:
-        """Return a cancel handle that asks."""
-        handle = CancelHandle()
-        invoke(library.quorate_cancel_new_interrupt, self._ask, None, _no_destroy, byref(handle))
-        return handle
+
+def _new_handle(ask: object = None, destroy: object = None) -> CancelHandle:
+    handle = CancelHandle()
+    if ask is None:
+        invoke(library.quorate_cancel_new, byref(handle))
+    else:
+        invoke(library.quorate_cancel_new_interrupt, ask, None, destroy or c.DestroyFn(), byref(handle))
+    return handle
 
 
 class _Inside(threading.local):
@@ -119,7 +122,6 @@ def _run_errands(_: object = None) -> bool:
     return False
 
 
-_no_destroy = c.DestroyFn()
 _ask_for_errands = c.InterruptFn(_run_errands)
 
 
@@ -184,7 +186,7 @@ cooperate()
 def cancel_handle() -> c_void_p | None:
     """Return the cancel handle for a call of this thread."""
     if _gevent.gevent:
-        return _plain_handle()
+        return _new_handle()
     return _main.asker().unfired_handle() if threading.get_ident() == _main.thread else None
 
 
@@ -222,8 +224,8 @@ class Host(Protocol):
     def _repair(self) -> None:
         """Runs first in the call after one that was cut short."""
 
-    def _admit_guest(self) -> None:
-        """Complete the call of the library that a guest has interrupted, or raise."""
+    def _admit_guest(self) -> Callable[[], object] | None:
+        """Complete the call of the library that a guest has interrupted, or raise. Return what the guest has to do first."""
 
     def _explain(self, error: Error) -> None:
         """Raise a better error for a call that has lacked a handle, if there is one."""
@@ -407,9 +409,13 @@ class ConnectionLock:
         handle = self._handles.get(asker)
         # A handle that was fired stays fired.
         if handle is None or _is_fired(handle):
-            handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
             if asker:
+                handle = _new_handle(asker.ask)
                 invoke(library.quorate_cancel_set_grace, handle, self._grace)
+            else:
+                has_errands = self._errands is not None and end.last_thread in (None, threading.get_ident())
+                handle = _new_handle(_ask_for_errands if has_errands else None, end.destroy_nothing)
+            self._handles[asker] = handle
         return handle
 
     def complete(self) -> bool:
@@ -426,20 +432,14 @@ class ConnectionLock:
     def _enter_again(self, thread: int) -> None:
         if _is_called_by(_getframe(2), self._holder) or (host := self._host()) is None:
             return
-        host._admit_guest()
-        state, guest = (self.handle, self.began, self._holder), id(_getframe(2))
+        first, state, guest = host._admit_guest(), (self.handle, self.began, self._holder), id(_getframe(2))
         self.handle, self.began, self._holder, self._visits[guest] = self._handle_of(thread), monotonic(), guest, state
+        if first is not None:
+            first()
 
     def _leave_inner(self, kind: object, error: object, trace: object) -> None:
         if self._visits and (state := self._visits.pop(id(_getframe(1)), None)):
             self.handle, self.began, self._holder = state
-
-    def _new_handle(self) -> CancelHandle:
-        if self._errands is None or end.last_thread not in (None, threading.get_ident()):
-            return _plain_handle()
-        handle = CancelHandle()
-        invoke(library.quorate_cancel_new_interrupt, _ask_for_errands, None, end.destroy_nothing, byref(handle))
-        return handle
 
     def _wait(self, thread: int) -> None:
         # In a forked child there may be no thread left that would release the lock. The library refuses the call
@@ -454,16 +454,9 @@ class ConnectionLock:
         timeout = -1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)
         _hold.acquire(self.owners, thread, self.busy, True, timeout)
         if thread not in self.owners:
-            error = OperationalError(
-                f"timeout: another thread has used the connection for {wait_limit:g} s; give each thread a "
-                "connection of its own (Pool.connection)"
-            )
-            error.kind, error.is_retryable = "timeout", True
-            try:
-                raise error
-            finally:
-                # See check_call.
-                del error
+            cure = "give each thread a connection of its own (Pool.connection)"
+            text = f"timeout: another thread has used the connection for {wait_limit:g} s; {cure}"
+            raise OperationalError(text, kind="timeout", is_retryable=True)
 
     def _leave(self, release: Callable[[], object], kind: type[BaseException] | None, error: object, trace: object) -> None:
         thread, afterwards = get_ident(), None
@@ -535,12 +528,6 @@ def _end_calls() -> None:
 
 
 end.end_calls = _end_calls
-
-
-def _plain_handle() -> CancelHandle:
-    handle = CancelHandle()
-    invoke(library.quorate_cancel_new, byref(handle))
-    return handle
 
 
 def check_call(status: int, error: c_void_p) -> None:

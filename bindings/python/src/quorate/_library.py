@@ -74,6 +74,12 @@ def text_of(text: Bytes) -> str:
     return text_at(ctypes.c_void_p.from_buffer(text).value, text.length)
 
 
+def text_from(function: Any, *arguments: Any) -> str:
+    """Return the text of a function of the library, whose last argument receives its length."""
+    length = ctypes.c_size_t()
+    return text_at(function(*arguments, ctypes.byref(length)), length.value)
+
+
 def seconds_of(microseconds: int) -> float | None:
     """Convert a latency from the library to seconds. Return None if it was not measured."""
     return None if microseconds < 0 else microseconds / 1_000_000

@@ -9,19 +9,20 @@ from contextlib import suppress
 from ctypes import byref, c_bool
 from functools import partial
 from io import BytesIO
-from itertools import chain, islice
+from itertools import chain, islice, repeat
 from operator import itemgetter
 from pickle import Pickler
 from typing import Any, Union
 
 from quorate import _declarations as c
 from quorate import _interrupt
-from quorate._batch import Batch
+from quorate._batch import batch_of
 from quorate._errors import Error, Outcome, ProgrammingError, mark_unknown
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
+from quorate._owner import BatchHandle
 from quorate._query import PLAIN
-from quorate._row_outcomes import first_written
+from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._session import Session
 from quorate._statements import parameters, read
 from quorate._values import Parameters, as_given
@@ -33,7 +34,7 @@ _LARGE_BATCH = 1024
 # A round trip takes no further row once its values have about so many bytes.
 _PART_SIZE = 4 * 1024 * 1024
 # The parameters that are sent at once, and what is sent.
-_Part = tuple[list[Parameters], Union[Batch, bytes]]
+_Part = tuple[list[Parameters], Union[BatchHandle, bytes]]
 
 
 class Many:
@@ -148,7 +149,7 @@ class Many:
 
     def _tell_rows(self, error: BaseException) -> None:
         """Give an exception the outcome of each row, also one of the program's iterator or of a signal handler."""
-        outcomes = first_written(int(self._all.statements))
+        outcomes = RowOutcomes((RowRange(1, self._all.statements, RowOutcome.WRITTEN),) if self._all.statements else ())
         if self._is_sending:
             failure = error if isinstance(error, Error) else error.__cause__
             if not isinstance(failure, Error):
@@ -172,12 +173,12 @@ class Many:
             turn.began = time.monotonic() - (used if found is None else 0)
         return found
 
-    def _write(self, sets: list[Parameters], part: Batch | bytes) -> bool:
+    def _write(self, sets: list[Parameters], part: BatchHandle | bytes) -> bool:
         try:
             return self._send(part)
         except Error as error:
             # The library does not read all values from a pickle.
-            if isinstance(part, Batch) or error.kind != "conversion" or error.outcome != Outcome.NOT_SENT:
+            if isinstance(part, BatchHandle) or error.kind != "conversion" or error.outcome != Outcome.NOT_SENT:
                 raise
         self._is_sending = False
         return self._send(self._queued(sets))
@@ -209,15 +210,12 @@ class Many:
                 return list(zip(*(list(map(itemgetter(mark[1:]), sets)) for mark in marks)))
         return sets
 
-    def _queued(self, sets: list[Parameters]) -> Batch:
-        batch = Batch(self.connection.pool._is_dqlite, self._all.statements)
-        for one in sets:
-            batch.queue(self.operation, self._text, one)
-        return batch
+    def _queued(self, sets: list[Parameters]) -> BatchHandle:
+        return batch_of(zip(repeat(self.operation), sets), self.connection.pool._is_dqlite, self._all.statements)
 
-    def _send(self, part: Batch | bytes, is_attempt: bool = False) -> bool:
+    def _send(self, part: BatchHandle | bytes, is_attempt: bool = False) -> bool:
         connection, is_applied, write = self.connection, c_bool(), library.quorate_session_write
-        sets = (None, 0, part.handle) if isinstance(part, Batch) else (part, len(part), None)
+        sets = (None, 0, part) if isinstance(part, BatchHandle) else (part, len(part), None)
         rest = byref(self._all), self._begin, is_attempt, connection._time_left(), connection._turn.handle, byref(is_applied)
         self._is_sending = True
         invoke_interruptible(write, connection._handle, self._text, len(self._text), *sets, *rest)

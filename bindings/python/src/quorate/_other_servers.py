@@ -10,12 +10,13 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from itertools import repeat
 from time import monotonic
 
 from quorate._adapters import converters
 from quorate._decode import Row, first_word
 from quorate._errors import NotSupportedError
-from quorate._statements import parameters, quoted, read, statements
+from quorate._statements import parameters, quoted, read, statements, with_texts
 
 Ask = Callable[[str, Row], list[Row]]
 """Runs a query on the connection, and returns its rows."""
@@ -134,8 +135,4 @@ def _without_parameters(operation: str) -> str:
     """Return a query with NULL for each parameter, because a view has none."""
     text = operation.encode(errors="replace")
     first = text[statements(text, True)[0]].decode()
-    text, parts, copied = first.encode(), [], 0
-    for place in parameters(first, True, "%" in first) or parameters(first, True):
-        parts.append(text[copied : place.start])
-        copied = place.stop
-    return b" NULL ".join([*parts, text[copied:]]).decode()
+    return with_texts(first, parameters(first, True, "%" in first) or parameters(first, True), repeat(" NULL "))

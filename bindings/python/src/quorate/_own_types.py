@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from quorate._errors import DataError
-from quorate._values import Json, Typed, interval_text, json_text
+from quorate._values import Json, Typed, by_type, interval_text, json_text
 
 _JSONB = 3802
 # PostgreSQL's numbers of the arrays of a type: without a time zone, and with one.
@@ -68,14 +68,10 @@ _TEXTS: dict[type, Callable[[Any], str]] = {
 }
 
 
-def _by_type(table: dict[type, Any], value: Any) -> Any:
-    return next((table[kind] for kind in type(value).__mro__ if kind in table), None)
-
-
 def text_of(value: Any) -> Any:
     """Return the text of a value, which the server reads as the type of its column, or else the value itself."""
     # pandas' missing time is a datetime.
-    text = None if type(value).__name__ == "NaTType" else _TEXTS.get(type(value)) or _by_type(_TEXTS, value)
+    text = None if type(value).__name__ == "NaTType" else _TEXTS.get(type(value)) or by_type(_TEXTS, value)
     return text(value) if text else value
 
 
@@ -90,7 +86,7 @@ def _leaves(values: list[Any]) -> Iterator[Any]:
 def _array(values: list[Any]) -> Typed | str:
     """Return a list with the type of its first element. One of texts has none, like a text."""
     text, first = _literal(values), next(_leaves(values), None)
-    if numbers := _by_type(_ARRAYS, first):
+    if numbers := by_type(_ARRAYS, first):
         return Typed(numbers[getattr(first, "tzinfo", None) is not None], text)
     if not isinstance(first, int):
         return text

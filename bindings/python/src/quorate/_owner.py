@@ -8,7 +8,7 @@ from operator import itemgetter
 from types import MethodType
 from typing import Any, NoReturn, SupportsIndex
 
-from quorate._library import library
+from quorate._library import library, text_from
 
 _first = itemgetter(0)
 _untrack = PYFUNCTYPE(None, py_object)(("PyObject_GC_UnTrack", pythonapi))
@@ -93,8 +93,11 @@ class DumpHandle(Handle):
     _free = library.quorate_dump_free
 
 
-class BufferHandle(Handle):
+class BufferHandle(SureHandle):
     _free = library.quorate_buffer_free
+
+    def text(self) -> str:
+        return text_from(library.quorate_buffer_data, self)
 
 
 class CancelHandle(SureHandle):

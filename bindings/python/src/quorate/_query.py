@@ -12,7 +12,8 @@ from marshal import dumps, loads
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._decode import MARSHALLED, UNFIT, Buffer, Decoder, DocumentKeeper, Row, adapt
+from quorate._decode import MAKERS, MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
+from quorate._documents import Unparsed
 from quorate._interrupt import check_call
 from quorate._library import library
 from quorate._owner import CursorHandle
@@ -61,9 +62,9 @@ def _is_utf8(text: str) -> bool:
 class _Call:
     """What one call reads and writes. It is not used again if that call is cut short."""
 
-    def __init__(self, decoder: type[Decoder]) -> None:
+    def __init__(self, makers: Makers) -> None:
         self.asked = c.PickledQuery(size=sizeof(c.PickledQuery), max_rows=FIRST_ROWS)
-        self.buffer, self.error = Buffer(decoder), c_void_p()
+        self.buffer, self.error = Buffer(makers), c_void_p()
         self.cancel: object = None
         self.timeout: int | None = None
         self.renew(Buffer.FIRST)
@@ -89,11 +90,11 @@ class Query:
         """The texts for `_local`, each as it is marshalled before its parameters."""
         self.calls: list[_Call] = []
         self._spare: Spare = []
-        self._decoder = Decoder
+        self._makers = MAKERS
 
     def keep_documents(self) -> None:
         """Leave the JSON of later results unparsed."""
-        self._decoder, self.calls, self._spare = DocumentKeeper, [], []
+        self._makers, self.calls, self._spare = {**MAKERS, ("json", "loads"): Unparsed}, [], []
 
     def run(self, session: Any, operation: str, values: Any, begin: int) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number
@@ -102,7 +103,7 @@ class Query:
         try:
             call = calls.pop()
         except IndexError:
-            call = _Call(self._decoder)
+            call = _Call(self._makers)
         if cancel is not call.cancel or timeout != call.timeout:
             call.asked.cancel = call.cancel = cancel
             call.asked.timeout_ms = call.timeout = timeout

@@ -5,11 +5,9 @@ from __future__ import annotations
 import dataclasses
 import enum
 from bisect import bisect_left
-from ctypes import byref, c_uint64
 from typing import NamedTuple
 
 from quorate import _declarations as c
-from quorate._library import library
 
 
 class RowOutcome(enum.IntEnum):
@@ -46,17 +44,3 @@ class RowOutcomes:
     def count(self, outcome: RowOutcome) -> int:
         """Return how many rows in `ranges` have this outcome."""
         return sum(one.last - one.first + 1 for one in self.ranges if one.outcome == outcome)
-
-
-def first_written(rows: int) -> RowOutcomes:
-    """Return the outcomes of a call that has written its first rows, and no others."""
-    return RowOutcomes((RowRange(1, rows, RowOutcome.WRITTEN),) if rows else ())
-
-
-def of_error(error: int) -> RowOutcomes | None:
-    """Return the outcomes that an error of the library has."""
-    first, last, ranges = c_uint64(), c_uint64(), []
-    for index in range(library.quorate_error_row_ranges(error)):
-        outcome = RowOutcome(library.quorate_error_row_range(error, index, byref(first), byref(last)))
-        ranges.append(RowRange(first.value, last.value, outcome))
-    return RowOutcomes(tuple(ranges)) if ranges else None

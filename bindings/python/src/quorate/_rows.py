@@ -48,7 +48,7 @@ class Reader:
 
     def __init__(self, handle: Any, buffer: Buffer, spare: Spare | None = None) -> None:
         """Each fetch borrows a buffer from `spare`, and `buffer` has the first rows. Without that, the reader owns `buffer`."""
-        self._handle, self._decoder = handle, buffer.decoder
+        self._handle, self._makers = handle, buffer.makers
         self._spare = [buffer] if spare is None else spare
         self.layout: Columns
         if spare is None:
@@ -137,9 +137,8 @@ class Reader:
                 found = [] if status else self._take_in(buffer)
             except BaseException:
                 # The rows of this call may be lost, so those after them are not returned.
-                lost = OperationalError("fetching the rows was interrupted; run the statement again")
-                lost.kind, lost.outcome = "cancelled", self.outcome
-                self._hold(lost)
+                text = "fetching the rows was interrupted; run the statement again"
+                self._hold(OperationalError(text, kind="cancelled", outcome=self.outcome))
                 self._abandon()
                 raise
             if status:
@@ -158,7 +157,7 @@ class Reader:
         try:
             buffer = self._spare.pop()
         except IndexError:
-            buffer = Buffer(self._decoder)
+            buffer = Buffer(self._makers)
         if buffer.size < self._room:
             buffer.resize(self._room)
         return buffer
@@ -178,32 +177,24 @@ class Reader:
                 buffer.resize(needed)
                 check_call(*self._fill(buffer, 0))
                 return self._take_in(buffer)
-            self.layout = columns = columns_of(pickled)
-            if columns.readers:
-                found = adapt(found, columns.readers)
-            self._count += len(found)
+            rows = found = adapt(found, columns_of(pickled).readers)
         except UNFIT:
-            columns, found, done, needed = self._take_in_runs(buffer)
+            (pickled, rows, done, needed, _, _), found = buffer.load(is_tolerant=True), []
+            for run in runs(rows, columns_of(pickled), self._count, self.outcome):
+                self._hold(run)
+        self.layout = columns = columns_of(pickled)
+        self._count += len(rows)
         if done or not columns.count:
             self._handle, self.done, self.total = None, self._held is None, self.total or self._count
         else:
             self._room = max(needed, buffer.size, Buffer.USUAL if found else 0)
         return found  # type: ignore[no-any-return]
 
-    def _take_in_runs(self, buffer: Buffer) -> tuple[Columns, list[Row], bool, int]:
-        answer, found = runs(buffer, self._count, self.outcome)
-        self.layout = columns = columns_of(answer.columns)
-        self._count += len(answer.rows)
-        for run in found:
-            self._hold(run)
-        return columns, [], answer.done, answer.needed
-
     def _pass_over(self) -> bool:
         """Skip the row that the library could not return. Return false if there is none."""
-        there, error = c_bool(), c_void_p()
-        status = library.quorate_rows_next(self._handle, byref(there), byref(error))
-        if status:
-            take(error, status)
+        there = c_bool()
+        # The error of the row comes first.
+        library.quorate_rows_next(self._handle, byref(there), None)
         self._count += there.value
         return there.value
 

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool
 from time import monotonic
 from typing import Any
+from weakref import WeakMethod
 
 import quorate._errors as errors
 from quorate import _declarations as c
@@ -66,8 +67,10 @@ class Session(Owner):
         self._unsent: dict[int, Callable[[bool], None]] = {}
         # Whether the open transaction is that of an `executemany` in autocommit.
         self._is_loading = False
-        # Whether a wait for a notification was cancelled only to admit a guest.
-        self._goes_on = False
+        # Whether a call waits for a notification, and was cancelled only to admit a guest.
+        self._is_waiting = self._goes_on = False
+        # What the module sqlite3 does after a call that a guest has completed.
+        self._follow_up: WeakMethod[Callable[[], object]] | None = None
         # How many blocks of `transaction` are open.
         self._blocks = 0
         self._mode_name = pool._transaction_mode if transaction_mode is None else transaction_mode
@@ -281,12 +284,17 @@ class Session(Owner):
         inspect = library.quorate_session_inspect
         return self._turn.is_mine and inspect(self._handle, byref(c.SessionState()), None) == c.STATUS_MISUSE
 
-    def _admit_guest(self) -> None:
-        if self._is_interrupted() and not self._turn.complete():
+    def _admit_guest(self) -> Callable[[], object] | None:
+        if not self._is_interrupted():
+            return None
+        if self._is_waiting and not self._turn.is_cancelled:
+            self._goes_on = self._turn.cancel()
+        if not self._turn.complete():
             raise ProgrammingError(
                 "the connection is in the middle of a call that cannot end before this one, and nothing was done; "
                 "use another connection, or set a flag and act when that call has returned"
             )
+        return self._follow_up and self._follow_up()
 
     def _clear_way(self) -> None:
         """Before a write, complete the round trips that this thread has interrupted on other connections to the database."""
@@ -296,7 +304,7 @@ class Session(Owner):
 
     def _explain(self, error: errors.Error) -> None:
         if self._handle is None:
-            raise errors.after_run(InterfaceError("the connection was closed"), error.outcome) from None
+            raise InterfaceError("the connection was closed", outcome=error.outcome) from None
 
     def _repair(self) -> None:
         self._is_loading = False

@@ -47,9 +47,6 @@ class Source(Owner):
         """Whether the pool was opened before this process was forked, so that it belongs to the parent."""
         return self._process != os.getpid()
 
-    def _pointer(self) -> PoolHandle | None:
-        return self._handle
-
     def _acquire(self, timeout: int) -> ConnectionHandle:
         handle = ConnectionHandle()
         invoke_interruptible(library.quorate_pool_acquire, self._handle, timeout, cancel_handle(), byref(handle))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from ctypes import byref, c_bool, c_size_t
 from functools import lru_cache
 from typing import Any
@@ -90,6 +91,15 @@ def names(operation: str, is_dqlite: bool) -> frozenset[str]:
     if "%(" in operation and (found := parameters(operation, is_dqlite, is_pyformat=True)):
         return frozenset(text[place][2:-2].decode() for place in found)
     return frozenset(text[place][1:].decode() for place in parameters(operation, is_dqlite))
+
+
+def with_texts(operation: str, places: Iterable[slice], texts: Iterable[str | None]) -> str:
+    """Return a statement with texts in the places of its parameters. None leaves one as it is."""
+    text, parts, copied = _encode(operation), [], 0
+    for place, new in zip(places, texts):
+        parts += [text[copied : place.start].decode(), new or text[place].decode()]
+        copied = place.stop
+    return "".join(parts) + text[copied:].decode()
 
 
 def quoted(name: str) -> str:

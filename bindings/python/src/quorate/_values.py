@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Any, NamedTuple, Union
+from typing import Any, NamedTuple, TypeVar, Union
 
 from quorate import _declarations as c
 from quorate._adapters import PrepareProtocol, adapters, conformed
@@ -21,6 +21,7 @@ from quorate._library import shown
 from quorate._statements import names
 from quorate._stored_time import StoredTime, short_form
 
+T = TypeVar("T")
 Parameters = Union[Sequence[Any], Mapping[str, Any], None]
 """By position, for `?`; or by name, for `:name`, if the database supports names (dqlite). None means no
 parameters."""
@@ -47,106 +48,44 @@ class Typed(NamedTuple):
     text: str
 
 
-def _put_none(slot: c.Value, value: None) -> None:
-    slot.kind = c.TYPE_NULL
+# The library's type of a parameter, and what `_fill` stores for it.
+_Sent = tuple[int, Any]
 
 
-def _put_bool(slot: c.Value, value: bool) -> None:
-    slot.kind = c.TYPE_BOOL
-    slot.integer = value
-
-
-def _put_int(slot: c.Value, value: int) -> None:
+def _int(value: int) -> _Sent:
     if not -(2**63) <= value < 2**63:
         text = f"the integer {value} does not fit 64 bits"
         raise DataError(text) from OverflowError(text)
-    slot.kind = c.TYPE_INT64
-    slot.integer = value
+    return c.TYPE_INT64, value
 
 
-def _put_any_int(slot: c.Value, value: int) -> None:
-    if -(2**63) <= value < 2**63:
-        _put_int(slot, value)
-    else:
-        # PostgreSQL says if the type that it expects is too small.
-        _put_typed(slot, (_NUMERIC, int.__repr__(value)))
-
-
-def _put_float(slot: c.Value, value: float) -> None:
-    slot.kind = c.TYPE_DOUBLE
-    slot.real = value
-
-
-def _put_bytes(slot: c.Value, kind: int, value: bytes) -> None:
-    slot.kind = kind
-    # ctypes keeps the object alive as long as the slot.
-    slot.pointer = value
-    slot.length = len(value)
-
-
-def _put_str(slot: c.Value, value: str) -> None:
+def _text(value: str, kind: int = c.TYPE_TEXT) -> _Sent:
     try:
-        _put_bytes(slot, c.TYPE_TEXT, value.encode())
+        return kind, value.encode()
     except UnicodeEncodeError as error:
         raise DataError(f"the text cannot be sent as UTF-8: {error}") from None
 
 
-def _put_typed(slot: c.Value, value: tuple[int, str]) -> None:
-    _put_str(slot, f"{value[0]} {value[1]}")
-    slot.kind = c.TYPE_TYPED
+def _typed(number: int, text: str) -> _Sent:
+    return _text(f"{number} {text}", c.TYPE_TYPED)
 
 
-def _put_blob(slot: c.Value, value: Any) -> None:
-    _put_bytes(slot, c.TYPE_BLOB, bytes(value))
-
-
-def _put_datetime(slot: c.Value, value: datetime.datetime) -> None:
+def _moment(value: datetime.datetime) -> _Sent:
+    if type(value) is datetime.datetime and value.tzinfo is datetime.timezone.utc:
+        return c.TYPE_TIMESTAMP, (value - _EPOCH_IN_UTC, 0)
     offset = value.utcoffset() or datetime.timedelta()
-    since = value.replace(tzinfo=None) - offset - _EPOCH
-    slot.kind = c.TYPE_TIMESTAMP
-    slot.seconds = since // _SECOND
-    slot.nanoseconds = since.microseconds * 1000
-    slot.utc_offset = offset // _SECOND
+    return c.TYPE_TIMESTAMP, (value.replace(tzinfo=None) - offset - _EPOCH, offset // _SECOND)
 
 
-def _put_any_datetime(slot: c.Value, value: datetime.datetime) -> None:
-    if value.utcoffset() is None:
-        _put_typed(slot, (_TIMESTAMP, datetime.datetime.isoformat(value)))
-    else:
-        _put_datetime(slot, value)
+def _any_moment(value: datetime.datetime) -> _Sent:
+    return _typed(_TIMESTAMP, datetime.datetime.isoformat(value)) if value.utcoffset() is None else _moment(value)
 
 
-def _put_datetime_as_read(slot: c.Value, value: datetime.datetime) -> None:
-    if text := short_form(value):
-        _put_typed(slot, (_TIMESTAMPTZ, text))
-    elif type(value) is datetime.datetime and value.tzinfo is datetime.timezone.utc:
-        since = value - _EPOCH_IN_UTC
-        slot.kind, slot.utc_offset = c.TYPE_TIMESTAMP, 0
-        slot.seconds, slot.nanoseconds = since.days * 86400 + since.seconds, since.microseconds * 1000
-    else:
-        _put_datetime(slot, value)
-
-
-def _put_stored_time(slot: c.Value, value: StoredTime) -> None:
-    if value.stored is None:
-        _put_datetime(slot, value)
-    elif isinstance(value.stored, int):
-        _put_int(slot, value.stored)
-    else:
-        _put_typed(slot, (_TIMESTAMPTZ, value.stored))
-
-
-def _put_date(slot: c.Value, value: datetime.date) -> None:
-    slot.kind = c.TYPE_DATE
-    slot.integer = value.toordinal() - _EPOCH_DAY
-
-
-def _put_time(slot: c.Value, value: datetime.time) -> None:
-    _put_str(slot, value.isoformat())
-
-
-def _put_typed_time(slot: c.Value, value: datetime.time) -> None:
-    _put_typed(slot, (_TIME if value.utcoffset() is None else _TIMETZ, value.isoformat()))
+def _moment_as_read(value: datetime.datetime) -> _Sent:
+    stored = value.stored if isinstance(value, StoredTime) else short_form(value)
+    if stored is None:
+        return _moment(value)
+    return _int(stored) if isinstance(stored, int) else _typed(_TIMESTAMPTZ, stored)
 
 
 def _span_text(value: datetime.timedelta, sign: str = "") -> str:
@@ -154,17 +93,9 @@ def _span_text(value: datetime.timedelta, sign: str = "") -> str:
     return f"{value.days} days {sign}{hours:02}:{rest // 60:02}:{rest % 60:02}.{value.microseconds:06}"
 
 
-def _put_timedelta(slot: c.Value, value: datetime.timedelta) -> None:
-    _put_str(slot, _span_text(value))
-
-
 def interval_text(value: datetime.timedelta) -> str:
     # With the IntervalStyle sql_standard, a leading minus holds for every field, unless another one has a sign.
     return _span_text(value, "+" if value.days < 0 else "")
-
-
-def _put_interval(slot: c.Value, value: datetime.timedelta) -> None:
-    _put_typed(slot, (_INTERVAL, interval_text(value)))
 
 
 # No database holds a number with a larger exponent. It is not written out in digits, and the library refuses it.
@@ -175,15 +106,6 @@ def _decimal_text(value: decimal.Decimal) -> str:
     exponent = value.adjusted()
     is_plain = value.is_finite() and exponent > -_LARGEST_EXPONENT and (exponent < _LARGEST_EXPONENT or not value)
     return format(value, "f") if is_plain else str(value)
-
-
-def _put_decimal(slot: c.Value, value: decimal.Decimal) -> None:
-    _put_bytes(slot, c.TYPE_DECIMAL, _decimal_text(value).encode())
-
-
-def _put_uuid(slot: c.Value, value: uuid.UUID) -> None:
-    slot.kind = c.TYPE_UUID
-    slot.uuid[:] = value.bytes
 
 
 def _unmarked(value: Any) -> Any:
@@ -202,17 +124,14 @@ def json_text(value: Any) -> bytes:
         raise DataError(f"the value cannot be sent as JSON: {error}") from error
 
 
-def _put_json(slot: c.Value, value: Any) -> None:
-    _put_bytes(slot, c.TYPE_JSON, json_text(value))
-
-
 def moment_text(value: datetime.datetime) -> str:
     # Without an offset, PostgreSQL would take the session's time zone.
     return (value if value.tzinfo else value.replace(tzinfo=datetime.timezone.utc)).isoformat()
 
 
-def _bytes_text(value: Any) -> str:
-    return f"\\x{value.hex()}"
+def by_type(table: Mapping[type, T], value: Any) -> T | None:
+    """Return the entry for the class of a value or its nearest base, or None."""
+    return next((table[kind] for kind in type(value).__mro__ if kind in table), None)
 
 
 _ADDRESSES = (ipaddress.IPv4Address, ipaddress.IPv6Address, ipaddress.IPv4Network, ipaddress.IPv6Network)
@@ -224,9 +143,7 @@ _ELEMENT_TEXTS: dict[type, Callable[[Any], str]] = {
     datetime.timedelta: interval_text,
     decimal.Decimal: _decimal_text,
     **dict.fromkeys((uuid.UUID, *_ADDRESSES), str),
-    bytes: _bytes_text,
-    bytearray: _bytes_text,
-    memoryview: _bytes_text,
+    **dict.fromkeys((bytes, bytearray, memoryview), lambda value: f"\\x{value.hex()}"),
 }
 
 
@@ -238,12 +155,12 @@ def _element(value: Any) -> Any:
         return _element(_from_numpy(value))
     if _is_missing(value):
         return None
-    text = next((_ELEMENT_TEXTS[kind] for kind in type(value).__mro__ if kind in _ELEMENT_TEXTS), None)
+    text = by_type(_ELEMENT_TEXTS, value)
     return text(value) if text else value
 
 
-def _put_array(slot: c.Value, value: list[Any]) -> None:
-    """Store a list as JSON, which the library converts if the parameter is an array."""
+def _array(value: list[Any]) -> _Sent:
+    """Send a list as JSON, which the library converts if the parameter is an array."""
     try:
         try:
             text = json_text(value)
@@ -262,73 +179,51 @@ def _put_array(slot: c.Value, value: list[Any]) -> None:
         text += b"\0" + json_text(texts)
     elif b'"' in text:
         text += b"\0"
-    _put_bytes(slot, c.TYPE_JSON, text)
+    return c.TYPE_JSON, text
 
 
-def _put_marked_json(slot: c.Value, value: Json) -> None:
-    _put_json(slot, value.value)
+class _Converted(NamedTuple):
+    """A value that the program may go on to change, as it was."""
+
+    sent: _Sent | Error
+
+    def send(self) -> _Sent:
+        if isinstance(self.sent, Error):
+            # Its message gets the number of the parameter, each time.
+            raise type(self.sent)(*self.sent.args) from self.sent.__cause__
+        return self.sent
 
 
-def _put_json_as_text(slot: c.Value, value: Json) -> None:
-    """Store a document as the text that dqlite gets for it. Unlike a list, that may stand in `IN (?)`."""
-    _put_bytes(slot, c.TYPE_TEXT, json_text(value.value))
-
-
-class _Converted:
-    """A value that the program may go on to change, as it was. It takes the place of a slot, and fills one later."""
-
-    error: Error | None = None
-
-    def __init__(self) -> None:
-        self.uuid = bytearray(16)
-
-
-def _put_converted(slot: c.Value, value: _Converted) -> None:
-    if value.error is not None:
-        # Its message gets the number of the parameter, each time.
-        raise type(value.error)(*value.error.args) from value.error.__cause__
-    for field, content in vars(value).items():
-        if field != "uuid":
-            setattr(slot, field, content)
-    if slot.kind == c.TYPE_UUID:
-        slot.uuid[:] = value.uuid
-
-
-_Put = Callable[[c.Value, Any], None]
-# The functions for parameters of dqlite.
-_PUT: dict[type, _Put] = {
-    type(None): _put_none,
-    bool: _put_bool,
-    int: _put_int,
-    float: _put_float,
-    str: _put_str,
-    bytes: _put_blob,
-    bytearray: _put_blob,
-    memoryview: _put_blob,
-    datetime.datetime: _put_datetime_as_read,
-    StoredTime: _put_stored_time,
-    datetime.date: _put_date,
-    datetime.time: _put_time,
-    datetime.timedelta: _put_timedelta,
-    decimal.Decimal: _put_decimal,
-    uuid.UUID: _put_uuid,
-    dict: _put_json,
-    list: _put_json,
-    Json: _put_json_as_text,
-    _Converted: _put_converted,
+_Table = dict[type, Callable[[Any], _Sent]]
+_FOR_DQLITE: _Table = {
+    type(None): lambda _: (c.TYPE_NULL, 0),
+    bool: lambda value: (c.TYPE_BOOL, value),
+    int: _int,
+    float: lambda value: (c.TYPE_DOUBLE, value),
+    str: _text,
+    **dict.fromkeys((bytes, bytearray, memoryview), lambda value: (c.TYPE_BLOB, bytes(value))),
+    **dict.fromkeys((datetime.datetime, StoredTime), _moment_as_read),
+    datetime.date: lambda value: (c.TYPE_DATE, value.toordinal() - _EPOCH_DAY),
+    datetime.time: lambda value: _text(value.isoformat()),
+    datetime.timedelta: lambda value: _text(_span_text(value)),
+    decimal.Decimal: lambda value: _text(_decimal_text(value), c.TYPE_DECIMAL),
+    uuid.UUID: lambda value: (c.TYPE_UUID, value.bytes),
+    **dict.fromkeys((dict, list), lambda value: (c.TYPE_JSON, json_text(value))),
+    # Unlike a list, its text may stand in `IN (?)`.
+    Json: lambda value: (c.TYPE_TEXT, json_text(value.value)),
+    _Converted: _Converted.send,
 }
-# Those for PostgreSQL and Picodata, which also have larger numbers, and arrays.
-_PUT_ELSEWHERE: dict[type, _Put] = {
-    **_PUT,
-    int: _put_any_int,
-    datetime.datetime: _put_any_datetime,
-    StoredTime: _put_any_datetime,
-    datetime.time: _put_typed_time,
-    Typed: _put_typed,
-    datetime.timedelta: _put_interval,
-    list: _put_array,
-    Json: _put_marked_json,
-    **dict.fromkeys(_ADDRESSES, lambda slot, value: _put_typed(slot, (_INET, str(value)))),
+# PostgreSQL and Picodata also have arrays and larger numbers, and say if the type that they expect is too small.
+_FOR_OTHERS: _Table = {
+    **_FOR_DQLITE,
+    int: lambda value: _int(value) if -(2**63) <= value < 2**63 else _typed(_NUMERIC, int.__repr__(value)),
+    **dict.fromkeys((datetime.datetime, StoredTime), _any_moment),
+    datetime.time: lambda value: _typed(_TIME if value.utcoffset() is None else _TIMETZ, value.isoformat()),
+    Typed: lambda value: _typed(*value),
+    datetime.timedelta: lambda value: _typed(_INTERVAL, interval_text(value)),
+    list: _array,
+    Json: lambda value: (c.TYPE_JSON, json_text(value.value)),
+    **dict.fromkeys(_ADDRESSES, lambda value: _typed(_INET, str(value))),
 }
 
 
@@ -368,29 +263,31 @@ def _has_number(plain: Any) -> bool:
     return any(map(_has_number, plain)) if isinstance(plain, list) else isinstance(plain, int)
 
 
-def _put_numpy(put: dict[type, _Put], slot: c.Value, value: Any) -> None:
-    plain = _from_numpy(value)
-    (put.get(type(plain)) or _find(plain, put))(slot, plain)
+def _convert(value: Any, table: _Table) -> _Sent:
+    try:
+        return convert(value) if (convert := table.get(type(value))) else _convert_other(value, table)
+    except (ValueError, TypeError, ArithmeticError, AttributeError) as error:
+        # A class of the program, or of a library, has raised it.
+        raise DataError(f"a value of type {type(value).__name__} cannot be sent as a parameter: {error}") from error
 
 
-def _find(value: Any, put: dict[type, _Put]) -> _Put:
-    """Return the function for a value of a subclass, such as an enumeration of integers, or of a type of numpy or
-    pandas, which are not imported for that."""
+def _convert_other(value: Any, table: _Table) -> _Sent:
+    """Convert a value of a subclass, such as an enumeration of integers, or of a type of numpy or pandas, which are not
+    imported for that."""
     if _is_missing(value):
-        return _put_none
+        return _convert(None, table)
     if hasattr(value, "__conform__") and (plain := conformed(value)) is not None and not hasattr(plain, "__conform__"):
-        return lambda slot, _: (put.get(type(plain)) or _find(plain, put))(slot, plain)
-    for kind in type(value).__mro__:
-        if kind in put:
-            return put[kind]
+        return _convert(plain, table)
+    if convert := by_type(table, value):
+        return convert(value)
     if _is_of_numpy(value):
-        return partial(_put_numpy, put)
+        return _convert(_from_numpy(value), table)
     text = f"a value of type {type(value).__name__} cannot be sent as a parameter"
     if isinstance(value, enum.Enum):
         text += "; pass its value"
     elif isinstance(value, (tuple, set, frozenset)):
         text += "; write a `?` for each element"
-        text += "" if put is _PUT else ", or on PostgreSQL pass a list, for an array: `= ANY(?)`"
+        text += "" if table is _FOR_DQLITE else ", or on PostgreSQL pass a list, for an array: `= ANY(?)`"
     else:
         text += "; convert it, or add an adapter with register_adapter"
     raise ProgrammingError(text)
@@ -419,15 +316,19 @@ def _adapt_each(
         adapter = adapters.get((type(value), PrepareProtocol)) or (defaults.get(type(value)) if defaults else None)
         return adapter(value) if adapter else value
 
+    return _each(adapt, _used(parameters, operation, is_dqlite) if isinstance(parameters, Mapping) else parameters)
+
+
+def _each(change: Callable[[Any], Any], parameters: Parameters) -> Parameters:
     if isinstance(parameters, Mapping):
-        return {name: adapt(value) for name, value in _used(parameters, operation, is_dqlite).items()}
+        return {name: change(value) for name, value in parameters.items()}
     if parameters is None or isinstance(parameters, (str, bytes)) or not hasattr(parameters, "__len__"):
         return parameters
-    return tuple(map(adapt, islice(parameters, len(parameters))))
+    return tuple(map(change, islice(parameters, len(parameters))))
 
 
 # Values of exactly these types never change.
-_CONSTANT = frozenset(_PUT.keys() - {bytearray, memoryview, dict, list, Json})
+_CONSTANT = frozenset(_FOR_DQLITE.keys() - {bytearray, memoryview, dict, list, Json})
 _are_constant = _CONSTANT.issuperset
 
 
@@ -452,36 +353,21 @@ def constant_set(one: Parameters, operation: str, is_dqlite: bool) -> Parameters
         return tuple(one)
     if type(one) is dict and _are_constant(map(type, one.values())):
         return one.copy()
-    constant = partial(_constant, _PUT if is_dqlite else _PUT_ELSEWHERE)
-    if type(one) is tuple or type(one) is list:
-        return tuple(map(constant, one))
     if isinstance(one, Mapping):
-        try:
-            used = _used(one, operation, is_dqlite)
-        except (Error, TypeError):
-            used = one
-        return dict(zip(used, map(constant, used.values())))
-    if one is None or isinstance(one, (str, bytes)) or not hasattr(one, "__len__"):
-        return one
-    return tuple(map(constant, islice(one, len(one))))
+        with suppress(Error, TypeError):
+            one = _used(one, operation, is_dqlite)
+    return _each(partial(_constant, _FOR_DQLITE if is_dqlite else _FOR_OTHERS), one)
 
 
-def _constant(put: dict[type, _Put], value: Any) -> Any:
-    if _are_constant((type(value),)):
+def _constant(table: _Table, value: Any) -> Any:
+    if type(value) in _CONSTANT:
         return value
-    converted: Any = _Converted()
     try:
-        (put.get(type(value)) or _find(value, put))(converted, value)
-    except _UNFIT as error:
-        converted.error = _unfit(value, error)
-        converted.error.__cause__ = error
+        kind, data = sent = _convert(value, table)
     except Error as error:
-        converted.error = error
-    else:
-        # Bytes can go into a pickle.
-        if converted.kind == c.TYPE_BLOB:
-            return converted.pointer
-    return converted
+        return _Converted(error)
+    # Bytes can go into a pickle.
+    return data if kind == c.TYPE_BLOB else _Converted(sent)
 
 
 def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) -> Any:
@@ -490,9 +376,8 @@ def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) 
     if not isinstance(operation, str):
         raise TypeError(f"a statement must be a str, not {shown(operation)}")
     if isinstance(parameters, Mapping):
-        if used := _used(parameters, operation, is_dqlite):
-            return _encode_named(used, is_dqlite)
-        parameters = None
+        used = _used(parameters, operation, is_dqlite)
+        return _fill(len(used), used.items(), is_dqlite)
     if parameters is None:
         parameters = ()
     if isinstance(parameters, (str, bytes)):
@@ -501,49 +386,34 @@ def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) 
         count = len(parameters)
     except TypeError:
         raise TypeError(f"the parameters must be a tuple, a list or a dict, not {shown(parameters)}") from None
-    array = (c.Value * count)()
-    _fill(array, parameters, is_dqlite)
+    return _fill(count, enumerate(parameters, 1), is_dqlite)
+
+
+def _fill(count: int, values: Iterable[tuple[int | str, Any]], is_dqlite: bool) -> Any:
+    """Return the array for values with their numbers or names. ctypes keeps their bytes alive as long as that."""
+    array, table = (c.Value * count)(), _FOR_DQLITE if is_dqlite else _FOR_OTHERS
+    for slot, (place, value) in zip(array, values):
+        if isinstance(place, str):
+            slot.name, slot.name_length = (name := place.encode()), len(name)
+        try:
+            # Most values are numbers, and a call costs more than this line.
+            kind, data = (c.TYPE_INT64, value) if type(value) is int and value.bit_length() < 64 else _convert(value, table)
+        except Error as error:
+            error.args = (f"parameter {place}: {error}",)
+            raise
+        slot.kind = kind
+        if isinstance(data, int):
+            slot.integer = data
+        elif kind == c.TYPE_DOUBLE:
+            slot.real = data
+        elif kind == c.TYPE_UUID:
+            slot.uuid[:] = data
+        elif kind == c.TYPE_TIMESTAMP:
+            since, slot.utc_offset = data
+            slot.seconds, slot.nanoseconds = since.days * 86400 + since.seconds, since.microseconds * 1000
+        else:
+            slot.pointer, slot.length = data, len(data)
     return array
-
-
-def _fill(slots: Iterable[c.Value], parameters: Sequence[Any], is_dqlite: bool) -> None:
-    put, value = _PUT if is_dqlite else _PUT_ELSEWHERE, None
-    try:
-        for slot, value in zip(slots, parameters):
-            # Most values are numbers, and a call costs more than these lines.
-            kind = type(value)
-            if kind is int and -(2**63) <= value < 2**63:
-                slot.kind, slot.integer = c.TYPE_INT64, value
-            elif kind is float:
-                slot.kind, slot.real = c.TYPE_DOUBLE, value
-            else:
-                (put.get(kind) or _find(value, put))(slot, value)
-    except _UNFIT as error:
-        raise _located(_unfit(value, error), _place_of(value, parameters)) from error
-    except Error as error:
-        _located(error, _place_of(value, parameters))
-        raise
-
-
-def _place_of(value: Any, parameters: Sequence[Any]) -> int | None:
-    """Return the number of a parameter that cannot be sent, or None if the sequence makes its elements when asked, as
-    numpy's arrays do. Counting from the beginning would take time in every call."""
-    return next((number for number, one in enumerate(parameters, 1) if one is value), None)
-
-
-# Exceptions that a value of a class of the program, or of a library, may raise.
-_UNFIT = (ValueError, TypeError, ArithmeticError, AttributeError)
-
-
-def _unfit(value: Any, error: Exception) -> DataError:
-    return DataError(f"a value of type {type(value).__name__} cannot be sent as a parameter: {error}")
-
-
-def _located(error: Error, place: object) -> Error:
-    """Name the parameter in an error, and return it."""
-    if place is not None:
-        error.args = (f"parameter {place}: {error}",)
-    return error
 
 
 def _used_names(operation: str, is_dqlite: bool) -> frozenset[str]:
@@ -578,20 +448,3 @@ def _used(parameters: Mapping[str, Any], operation: str, is_dqlite: bool) -> Map
         with suppress(KeyError):
             found[name] = parameters[name]
     return found
-
-
-def _encode_named(parameters: Mapping[str, Any], is_dqlite: bool) -> Any:
-    array = (c.Value * len(parameters))()
-    put = _PUT if is_dqlite else _PUT_ELSEWHERE
-    for slot, (name, value) in zip(array, parameters.items()):
-        encoded = name.encode()
-        slot.name = encoded
-        slot.name_length = len(encoded)
-        try:
-            (put.get(type(value)) or _find(value, put))(slot, value)
-        except _UNFIT as error:
-            raise _located(_unfit(value, error), name) from error
-        except Error as error:
-            _located(error, name)
-            raise
-    return array

@@ -16,15 +16,14 @@ from quorate._closing import Closing
 from quorate._config import OwnUrl, set_option
 from quorate._declarations import RolesFn
 from quorate._ending import LastCall, end
-from quorate._errors import Error, invoke
+from quorate._errors import Error, InterfaceError, invoke
 from quorate._interrupt import cancel_handle, invoke_interruptible
 from quorate._keywords import CheckoutArguments, ClusterArguments, PoolArguments
-from quorate._library import library, milliseconds
+from quorate._library import library, milliseconds, text_from
 from quorate._options import AppOptions
 from quorate._owner import ConfigHandle, Handle, Owner
-from quorate.cluster import Cluster, NodeInfo, nodes_of, unusable
+from quorate.cluster import Cluster, NodeInfo, nodes_of
 from quorate.connection import Connection
-from quorate.node import text_of
 from quorate.pool import Pool
 
 if TYPE_CHECKING:
@@ -149,18 +148,18 @@ class App(Owner, Closing):
     @property
     def address(self) -> str:
         """The address at which clients and other nodes reach the node."""
-        return text_of(library.quorate_app_address, self._handle)
+        return text_from(library.quorate_app_address, self._handle)
 
     @property
     def bind_address(self) -> str:
         """The address at which the node listens, with host names resolved."""
-        return text_of(library.quorate_app_bind_address, self._handle)
+        return text_from(library.quorate_app_bind_address, self._handle)
 
     @property
     def local_address(self) -> str:
         """The address at which only this process can reach the node, without TLS: `@name` for an abstract Unix socket,
         or `host:port`."""
-        return text_of(library.quorate_app_local_address, self._handle)
+        return text_from(library.quorate_app_local_address, self._handle)
 
     def ready(self, *, timeout: float | None = None) -> None:
         """Wait until the node is a member of its cluster and has its role, for at most `timeout` seconds (default
@@ -186,9 +185,9 @@ class App(Owner, Closing):
 
     def _own(self) -> AppHandle:
         if self._process != os.getpid():
-            raise unusable("forked", "the app belongs to the parent process")
+            raise InterfaceError("the app belongs to the parent process", kind="forked")
         if self._is_closed:
-            raise unusable("closed", "the app was closed")
+            raise InterfaceError("the app was closed", kind="closed")
         return self._handle
 
     def pool(self, name: str, **options: Unpack[PoolArguments]) -> Pool:

@@ -16,7 +16,7 @@ from typing import Any
 
 from quorate import _declarations as c
 from quorate._blocking import run_to_end
-from quorate._errors import Error, ProgrammingError, after_run, invoke
+from quorate._errors import Error, Outcome, ProgrammingError, invoke
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._owner import RowsHandle
@@ -28,18 +28,8 @@ _make_capsule = PYFUNCTYPE(py_object, c_void_p, c_char_p, c_void_p)(("PyCapsule_
 # Python may call it while an exception is propagating, when no function written in Python could run.
 _destructor = ctypes.cast(library.quorate_arrow_capsule_free, c_void_p)
 
-TYPES = {
-    "bool": c.TYPE_BOOL,
-    "int64": c.TYPE_INT64,
-    "double": c.TYPE_DOUBLE,
-    "text": c.TYPE_TEXT,
-    "blob": c.TYPE_BLOB,
-    "timestamp": c.TYPE_TIMESTAMP,
-    "date": c.TYPE_DATE,
-    "uuid": c.TYPE_UUID,
-    "decimal": c.TYPE_DECIMAL,
-    "json": c.TYPE_JSON,
-}
+_KINDS = ("bool", "int64", "double", "text", "blob", "timestamp", "date", "uuid", "decimal", "json")
+TYPES = {kind: getattr(c, f"TYPE_{kind.upper()}") for kind in _KINDS}
 
 
 class ArrowRows:
@@ -92,8 +82,7 @@ class ArrowRows:
 
     def _misuse(self, text: str) -> Error:
         """Return the error for a wrong use of the result, with the outcome of its statement if one has run."""
-        error = ProgrammingError(text)
-        return error if self._reader is None else after_run(error, self._reader.outcome)
+        return ProgrammingError(text, outcome=Outcome.NOT_SENT if self._reader is None else self._reader.outcome)
 
     def _check_not_exported(self) -> None:
         if self._stream is not None:

@@ -106,9 +106,9 @@ class Cluster(Owner, Closing):
 
     def leader(self, *, timeout: float | None = None) -> str:
         """Return the address of the leader."""
-        buffer, length = BufferHandle(), c_size_t()
+        buffer = BufferHandle()
         self._call(library.quorate_cluster_leader, (), timeout, byref(buffer))
-        return text_at(library.quorate_buffer_data(buffer, byref(length)), length.value)
+        return buffer.text()
 
     def nodes(self, *, timeout: float | None = None) -> list[NodeInfo]:
         """Return the nodes of the cluster, as the leader lists them. If there is no leader for 3 s, return the list
@@ -120,9 +120,9 @@ class Cluster(Owner, Closing):
     def view(self, address: str, *, timeout: float | None = None) -> NodeView:
         """Return the leader and the nodes, as the node at `address` sees them. Only this node is asked, and it answers
         even if there is no leader."""
-        text, number, buffer, nodes, length = address.encode(), c_uint64(), BufferHandle(), NodesHandle(), c_size_t()
+        text, number, buffer, nodes = address.encode(), c_uint64(), BufferHandle(), NodesHandle()
         self._call(library.quorate_cluster_view, (text, len(text)), timeout, byref(number), byref(buffer), byref(nodes))
-        leader = text_at(library.quorate_buffer_data(buffer, byref(length)), length.value)
+        leader = buffer.text()
         return NodeView(NodeInfo(number.value, leader, NodeRole.VOTER) if leader else None, nodes_of(nodes))
 
     def only(self, address: str) -> Cluster:
@@ -230,17 +230,12 @@ class Cluster(Owner, Closing):
 
     def _usable(self) -> ClusterHandle:
         if os.getpid() != self._process:
-            raise unusable("forked", "the cluster was opened before the process was forked; open a new one in the child")
+            text = "the cluster was opened before the process was forked; open a new one in the child"
+            raise InterfaceError(text, kind="forked")
         handle = self._handle
         if handle is None:
-            raise unusable("closed", "the cluster was closed")
+            raise InterfaceError("the cluster was closed", kind="closed")
         return handle
-
-
-def unusable(kind: str, text: str) -> InterfaceError:
-    error = InterfaceError(text)
-    error.kind = kind
-    return error
 
 
 def unsigned(name: str, value: int) -> int:

@@ -7,7 +7,7 @@ import warnings
 import weakref
 from collections.abc import Iterable
 from contextlib import ExitStack, nullcontext, suppress
-from ctypes import byref, c_size_t, c_void_p
+from ctypes import byref, c_void_p
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -17,8 +17,8 @@ from quorate import _declarations as c
 from quorate._ending import LastCall, end
 from quorate._errors import invoke
 from quorate._interrupt import check_call, invoke_interruptible
-from quorate._library import library, text_at
-from quorate._owner import ConnectionHandle
+from quorate._library import library
+from quorate._owner import BufferHandle, ConnectionHandle
 from quorate._session import MODES as MODES
 from quorate._sqlite_methods import SqliteMethods
 from quorate._values import Parameters
@@ -35,7 +35,7 @@ _END_TIMEOUT = 1.0
 _UNCOMMITTED = "a connection was closed with uncommitted writes, which were rolled back; call commit() or rollback() first"
 
 
-class Connection(SqliteMethods, Notifications):
+class Connection(SqliteMethods, Notifications, errors.HasExceptions):
     """A connection checked out of a pool. Closing it returns it to the pool.
 
     Threads may share it, each with cursors of its own. A thread that makes a call while another one runs waits for its
@@ -52,28 +52,13 @@ class Connection(SqliteMethods, Notifications):
 
     pool: Pool
 
-    # PEP 249 also expects the exceptions on the connection.
-    Warning = errors.Warning
-    Error = errors.Error
-    InterfaceError = errors.InterfaceError
-    DatabaseError = errors.DatabaseError
-    DataError = errors.DataError
-    OperationalError = errors.OperationalError
-    IntegrityError = errors.IntegrityError
-    InternalError = errors.InternalError
-    ProgrammingError = errors.ProgrammingError
-    NotSupportedError = errors.NotSupportedError
-
     @property
     def node(self) -> str:
         """The address of the connected node; empty after a failure."""
-        self._check()
-        buffer, length = c_void_p(), c_size_t()
+        buffer = BufferHandle()
         with self._turn:
-            invoke(library.quorate_connection_node, self._handle, byref(buffer))
-        address = text_at(library.quorate_buffer_data(buffer, byref(length)), length.value)
-        library.quorate_buffer_free(buffer)
-        return address
+            invoke(library.quorate_connection_node, self._check(), byref(buffer))
+        return buffer.text()
 
     def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
         """Return a new cursor. Its rows are created by `row_factory`, or by the connection's row factory."""

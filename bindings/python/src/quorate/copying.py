@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from quorate import _declarations as c
 from quorate._adapters import adapters
 from quorate._decode import UNFIT
-from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, after_run, invoke
+from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, invoke
 from quorate._library import library, shown
 from quorate._own_types import text_of
 from quorate._query import PLAIN
@@ -130,9 +130,8 @@ class Copy:
             return None if text is None else self._readers[index](text)
         except UNFIT:
             # The value may be a secret.
-            error = DataError(f"row {self._count}: column {index + 1} cannot be read as the type given to set_types")
-            error.kind = "conversion"
-            raise after_run(error, Outcome.UNKNOWN) from None
+            text = f"row {self._count}: column {index + 1} cannot be read as the type given to set_types"
+            raise DataError(text, kind="conversion", outcome=Outcome.UNKNOWN) from None
 
     def rows(self) -> Iterator[tuple[Any, ...]]:
         """Return the remaining rows; see `read_row`."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from ctypes import byref
 from time import monotonic
@@ -12,8 +12,8 @@ from quorate import _declarations as c
 from quorate import _script
 from quorate._adapters import SQLITE_ADAPTERS, adapters
 from quorate._closing import Closing
+from quorate._description import CursorBase, types_of
 from quorate._description import Description as Description
-from quorate._description import types_of
 from quorate._documents import parsing
 from quorate._errors import Error, InterfaceError, ProgrammingError, invoke
 from quorate._library import library, shown
@@ -41,7 +41,7 @@ BATCH = _BATCH
 _REPLACED = "the cursor was closed or has run another statement while its rows were being fetched"
 
 
-class Cursor(Owner, ArrowRows, Copying, Closing):
+class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
     Rows are fetched when they are requested. If another statement is run on the connection before that, the engine
@@ -49,7 +49,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
     """
 
     _session: Notifications
-    arraysize: int = 1
     format = Refused("the driver chooses between text and binary for each type")
     _is_plain = False
     """Whether the cursor is the driver's own, to which no adapters and converters apply."""
@@ -415,9 +414,6 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
             raise
         return rows
 
-    def __iter__(self) -> Iterator[Any]:
-        return self
-
     def __next__(self) -> Any:
         # Like fetchone, which returns None at the end. The row factory may also return None, for a row.
         if (self._next >= len(self._rows) or self._session._handle is None) and not self._fetch_next():
@@ -500,9 +496,3 @@ class Cursor(Owner, ArrowRows, Copying, Closing):
                 self._rowcount, self._lastrowid = self.rowcount, self.lastrowid
             if not self._session.closed:
                 self._drop()
-
-    def setinputsizes(self, sizes: Any) -> None:
-        """Do nothing, as PEP 249 allows."""
-
-    def setoutputsize(self, size: int, column: int | None = None) -> None:
-        """Do nothing, as PEP 249 allows."""

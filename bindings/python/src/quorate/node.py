@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
-from ctypes import byref, c_size_t, c_uint64, c_void_p
+from ctypes import byref, c_uint64
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorate._blocking import run_in_thread
 from quorate._callbacks import DialFunction, set_dial
 from quorate._closing import Closing
 from quorate._config import set_option
 from quorate._ending import LastCall, end
-from quorate._errors import invoke
-from quorate._library import library, text_at
+from quorate._errors import InterfaceError, invoke
+from quorate._library import library, text_from
 from quorate._options import NodeOptions
 from quorate._owner import Handle, NodesHandle, Owner
-from quorate.cluster import NodeInfo, unsigned, unusable
+from quorate.cluster import NodeInfo, unsigned
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -102,13 +102,13 @@ class Node(Owner, Closing):
     @property
     def bind_address(self) -> str:
         """The address at which it listens, with host names resolved."""
-        return text_of(library.quorate_node_bind_address, self._running())
+        return text_from(library.quorate_node_bind_address, self._running())
 
     def _running(self) -> NodeHandle:
         if self._handle is None:
-            raise unusable("closed", "the node does not run: start it")
+            raise InterfaceError("the node does not run: start it", kind="closed")
         if self._process != os.getpid():
-            raise unusable("forked", "the node runs in the parent of this process")
+            raise InterfaceError("the node runs in the parent of this process", kind="forked")
         return self._handle
 
     def handover(self) -> None:
@@ -172,9 +172,3 @@ class Node(Owner, Closing):
             add = library.quorate_nodes_add
             invoke(add, members, unsigned("id", node.id), address, len(address), int(node.role))
         invoke(library.quorate_node_reconfigure, path, len(path), members)
-
-
-def text_of(function: Any, handle: c_void_p) -> str:
-    """Return the text that a function of the library returns for a handle."""
-    length = c_size_t()
-    return text_at(function(handle, byref(length)), length.value)

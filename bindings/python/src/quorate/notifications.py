@@ -5,7 +5,7 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
-from ctypes import CFUNCTYPE, POINTER, addressof, byref, c_char, c_int32, c_size_t, c_void_p, cast
+from ctypes import CFUNCTYPE, POINTER, addressof, byref, c_char, c_int32, c_void_p, cast
 from time import monotonic
 from typing import Any, NamedTuple
 
@@ -13,7 +13,7 @@ from quorate import _declarations as c
 from quorate._callbacks import check_function, give, guarded, with_pointer
 from quorate._errors import Diagnostic, Error, NotSupportedError, _read, invoke
 from quorate._interrupt import invoke_interruptible
-from quorate._library import check_timeout, library, milliseconds, text_at
+from quorate._library import check_timeout, library, milliseconds, text_from
 from quorate._owner import Handle
 from quorate._session import Session
 
@@ -59,17 +59,11 @@ class Notifications(Session):
     """Why the handlers may have missed notifications, until the program is told."""
     _is_missing = False
     """Whether the last look for notifications has failed, as each does until the connection listens again."""
-    _is_waiting = False
     _is_closing = False
 
     def _end(self, step: int) -> None:
         super()._end(step)
         self._call_notify_handlers()
-
-    def _admit_guest(self) -> None:
-        if self._is_waiting and not self._turn.is_cancelled and self._is_interrupted():
-            self._goes_on = self._turn.cancel()
-        super()._admit_guest()
 
     def add_notice_handler(self, callback: NoticeFunction) -> None:
         """Register a callback that receives a Diagnostic for each notice and warning on this connection, instead of the
@@ -186,7 +180,7 @@ class Notifications(Session):
             self._turn.cancel()
 
     def _next_notification(self, timeout: float) -> Notify | None:
-        handle, found, length = self._check(), _NotificationHandle(), c_size_t()
+        handle, found = self._check(), _NotificationHandle()
         wait = library.quorate_connection_wait_for_notification
         with self._turn:
             self._do(c.STEP_SET_ROWS_ASIDE)
@@ -199,6 +193,6 @@ class Notifications(Session):
                 self._is_waiting = False
         if not found:
             return None
-        channel = text_at(library.quorate_notification_channel(found, byref(length)), length.value)
-        payload = text_at(library.quorate_notification_payload(found, byref(length)), length.value)
+        channel = text_from(library.quorate_notification_channel, found)
+        payload = text_from(library.quorate_notification_payload, found)
         return Notify(channel, payload, library.quorate_notification_process_id(found))

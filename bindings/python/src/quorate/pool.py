@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from quorate import _declarations as c
-from quorate._batch import Batch
+from quorate._batch import batch_of
 from quorate._blocking import run_in_thread
 from quorate._callbacks import (
     BalanceFunction,
@@ -250,15 +250,15 @@ class Pool(Source, Closing):
 
         This is not a transaction: a statement that fails does not stop the later ones.
         """
-        results = ResultsHandle()
-        with Batch(self._is_dqlite) as batch:
-            for statement in statements:
-                if not isinstance(statement, (tuple, list)) or len(statement) != 2:
-                    raise TypeError(f"a batch must contain pairs (statement, parameters), not {shown(statement)}")
-                sql, parameters = statement
-                batch.queue(sql, sql.encode(), adapted(parameters, sql, self._is_dqlite, self._adapters))
-            send = library.quorate_pool_send_batch
-            invoke_interruptible(send, self._handle, batch.handle, milliseconds(timeout), cancel_handle(), byref(results))
+
+        def checked(one: Any) -> tuple[str, Parameters]:
+            if not isinstance(one, (tuple, list)) or len(one) != 2:
+                raise TypeError(f"a batch must contain pairs (statement, parameters), not {shown(one)}")
+            return one[0], adapted(one[1], one[0], self._is_dqlite, self._adapters)
+
+        batch, results = batch_of(map(checked, statements), self._is_dqlite), ResultsHandle()
+        send = library.quorate_pool_send_batch
+        invoke_interruptible(send, self._handle, batch, milliseconds(timeout), cancel_handle(), byref(results))
         try:
             return answers_of(results)
         finally:

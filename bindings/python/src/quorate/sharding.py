@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ctypes import byref, c_size_t, c_uint64
+from ctypes import byref, c_uint64
 
 from quorate._errors import invoke
 from quorate._interrupt import cancel_handle, invoke_interruptible
-from quorate._library import library, milliseconds, text_at
+from quorate._library import library, milliseconds, text_from
 from quorate._owner import ConnectionHandle, Owner, ShardingKeyHandle
 from quorate._source import Source
 from quorate._values import Parameters, encode
@@ -35,15 +35,14 @@ class ShardingKey(Owner):
         self._pool = pool
         text, handle, ask = table.encode(), ShardingKeyHandle(), library.quorate_pool_sharding_key
         within = milliseconds(timeout)
-        invoke_interruptible(ask, pool._pointer(), text, len(text), within, cancel_handle(), byref(handle))
+        invoke_interruptible(ask, pool._handle, text, len(text), within, cancel_handle(), byref(handle))
         self._handle = handle
-        length = c_size_t()
-        self.table: str = text_at(library.quorate_sharding_key_table(handle, byref(length)), length.value)
+        self.table: str = text_from(library.quorate_sharding_key_table, handle)
         """The name of the table."""
-        self.tier: str = text_at(library.quorate_sharding_key_tier(handle, byref(length)), length.value)
+        self.tier: str = text_from(library.quorate_sharding_key_tier, handle)
         """The tier that stores the table's buckets."""
         self.columns: tuple[str, ...] = tuple(
-            text_at(library.quorate_sharding_key_column_name(handle, index, byref(length)), length.value)
+            text_from(library.quorate_sharding_key_column_name, handle, index)
             for index in range(library.quorate_sharding_key_columns(handle))
         )
         """The names of the columns, in the order in which values are passed by position."""

@@ -20,6 +20,8 @@ pub(super) struct Transaction {
     pub(super) may_write: bool,
     /// Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
     pub(super) has_commands: bool,
+    /// Whether a call has failed in it.
+    pub(super) has_failed: bool,
     /// The error of unread rows after which it can only be rolled back, until the program gets it.
     pub(super) rows_error: Option<Error>,
 }
@@ -188,6 +190,22 @@ impl Turn<'_, '_> {
         drop(self.exec("ROLLBACK"));
         self.drop_transaction();
         (self.deadline, self.cancel, self.began) = bounds;
+    }
+
+    /// Ends the transaction of a failed statement where SQLite does, and reports whether it has. A signal handler may have
+    /// begun the next one.
+    pub(super) fn follow_sqlite(&mut self, is_interrupted: bool) -> bool {
+        if !self.connection().in_transaction() {
+            return false;
+        }
+        // The node keeps the transaction of a write that it has not begun, which the program cannot know.
+        let ends = is_interrupted && self.session.transaction.has_failed
+            || self.exec("SELECT 1 WHERE 0").is_err() && self.connection().is_undone_by_server();
+        if ends {
+            // If this fails, the transaction ends with its connection.
+            drop(self.end(false));
+        }
+        ends
     }
 
     /// Rolls back after an error that the caller reports in the place of any other. Returns whether nothing stays applied.

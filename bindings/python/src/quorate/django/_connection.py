@@ -11,10 +11,11 @@ from typing import Any
 from django.db.backends.sqlite3.base import SQLiteCursorWrapper
 
 import quorate
+from quorate._description import CursorBase, described
 from quorate.django._database import Database
 from quorate.django._journal import Request, RowId
 from quorate.django._session import Session
-from quorate.django._values import Row, adapted, bare_name, converter
+from quorate.django._values import CONVERTERS, Row, adapted
 from quorate.sqlite3._callbacks import Callbacks
 from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._functions import Functions
@@ -115,10 +116,8 @@ class Connection(Functions):
         return getattr(self.native, name)
 
 
-class Cursor:
+class Cursor(CursorBase):
     """Runs statements, and holds the rows of the last one."""
-
-    arraysize = 1
 
     def __init__(self, session: Session, callbacks: Callbacks, streams: bool = False) -> None:
         self._session, self._streams, self._is_closed = session, streams, False
@@ -132,7 +131,7 @@ class Cursor:
 
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
-        return tuple((bare_name(name), None, None, None, None, None, None) for name in self._names) or None
+        return described(CONVERTERS.names(tuple(self._names))) or None
 
     @property
     def lastrowid(self) -> int | None:
@@ -153,8 +152,8 @@ class Cursor:
             rows = iter(found)
         else:
             self._names, types, rows = streamed
-        convert = converter(self._names, types) if self._names else None
-        self._rows = rows if convert is None else map(convert, rows)
+        convert = CONVERTERS.before(tuple, self._names, types) if self._names else tuple
+        self._rows = rows if convert is tuple else map(convert, rows)
         return self
 
     def execute(self, sql: str, parameters: Any = (), /) -> Cursor:
@@ -188,9 +187,6 @@ class Cursor:
     def fetchone(self) -> Row | None:
         return next(self, None)
 
-    def __iter__(self) -> Iterator[Row]:
-        return self
-
     def __next__(self) -> Row:
         try:
             self._check()
@@ -209,12 +205,6 @@ class Cursor:
 
     def close(self) -> None:
         self._rows, self._is_closed = _NO_ROWS, True
-
-    def setinputsizes(self, sizes: object, /) -> None:
-        """Do nothing, as PEP 249 allows."""
-
-    def setoutputsize(self, size: object, column: object = None, /) -> None:
-        """Do nothing, as PEP 249 allows."""
 
 
 class FormatCursor(Cursor):

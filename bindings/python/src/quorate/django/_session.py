@@ -188,9 +188,8 @@ class Session:
 
     def _check(self) -> None:
         if self._lost is not None:
-            error = quorate.OperationalError("the transaction was lost, and nothing of it was applied; roll it back")
-            error.kind = "disconnected"
-            raise error from self._lost
+            text = "the transaction was lost, and nothing of it was applied; roll it back"
+            raise quorate.OperationalError(text, kind="disconnected") from self._lost
 
     def _recover(self, error: quorate.Error, call: Callable[[], T], began: float, is_query: bool) -> T:
         """Make a call again that has failed with the leader and was not applied, after the steps of its transaction.

@@ -2,31 +2,31 @@
 
 from __future__ import annotations
 
-import re
 import sqlite3
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import Any, Union
 
 import quorate
+from quorate._converters import Converters
+from quorate._query import PLAIN
 
 Row = tuple[Any, ...]
 Parameters = Union[Row, dict[str, Any]]
 
-_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
-_TYPE_IN_NAME = re.compile(r"(.*?) ?\[([^\[\]]*)\]", re.DOTALL)
+CONVERTERS = Converters(quorate.PARSE_DECLTYPES | quorate.PARSE_COLNAMES, known=sqlite3.converters)
 
 
 def adapted(parameters: Iterable[Any] | Mapping[str, Any]) -> Parameters:
     """Return a copy of the parameters that cannot change, and that has only values of SQLite."""
-    if type(parameters) is tuple and _PLAIN.issuperset(map(type, parameters)):
+    if type(parameters) is tuple and PLAIN.issuperset(map(type, parameters)):
         return parameters
     if isinstance(parameters, Mapping):
         return {name: _adapted(value) for name, value in parameters.items()}
-    return tuple([value if type(value) in _PLAIN else _adapted(value) for value in parameters])
+    return tuple([value if type(value) in PLAIN else _adapted(value) for value in parameters])
 
 
 def _adapted(value: Any) -> Any:
-    if type(value) not in _PLAIN:
+    if type(value) not in PLAIN:
         value = sqlite3.adapt(value, sqlite3.PrepareProtocol, value)
     if value is None or isinstance(value, (int, float, str, bytes)):
         return value
@@ -45,33 +45,3 @@ def literal(value: Any) -> str:
     if isinstance(value, bytes):
         return f"X'{value.hex().upper()}'"
     return "NULL" if value is None else repr(int(value) if isinstance(value, int) else float(value))
-
-
-def bare_name(name: str) -> str:
-    """Return the name of a column without its `[type]`."""
-    found = _TYPE_IN_NAME.match(name)
-    return found[1] if found else name
-
-
-def converter(names: Sequence[str], types: Sequence[str]) -> Callable[[Row], Row] | None:
-    """Return the function that converts a row, if any column has a converter."""
-    registered = sqlite3.converters
-    if registered.keys().isdisjoint(types) and "[" not in "".join(names):
-        return None
-    chosen = {index: registered[kind] for index, kind in enumerate(types) if kind in registered}
-    for index, name in enumerate(names):
-        if "[" in name and (found := _TYPE_IN_NAME.match(name)) and found[2].upper() in registered:
-            chosen[index] = registered[found[2].upper()]
-    if not chosen:
-        return None
-
-    def convert(row: Row) -> Row:
-        values = list(row)
-        for index, function in chosen.items():
-            value = values[index]
-            stored = value if value is None or isinstance(value, bytes) else str(value).encode()
-            # sqlite3 takes an empty value for NULL here.
-            values[index] = function(stored) if stored else None
-        return tuple(values)
-
-    return convert

@@ -8,15 +8,12 @@ from typing import Any
 
 from quorate import DataError
 from quorate._statements import parameters as places_of
+from quorate._statements import with_texts
 
 
 def inline_parameters(operation: str, parameters: Sequence[Any]) -> str:
     """Return a statement with its parameters in place of each `?`."""
-    text, parts, end = operation.encode(), [], 0
-    for place, value in zip(places_of(operation, is_dqlite=True), parameters):
-        parts += [text[end : place.start].decode(), _literal(value)]
-        end = place.stop
-    return "".join([*parts, text[end:].decode()])
+    return with_texts(operation, places_of(operation, is_dqlite=True), map(_literal, parameters))
 
 
 def _literal(value: Any) -> str:

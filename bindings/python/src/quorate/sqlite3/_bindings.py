@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sized
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+from quorate._converters import as_sqlite_text
 from quorate._errors import Error
-from quorate._statements import parameters
-from quorate.sqlite3._exceptions import reword
+from quorate._statements import parameters, with_texts
 
 
 class _Bindings(NamedTuple):
@@ -56,7 +56,7 @@ def with_prefixes(sql: str, given: Any) -> Any:
 def explain(error: Error, sql: str, given: Any) -> None:
     """Give sqlite3's words to the error for parameters that do not fit a statement."""
     if error.kind == "misuse" and "parameter" in str(error) and (text := _mistake_in(sql, given, str(error))):
-        reword(error, text)
+        vars(error)["__notes__"], error.args = [str(error)], (text,)
 
 
 def _mistake_in(sql: str, given: Any, told: str) -> str | None:
@@ -80,18 +80,12 @@ def _mistake_in(sql: str, given: Any, told: str) -> str | None:
 
 def expanded(sql: str, given: Any) -> str:
     """Return a statement with its parameters as literals. A value of none of SQLite's types keeps its placeholder."""
-    if not isinstance(given, (Mapping, tuple, list)):
+    if not issubclass(type(given), (Mapping, tuple, list)):
         return sql
     places, names, _ = _bindings(sql)
-    text, parts, copied = sql.encode(errors="replace"), [], 0
-    for place, number in places:
-        if isinstance(given, Mapping):
-            value = given.get(names.get(number, "")[1:], ...)
-        else:
-            value = given[number - 1] if 0 < number <= len(given) else ...
-        parts += [text[copied : place.start].decode(), _literal(value) or text[place].decode()]
-        copied = place.stop
-    return "".join(parts) + text[copied:].decode()
+    is_named = isinstance(given, Mapping)
+    values = {number: given.get(name[1:], ...) for number, name in names.items()} if is_named else dict(enumerate(given, 1))
+    return with_texts(sql, (place for place, _ in places), (_literal(values.get(number, ...)) for _, number in places))
 
 
 def _literal(value: object) -> str | None:
@@ -100,11 +94,7 @@ def _literal(value: object) -> str | None:
     if isinstance(value, int):
         return str(int(value)) if value.bit_length() <= 64 else None
     if isinstance(value, float):
-        if math.isinf(value):
-            return "Inf" if value > 0 else "-Inf"
-        # SQLite shows 15 digits, and always a point.
-        digits, e, exponent = f"{value:.15g}".partition("e")
-        return digits + ("" if "." in digits else ".0") + e + exponent
+        return as_sqlite_text(value)
     if isinstance(value, str):
         return "'" + str.replace(value, "'", "''") + "'"
     return f"x'{value.hex()}'" if isinstance(value, (bytes, bytearray, memoryview)) else None

@@ -33,9 +33,7 @@ _UNPARKED = 1 << 20
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
-    error = OperationalError(text)
-    error.kind, error.code = "database", code
-    return error
+    return OperationalError(text, kind="database", code=code)
 
 
 def _bytes_of(data: Any) -> bytes:

@@ -169,16 +169,15 @@ class Callbacks:
             except BaseException as error:
                 if isinstance(error, Error) and error.code in _UNANSWERED and self.is_cut_off and native._turn.is_cancelled:
                     # `_reply` has hung up, and the node has noticed that before the interrupt.
-                    raise _cancelled(error) from None
+                    text = "cancelled: the statement was waiting for a user-defined function"
+                    raise OperationalError(text, kind="cancelled", outcome=error.outcome, node=error.node) from None
                 self.note_failure(error)
                 if isinstance(error, Error) and self._raised is not None:
                     raise error from self._take_raised()
                 raise
             if isinstance(self._raised, _Failed):
                 # SQLite has finished the statement although a collation has failed. It commits no such write.
-                failure = OperationalError(str(self._raised))
-                failure.kind, failure.outcome = "database", Outcome.UNKNOWN
-                raise failure from self._take_raised()
+                raise OperationalError(str(self._raised), kind="database", outcome=Outcome.UNKNOWN) from self._take_raised()
             return result
 
     def note_failure(self, error: BaseException) -> None:
@@ -255,9 +254,7 @@ class Callbacks:
         native._plain_list("SELECT quorate_callback(?, ?, ?, ?, ?)", values)
         if self._code != 0:
             kind = ProgrammingError if one.kind == Kind.WINDOW else OperationalError
-            error = kind(f"Error creating function {one.name}: check the number of its arguments, and its name")
-            error.kind, error.code = "misuse", self._code
-            raise error
+            raise kind(f"Error creating function {one.name}: check the number of its arguments, and its name", code=self._code)
 
     def _hang_up(self) -> None:
         link, self._socket, self.is_cut_off = self._socket, None, True
@@ -325,27 +322,27 @@ def _identity(one: Definition) -> tuple[bytes, int | None]:
     return one.name.encode().lower(), None if one.kind == Kind.COLLATION else one.arguments
 
 
-def _cancelled(answer: Error) -> OperationalError:
-    error = OperationalError("cancelled: the statement was waiting for a user-defined function")
-    error.kind, error.outcome, error.node = "cancelled", answer.outcome, answer.node
-    return error
+def _next_call(reference: weakref.ref[Callbacks], link: socket.socket) -> _Call | None:
+    """Wait for a call, or for the end of the node's connection. A function may refer to the program's connection, so none is
+    held meanwhile."""
+    with suppress(OSError):
+        size, method, number, run = HEAD.unpack(receive(link, HEAD.size))
+        if reference() is not None:
+            return method, number, run, receive(link, size)
+    link.close()
+    if (callbacks := reference()) is not None and callbacks._socket is link:
+        callbacks._socket, callbacks.is_cut_off = None, True
+    return None
 
 
 def _serve(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
-    """Answer calls until the node's connection ends. A function may refer to the program's connection, so this thread holds
-    none while it waits."""
-    with suppress(OSError), link, link.makefile("rb") as stream:
-        while len(head := stream.read(HEAD.size)) == HEAD.size:
-            size, method, number, run = HEAD.unpack(head)
-            if len(values := stream.read(size)) < size or reference() is None:
-                break
-            reply = partial(_reply, reference, turn, link, (method, number, run, values))
-            if method == _DEFINED or _gevent.gevent:
+    with link:
+        while call := _next_call(reference, link):
+            reply = partial(_reply, reference, turn, link, call)
+            if call[0] == _DEFINED or _gevent.gevent:
                 reply()
             else:
                 turn.post(reply)
-    if (callbacks := reference()) is not None and callbacks._socket is link:
-        callbacks._socket, callbacks.is_cut_off = None, True
 
 
 def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
@@ -353,15 +350,9 @@ def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link
     calls = select.poll()
     calls.register(link, select.POLLIN)
     if calls.poll(_LOOK_FOR * 1000):
-        try:
-            size, method, number, run = HEAD.unpack(receive(link, HEAD.size))
-            values = receive(link, size)
-        except OSError:
-            link.close()
-            if (callbacks := reference()) is not None and callbacks._socket is link:
-                callbacks._socket, callbacks.is_cut_off = None, True
+        if not (call := _next_call(reference, link)):
             return
-        _reply(reference, turn, link, (method, number, run, values))
+        _reply(reference, turn, link, call)
     turn.post(partial(_serve_in_turn, reference, turn, link))
 
 

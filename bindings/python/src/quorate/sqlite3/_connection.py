@@ -12,6 +12,7 @@ from sys import getrefcount
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 from urllib.parse import unquote
+from weakref import WeakMethod
 
 import quorate
 import quorate._errors as errors
@@ -48,22 +49,11 @@ def _forwarded(name: str) -> Callable[..., Any]:
     return method
 
 
-class Connection(Functions):
+class Connection(Functions, errors.HasExceptions):
     """A connection with the methods and the transactions of sqlite3; see `connect`."""
 
     # Programs subclass it. So all state is under this name, and only `_finish` calls methods that they may have replaced.
     _quorate = Session()
-
-    Warning = errors.Warning
-    Error = errors.Error
-    InterfaceError = errors.InterfaceError
-    DatabaseError = errors.DatabaseError
-    DataError = errors.DataError
-    OperationalError = errors.OperationalError
-    IntegrityError = errors.IntegrityError
-    InternalError = errors.InternalError
-    ProgrammingError = errors.ProgrammingError
-    NotSupportedError = errors.NotSupportedError
 
     def __init__(
         self,
@@ -102,7 +92,7 @@ class Connection(Functions):
                 with closing(native.cursor()) as first:
                     [(session._uncounted_changes,)] = first.execute("SELECT total_changes()")
                     session._converters.learn(first._type_names())
-            native._converters = session._converters
+            native._converters, native._follow_up = session._converters, WeakMethod(session._follow)
             session._native = native
             session._keep_open()
         except BaseException:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache, partial
+from collections.abc import Callable, Iterable
+from functools import partial
 from sys import getrefcount
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +12,7 @@ import quorate
 from quorate import _script
 from quorate._declarations import BEGIN_NEVER
 from quorate._decode import Row
+from quorate._description import CursorBase, described
 from quorate._errors import Error
 from quorate._library import shown
 from quorate._local import read_locally
@@ -34,11 +35,10 @@ _NO_MAKER: tuple[object, RowMaker] = None, tuple
 _new = object.__new__
 
 
-class Cursor:
+class Cursor(CursorBase):
     """Runs statements on its connection, and holds the rows of the last one."""
 
     # Programs subclass it, so its private names are mangled, and no method calls one that they may have replaced.
-    arraysize = 1
     __native: quorate.Cursor | None = None
     __column_names: tuple[str, ...] = ()
     __lastrowid: int | None = None
@@ -61,7 +61,7 @@ class Cursor:
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
         """A 7-item tuple for each column, with its name and six Nones. None if the last statement returns no rows."""
-        return _described(self.__column_names)
+        return described(self.__column_names) or None
 
     @property
     def lastrowid(self) -> int | None:
@@ -195,9 +195,6 @@ class Cursor:
         rows = self.__connection._quorate._receive(native._operation, native._fetch, size)
         return rows if self.row_factory is None else list(map(self.__make(native), rows))
 
-    def __iter__(self) -> Iterator[Any]:
-        return self
-
     def __next__(self) -> Any:
         native = self.__native
         if native is None or native._closed:
@@ -225,17 +222,6 @@ class Cursor:
         if self.__native is None or not self.__native._closed:
             with translated:
                 self.__open().close()
-
-    def setinputsizes(self, sizes: object, /) -> None:
-        """Do nothing, as PEP 249 allows."""
-
-    def setoutputsize(self, size: object, column: object = None, /) -> None:
-        """Do nothing, as PEP 249 allows."""
-
-
-@lru_cache(maxsize=256)
-def _described(names: tuple[str, ...]) -> tuple[tuple[Any, ...], ...] | None:
-    return tuple((name, None, None, None, None, None, None) for name in names) or None
 
 
 def _checked(parameters: Any) -> Any:

@@ -34,19 +34,7 @@ class ProgrammingError(errors.ProgrammingError, sqlite3.ProgrammingError): ...  
 class NotSupportedError(errors.NotSupportedError, sqlite3.NotSupportedError): ...  # type: ignore[misc]
 
 
-_CLASSES: dict[type, type[errors.Error]] = {
-    kind.__bases__[0]: kind
-    for kind in (
-        InterfaceError,
-        DatabaseError,
-        DataError,
-        OperationalError,
-        IntegrityError,
-        InternalError,
-        ProgrammingError,
-        NotSupportedError,
-    )
-}
+_CLASSES: dict[type, type[errors.Error]] = {base: globals()[name] for name, base in errors.CLASSES.items()}
 
 # SQLite's codes for which the driver has another class: a statement that it cannot compile or run, and a rowid that is no
 # integer.
@@ -71,8 +59,7 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
     if kind is InterfaceError and text in _CLOSED:
         kind, text = ProgrammingError, _CLOSED[text]
     is_too_big = error._code_message == TOO_BIG
-    made = (DataError if is_too_big else kind)(text)
-    vars(made).update(vars(error))
+    made = (DataError if is_too_big else kind)(text, **vars(error))
     if is_too_big:
         made.code = _TOO_BIG
     if error.kind == "cancelled":
@@ -85,17 +72,9 @@ def _as_in_sqlite3(error: errors.Error) -> errors.Error:
     return made
 
 
-def reword(error: errors.Error, text: str) -> None:
-    """Give an error sqlite3's text, and keep the driver's as a note."""
-    vars(error)["__notes__"] = [str(error)]
-    error.args = (text,)
-
-
 def misuse(text: str, cure: str) -> ProgrammingError:
     """Return an error with sqlite3's text, and a note."""
-    error = ProgrammingError(cure)
-    reword(error, text)
-    return error
+    return ProgrammingError(text, __notes__=[cure])
 
 
 class _Translation:

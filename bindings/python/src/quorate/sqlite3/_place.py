@@ -62,9 +62,7 @@ def _of_path(path: str, may_create: bool, may_write: bool = True) -> str:
         reason = _obstacle(path, may_create or is_new)
     if reason is None:
         return f"dqlite://{quote(os.fsencode(path))}/main"
-    error = OperationalError(f"unable to open database file: {reason}")
-    error.kind, error.code = "config", _CANNOT_OPEN
-    raise error
+    raise OperationalError(f"unable to open database file: {reason}", kind="config", code=_CANNOT_OPEN)
 
 
 def _obstacle(path: str, may_create: bool) -> str | None:

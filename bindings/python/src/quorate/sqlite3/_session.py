@@ -219,18 +219,18 @@ class Session:
     def _follow_rollback(self, error: errors.Error, sql: str) -> None:
         """End the transaction where SQLite does: after an interrupted write, a conflict that ROLLBACK resolves, or a full
         database. The driver would refuse further statements until then. After any other loss, `commit` has to fail."""
-        native, statement = self._native, read(sql, True)
+        statement = read(sql, True)
         changes = not (statement.only_reads or statement.rules_transaction or statement.command == "PRAGMA")
-        is_interrupted = changes and error.kind == "cancelled"
-        may_end = is_interrupted or isinstance(error, errors.IntegrityError) or error.code == _FULL
-        if not may_end or native is None or native.closed or not native.in_transaction:
-            return
-        # The node keeps the transaction of a write that it has not begun, which the program cannot know.
-        if is_interrupted or _is_undone(native):
-            self._warn_blobs("ROLLBACK")
-            # If the rollback fails, the transaction ends with its connection.
-            with suppress(errors.Error):
-                native.rollback()
+        if changes and error.kind == "cancelled":
+            self._follow(c.STEP_ROLL_BACK_INTERRUPTED)
+        elif isinstance(error, errors.IntegrityError) or error.code == _FULL:
+            self._follow()
+
+    def _follow(self, step: int = c.STEP_ROLL_BACK_UNDONE) -> None:
+        # The statement's error comes first.
+        with suppress(errors.Error):
+            if self._open(in_any_thread=True)._do(step):
+                self._warn_blobs("ROLLBACK")
                 self._keep_open()
 
     def _begin_for_write(self, sql: str = "") -> bool:
@@ -279,12 +279,3 @@ class Session:
     def _tell(self, sql: str, parameters: object = ()) -> None:
         if self._trace is not None:
             self._trace(expanded(sql, parameters) if parameters else sql)
-
-
-def _is_undone(native: quorate.Connection) -> bool:
-    """Return whether the last error has rolled the transaction back."""
-    try:
-        native._plain_list("SELECT 1", ())
-    except errors.Error as error:
-        return error.kind == "database" and error.code is None and "nothing of it was applied" in str(error)
-    return False
