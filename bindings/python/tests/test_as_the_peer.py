@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import sqlite3
 import time
+from array import array
 from contextlib import closing
 from unittest.mock import Mock
 
@@ -77,6 +78,11 @@ def test_a_dump_recreates_a_database_in_any_encoding(encoding):
         db.executescript(f"PRAGMA encoding = '{encoding}'; CREATE TABLE t (a, b, c, d, e)")
         db.execute("INSERT INTO t VALUES (?, ?, ?, ?, 'a' || char(0) || 'b')", row)
         assert copy.executescript("\n".join(db.iterdump())).execute("SELECT * FROM t").fetchall() == [(*row, "a\0b")]
+
+
+def test_an_object_with_a_buffer_is_a_blob(dqlite):
+    with closing(ours.connect(dqlite)) as db:
+        assert db.execute("SELECT ?", (array("B", b"ab"),)).fetchall() == [(b"ab",)]
 
 
 def test_only_the_loading_of_an_extension_is_refused(dqlite):

@@ -54,6 +54,8 @@ class Stop(BaseException):
     pass
 
 def handle(_, frame):
+    if frame.f_code is not quorate._interrupt._check_signals.__code__:
+        return signal.setitimer(signal.ITIMER_REAL, 0.05)
     cursor.close()
     db.close()
     raise Stop
@@ -286,7 +288,7 @@ def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch)
 
     def handle():
         if not db._native._is_interrupted() or handled:
-            return None
+            return
         if not workers.submit(is_locked).result():
             db._native._turn.ask_after(0)
             return
@@ -302,6 +304,25 @@ def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch)
         db._native._turn.ask_after(0)
         db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,)])
         assert db.execute("SELECT n FROM t").fetchall() == [(1,), (2,), (0,)]
+
+
+@needs_engine
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_a_handler_writes_after_the_statement_that_ends_their_transaction(is_interrupted, monkeypatch):
+    def handle():
+        monkeypatch.undo()
+        if is_interrupted:
+            db.interrupt()
+        db.execute("INSERT INTO t VALUES (7)")
+
+    slow = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?) INSERT OR ROLLBACK INTO t SELECT min(i) FROM n"
+    with closing(ours.connect(":memory:")) as db, db:
+        db.execute("CREATE TABLE t (n UNIQUE)").execute(slow, (1,))
+        monkeypatch.setattr("quorate._interrupt._run_errands", handle)
+        db._native._turn.ask_after(0.01)
+        with pytest.raises(ours.OperationalError if is_interrupted else ours.IntegrityError):
+            db.execute(slow, (-1 if is_interrupted else 1_000_000,))
+        assert db.execute("SELECT n FROM t").fetchall() == [(7,)]
 
 
 def test_a_handler_runs_after_a_statement_within_the_grace_period(picodata):

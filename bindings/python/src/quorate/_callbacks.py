@@ -23,7 +23,7 @@ from quorate._ending import end
 from quorate._errors import invoke
 from quorate._gevent import call_back, call_soon
 from quorate._interrupt import raise_later
-from quorate._library import library, seconds_of, shown, text_at, text_of
+from quorate._library import library, record_of, shown, text_at
 
 
 class Event(NamedTuple):
@@ -183,10 +183,7 @@ def set_event(config: c_void_p, event: EventFunction) -> None:
 
     def call(_: int, told: Any) -> None:
         one = told.contents
-        names = ("address", "name", "uuid", "replicaset", "tier", "state", "before")
-        texts = {name: text_of(getattr(one, name)) for name in names}
-        kind = _KINDS.get(one.kind, str(one.kind))
-        call_soon(guarded, event, Event(kind, one.count, is_master=one.is_master, is_leader=one.is_leader, **texts))
+        call_soon(guarded, event, record_of(Event, one, kind=_KINDS.get(one.kind, str(one.kind)), nodes=one.count))
 
     give(config, library.quorate_config_set_event, c.EventFn(call))
 
@@ -197,24 +194,12 @@ def set_balance(config: c_void_p, balance: BalanceFunction) -> None:
 
     def call(_: int, candidates: Any, length: int) -> int:
         try:
-            return call_back(balance, [_candidate(candidates[index]) for index in range(length)])
+            return call_back(balance, [record_of(Candidate, one) for one in candidates[:length]])
         except BaseException as error:
             report_ignored(error, balance)
             return 0
 
     give(config, library.quorate_config_set_balance, c.BalanceFn(call))
-
-
-def _candidate(one: Any) -> Candidate:
-    texts = {name: text_of(getattr(one, name)) for name in ("address", "name", "uuid", "replicaset", "tier")}
-    return Candidate(
-        latency=seconds_of(one.latency_us),
-        in_use=one.in_use,
-        max_conns=one.max_conns,
-        is_master=one.is_master,
-        is_leader=one.is_leader,
-        **texts,
-    )
 
 
 def set_dial(config: c_void_p, dial: DialFunction, setter: Any = library.quorate_config_set_dial) -> None:

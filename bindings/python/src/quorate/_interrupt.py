@@ -461,8 +461,8 @@ class ConnectionLock:
     def _leave(self, release: Callable[[], object], kind: type[BaseException] | None, error: object, trace: object) -> None:
         thread, afterwards = get_ident(), None
         if thread in self.owners:
-            self.is_whole, self._holder = kind is None or issubclass(kind, Error), _RUN
-            afterwards, self.afterwards = self.afterwards, None
+            self.is_whole = (kind is None or issubclass(kind, Error)) and not _raised and thread not in thrown
+            afterwards, self.afterwards, self._holder = self.afterwards, None, _RUN
         release()
         try:
             if afterwards is not None:

@@ -9,11 +9,13 @@ import ctypes
 import math
 import os
 import sys
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERSION_MAJOR, VERSION_MINOR, Bytes
 
+T = TypeVar("T")
 # In the package, the library has this name on each system.
 NAME = "libquorate.so"
 INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
@@ -80,9 +82,14 @@ def text_from(function: Any, *arguments: Any) -> str:
     return text_at(function(*arguments, ctypes.byref(length)), length.value)
 
 
-def seconds_of(microseconds: int) -> float | None:
-    """Convert a latency from the library to seconds. Return None if it was not measured."""
-    return None if microseconds < 0 else microseconds / 1_000_000
+def record_of(kind: Callable[..., T], structure: Any, /, **given: Any) -> T:
+    """Copy the members of a structure of the library into the fields of the same names, apart from those `given`."""
+    for name in kind.__annotations__.keys() - given.keys():
+        if name == "latency":
+            given[name] = None if structure.latency_us < 0 else structure.latency_us / 1_000_000
+        else:
+            given[name] = text_of(value) if isinstance(value := getattr(structure, name), Bytes) else value
+    return kind(**given)
 
 
 def shown(value: object) -> str:

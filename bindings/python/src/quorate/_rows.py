@@ -139,13 +139,13 @@ class Reader:
                 # The rows of this call may be lost, so those after them are not returned.
                 text = "fetching the rows was interrupted; run the statement again"
                 self._hold(OperationalError(text, kind="cancelled", outcome=self.outcome))
-                self._abandon()
+                self._free()
                 raise
             if status:
                 if status == c.STATUS_CONVERSION and self._pass_over():
                     self._hold(take(error, status))
                     return []
-                self._failed()
+                self._failed(status)
                 check_call(status, error)
             if buffer.size <= Buffer.LARGEST or self._handle is not None:
                 self._spare.append(buffer)
@@ -185,7 +185,8 @@ class Reader:
         self.layout = columns = columns_of(pickled)
         self._count += len(rows)
         if done or not columns.count:
-            self._handle, self.done, self.total = None, self._held is None, self.total or self._count
+            self.done, self.total = self._held is None, self.total or self._count
+            self._free()
         else:
             self._room = max(needed, buffer.size, Buffer.USUAL if found else 0)
         return found  # type: ignore[no-any-return]
@@ -198,11 +199,18 @@ class Reader:
         self._count += there.value
         return there.value
 
-    def _failed(self) -> None:
-        self._handle, self.done = None, self._held is None
+    def _failed(self, status: int) -> None:
+        self.done = self._held is None
+        if status == c.STATUS_MISUSE:
+            # Another call may be using the handle.
+            self._handle = None
+        self._free()
 
-    def _abandon(self) -> None:
-        self._handle = None
+    def _free(self) -> None:
+        """Return the connection to its pool, although a traceback may refer to the handle."""
+        handle, self._handle = self._handle, None
+        if handle is not None:
+            handle.free()
 
     def take_handle(self) -> Any:
         """Hand over the handle for the rows after the first ones. The reader is then at its end."""
@@ -230,12 +238,13 @@ class CursorReader(Reader):
         self._count += 1
         return True
 
-    def _failed(self) -> None:
+    def _failed(self, status: int) -> None:
         self.count()
 
-    def _abandon(self) -> None:
+    def _free(self) -> None:
         handle, self._handle = self._handle, None
-        abandon(self._session, handle)
+        if not self.done:
+            abandon(self._session, handle)
 
     def count(self) -> bool:
         """Learn `total` and `last_insert_id`. Return false if the rows are still on their connection."""

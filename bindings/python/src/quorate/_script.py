@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterator
 from itertools import groupby, islice
 from time import monotonic
+from typing import Any
 
 from quorate._declarations import STEP_TRY_EXEC
 from quorate._errors import Error, mark_unknown
@@ -29,9 +30,10 @@ def encode(script: str) -> bytes:
     return script.encode()
 
 
-def run(connection: Session, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
-    """Have `execute` run the statements of a connection one by one, each to its last row, until one fails. None of them begins
+def run(cursor: Any, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
+    """Have `execute` run the statements on a cursor one by one, each to its last row, until one fails. None of them begins
     a transaction unless it says so. With `may_repeat`, INSERTs in a transaction of dqlite are first tried many at a time."""
+    connection: Session = cursor._session
     has_written, is_dqlite = False, connection.pool._is_dqlite
     may_repeat = may_repeat and is_dqlite and not connection.pool._reports
     with connection._turn:
@@ -47,6 +49,8 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
                         statement = script[place].decode()
                         connection._turn.began = monotonic()
                         execute(statement)
+                        if cursor._reader is not None:
+                            cursor._reader.drop()
                         # On PostgreSQL, a query may write through a function.
                         has_written = has_written or not is_dqlite or not read(statement, is_dqlite).only_reads
                 except Error as error:
@@ -58,6 +62,7 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
                     raise
         finally:
             connection._autocommit = autocommit
+    cursor._forget()
 
 
 def _parts(script: bytes, places: list[slice], may_repeat: bool) -> Iterator[list[slice]]:

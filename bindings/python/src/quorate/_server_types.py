@@ -83,9 +83,8 @@ READERS: dict[int, tuple[type, Callable[[Any], Any] | None]] = {
 the column's type."""
 
 
-def _read_timestamp(text: str) -> datetime.datetime:
-    day, _, clock = text.partition(" ")
-    return datetime.datetime.combine(datetime.date.fromisoformat(day), read_time(clock))
+def read_timestamp(text: str) -> datetime.datetime:
+    return datetime.datetime.combine(datetime.date.fromisoformat(text[:10]), read_time(text[11:]))
 
 
 def _or_infinity(read: Callable[[str], Any]) -> Callable[[str], Any]:
@@ -109,8 +108,8 @@ _OF_TEXT: list[tuple[tuple[int | str, ...], Callable[[str], Any]]] = [
     (("uuid", 2950), uuid.UUID),
     (("json", "jsonb", 114, 3802), json.loads),
     (("date", 1082), _or_infinity(datetime.date.fromisoformat)),
-    (("timestamp", "timestamp without time zone", _TIMESTAMP), _or_infinity(_read_timestamp)),
-    (("timestamptz", "timestamp with time zone", 1184), _or_infinity(_read_timestamp)),
+    (("timestamp", "timestamp without time zone", _TIMESTAMP), _or_infinity(read_timestamp)),
+    (("timestamptz", "timestamp with time zone", 1184), _or_infinity(read_timestamp)),
     (("time", "time without time zone", "timetz", "time with time zone", _TIME, _TIME_WITH_ZONE), read_time),
     (("interval", _INTERVAL), read_interval),
 ]

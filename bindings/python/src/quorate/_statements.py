@@ -22,16 +22,6 @@ _WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK", "DECLARE", "FETCH", "MOVE", "CLOSE
 class Statement:
     """The properties of a statement. If a text has several statements, these are the first one's."""
 
-    __slots__ = (
-        "answers_rows",
-        "command",
-        "may_end_transaction",
-        "only_reads",
-        "rules_transaction",
-        "wants_transaction",
-        "writes",
-    )
-
     def __init__(self, operation: str, is_dqlite: bool) -> None:
         found, text = c.Sql(), _encode(operation)
         invoke(library.quorate_sql_read, text, len(text), _dialect(is_dqlite), byref(found))
@@ -48,20 +38,19 @@ class Statement:
         self.wants_transaction = self.writes or self.command == "SAVEPOINT"
         """Whether Python's sqlite3 begins a transaction before it. Without that, a savepoint would begin one that
         only its release ends."""
+        self.inserts = self.command in ("INSERT", "REPLACE")
+        self.may_change = not self.only_reads or self.command == "ROLLBACK"
+        self.sql, changes = operation, c_bool()
+        if is_dqlite:
+            invoke(library.quorate_sql_changes_session, text, len(text), c.DIALECT_SQLITE, byref(changes))
+        self.changes_session = changes.value
+        """Whether it leaves something in a session of dqlite, such as a setting or a temporary table."""
 
 
 @lru_cache(maxsize=256)
 def read(operation: str, is_dqlite: bool) -> Statement:
     """Parse a text by the rules of SQLite or of PostgreSQL."""
     return Statement(operation, is_dqlite)
-
-
-@lru_cache(maxsize=256)
-def changes_session(operation: str, is_dqlite: bool) -> bool:
-    """Return whether a text leaves something in its session, such as a setting or a temporary table."""
-    changes, text = c_bool(), _encode(operation)
-    invoke(library.quorate_sql_changes_session, text, len(text), _dialect(is_dqlite), byref(changes))
-    return changes.value
 
 
 def parameters(operation: str, is_dqlite: bool, is_pyformat: bool = False) -> list[slice]:

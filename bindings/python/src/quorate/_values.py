@@ -282,6 +282,10 @@ def _convert_other(value: Any, table: _Table) -> _Sent:
         return convert(value)
     if _is_of_numpy(value):
         return _convert(_from_numpy(value), table)
+    if table is _FOR_DQLITE:
+        # As in sqlite3, any other object with a buffer is a blob.
+        with suppress(TypeError):
+            return c.TYPE_BLOB, bytes(memoryview(value))
     text = f"a value of type {type(value).__name__} cannot be sent as a parameter"
     if isinstance(value, enum.Enum):
         text += "; pass its value"

@@ -48,7 +48,8 @@ class ArrowRows:
     _reader: Reader | None
 
     def _take_reader(self) -> Reader:
-        raise NotImplementedError
+        assert self._reader is not None
+        return self._reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
         """Return a handle for all rows."""

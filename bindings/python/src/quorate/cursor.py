@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from copy import copy
 from ctypes import byref
 from time import monotonic
@@ -18,7 +19,7 @@ from quorate._documents import parsing
 from quorate._errors import Error, InterfaceError, ProgrammingError, invoke
 from quorate._library import library, shown
 from quorate._local import read_locally
-from quorate._many import BATCH as _BATCH
+from quorate._many import BATCH as BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
 from quorate._query import FIRST_ROWS, marshalled
@@ -28,27 +29,23 @@ from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, adapted, encode
 from quorate.arrow import ArrowRows
-from quorate.copying import Copying
-from quorate.notifications import Notifications
+from quorate.copying import Copy
 from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
 
 if TYPE_CHECKING:
     # Only the type of the public attribute `connection`. What a cursor needs of its connection is in Session.
     from quorate.connection import Connection
 
-# How many statements of executemany are sent to the server at once.
-BATCH = _BATCH
 _REPLACED = "the cursor was closed or has run another statement while its rows were being fetched"
 
 
-class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
+class Cursor(Owner, CursorBase, ArrowRows, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
     Rows are fetched when they are requested. If another statement is run on the connection before that, the engine
     keeps a large rest of a query. Any other rest is first received, into a temporary file if it is large.
     """
 
-    _session: Notifications
     format = Refused("the driver chooses between text and binary for each type")
     _is_plain = False
     """Whether the cursor is the driver's own, to which no adapters and converters apply."""
@@ -139,7 +136,10 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         """
         reader = self._reader
         if self._description is None and reader is not None and reader.columns:
-            self._description = tuple(map(Description, self._names(), self._types(reader)))
+            if not (rows := self._rows):
+                with self._session._turn:
+                    rows = reader.peek(self._step)
+            self._description = tuple(map(Description, self._names(), types_of(reader, rows, self._session.pool._is_dqlite)))
         return self._description
 
     def _names(self) -> tuple[str, ...]:
@@ -148,14 +148,6 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
 
     def _type_names(self) -> Sequence[str] | None:
         return self._reader.layout.type_names if self._reader else None
-
-    def _types(self, reader: Reader) -> Iterable[Any]:
-        """Return the types of the columns for `description`."""
-        rows = self._rows
-        if not rows:
-            with self._session._turn:
-                rows = reader.peek(self._step)
-        return types_of(reader, rows, self._session.pool._is_dqlite)
 
     def execute(self, operation: str, parameters: Parameters = ()) -> Cursor:
         """Run one statement; `?` is a parameter placeholder. Return the cursor itself.
@@ -279,19 +271,40 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
             state = self._session._state()
             if (not state.transaction or state.is_implicit) and not self._session._blocks:
                 self._session.commit()
-            self._run_script(text, self.execute, not self._session._calls_back)
+            _script.run(self, text, self.execute, not self._session._calls_back)
         return self
 
-    def _run_script(self, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
-        """Have `execute` run the statements of a script on this cursor, and discard their rows."""
+    @contextmanager
+    def copy(self, statement: str) -> Iterator[Copy]:
+        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the duration of a `with` block.
 
-        def run(statement: str) -> None:
-            execute(statement)
-            if self._reader is not None:
-                self._reader.drop()
+            with cursor.copy("COPY item (id, name) FROM STDIN") as copy:
+                copy.write_row((1, "brick"))
 
-        _script.run(self._session, script, run, may_repeat)
+        When the block exits normally, all rows are applied and `rowcount` is set. If it raises an exception, no rows are
+        applied, and an open transaction is aborted. The connection cannot run other statements during the block. Raise
+        NotSupportedError on dqlite and Picodata.
+        """
+        self._check()
+        if not isinstance(statement, str):
+            raise TypeError(f"a statement must be a str, not {shown(statement)}")
         self._forget()
+        connection = self._session
+        with connection._turn:
+            alone = not connection._autocommit and connection._do(c.STEP_PREPARE, statement, connection._mode)
+            try:
+                copy = Copy(connection, statement)
+            except Error:
+                if alone:
+                    connection._do(c.STEP_ROLL_BACK_UNWRITTEN)
+                raise
+            try:
+                if copy._writes:
+                    connection._do(c.STEP_NOTE_WRITE)
+                yield copy
+                self._rowcount = copy._finish()
+            finally:
+                copy._abort()
 
     def _fetch_more(self, rows: int) -> bool:
         """Fetch rows into the empty buffer. Return false if there are no more."""

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Union
 
 from quorate import _declarations as c
 from quorate._errors import Error, ProgrammingError, _read
-from quorate._library import library, text_at, text_of
+from quorate._library import library, record_of, text_at, text_of
 
 Attributes = dict[str, Union[str, int, float, bool]]
 # No text has a NUL after it, so its pointer is read as a number.
@@ -95,23 +95,15 @@ def report_of(native: Any) -> Report:
     """Copy a report of the library."""
     one = native.contents
     given = one.params[: one.params_len]
-    return Report(
-        text_of(one.sql),
-        _named(given) if given and given[0].name_length else tuple(map(_value, given)),
-        one.sets,
-        one.started_ns,
-        one.duration_ns / 1e9,
-        one.wait_ns / 1e9,
-        text_of(one.node),
-        one.retries,
-        one.rows_returned,
-        None if one.rows_changed < 0 else one.rows_changed,
-        _read(one.error) if one.error else None,
-        one.is_grouped,
-        one.is_settled,
-        text_of(one.system),
-        text_of(one.database),
-        native,
+    return record_of(
+        Report,
+        one,
+        parameters=_named(given) if given and given[0].name_length else tuple(map(_value, given)),
+        duration=one.duration_ns / 1e9,
+        wait=one.wait_ns / 1e9,
+        rows_changed=None if one.rows_changed < 0 else one.rows_changed,
+        error=_read(one.error) if one.error else None,
+        _native=native,
     )
 
 

@@ -114,9 +114,6 @@ class Rows(Owner, ArrowRows, Closing):
             raise
         return list(map(self._make, rows))
 
-    def _take_reader(self) -> Reader:
-        return self._reader
-
     def _take_handle(self, reader: Reader) -> RowsHandle:
         handle: RowsHandle | None = reader.take_handle()
         if handle is None:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from ctypes import byref, c_uint64, c_void_p
 from dataclasses import dataclass
-from typing import Any, TypedDict, cast
+from typing import TypedDict, cast
 
 from quorate import _declarations as c
 from quorate._errors import invoke
-from quorate._library import library, seconds_of, text_of
+from quorate._library import library, record_of
 
 _STATS = {name.removeprefix("STAT_").lower(): value for name, value in vars(c).items() if name.startswith("STAT_")}
 # The library's value for a missing statistic.
@@ -116,18 +116,6 @@ def read_endpoints(pool: c_void_p | None) -> list[EndpointStats]:
     invoke(library.quorate_pool_endpoints, pool, byref(endpoints))
     try:
         count = library.quorate_endpoints_len(endpoints)
-        return [_endpoint(library.quorate_endpoints_get(endpoints, index).contents) for index in range(count)]
+        return [record_of(EndpointStats, library.quorate_endpoints_get(endpoints, index).contents) for index in range(count)]
     finally:
         library.quorate_endpoints_free(endpoints)
-
-
-def _endpoint(one: Any) -> EndpointStats:
-    return EndpointStats(
-        address=text_of(one.address),
-        connections=one.connections,
-        idle=one.idle,
-        in_use=one.in_use,
-        waiting=one.waiting,
-        latency=seconds_of(one.latency_us),
-        left_out=one.left_out,
-    )

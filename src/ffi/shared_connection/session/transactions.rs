@@ -195,11 +195,11 @@ impl Turn<'_, '_> {
     /// Ends the transaction of a failed statement where SQLite does, and reports whether it has. A signal handler may have
     /// begun the next one.
     pub(super) fn follow_sqlite(&mut self, is_interrupted: bool) -> bool {
-        if !self.connection().in_transaction() {
+        if !self.session.transaction.has_failed {
             return false;
         }
         // The node keeps the transaction of a write that it has not begun, which the program cannot know.
-        let ends = is_interrupted && self.session.transaction.has_failed
+        let ends = is_interrupted
             || self.exec("SELECT 1 WHERE 0").is_err() && self.connection().is_undone_by_server();
         if ends {
             // If this fails, the transaction ends with its connection.

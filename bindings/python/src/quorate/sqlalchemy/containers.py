@@ -16,15 +16,11 @@ from sqlalchemy.dialects.postgresql import ARRAY, base, ranges
 from sqlalchemy.engine import Dialect
 
 from quorate._own_types import text_of
-from quorate._server_types import read_interval, read_time
+from quorate._server_types import read_interval, read_time, read_timestamp
 from quorate._values import moment_text
 from quorate.sqlalchemy.common import underlying
 
 Change = Callable[[Any], Any]
-
-
-def _read_moment(text: str) -> datetime.datetime:
-    return datetime.datetime.combine(datetime.date.fromisoformat(text[:10]), read_time(text[11:]))
 
 
 def _read_bytes(text: str) -> bytes:
@@ -49,7 +45,7 @@ def _finite(value: Any) -> Any:
 
 _READ: dict[type, Change] = {
     sqltypes.Date: _if_possible(datetime.date.fromisoformat),
-    sqltypes.DateTime: _if_possible(_read_moment),
+    sqltypes.DateTime: _if_possible(read_timestamp),
     sqltypes.Time: _if_possible(read_time),
     base.INTERVAL: read_interval,
     sqltypes.Uuid: uuid.UUID,

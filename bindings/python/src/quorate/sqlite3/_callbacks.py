@@ -29,7 +29,7 @@ from quorate._callbacks import report_ignored
 from quorate._ending import end
 from quorate._errors import Error, NotSupportedError, OperationalError, Outcome, ProgrammingError
 from quorate._interrupt import ConnectionLock, raise_later
-from quorate._statements import changes_session, read
+from quorate._statements import read
 from quorate.sqlite3._exceptions import NO_MEMORY, TOO_BIG
 from quorate.sqlite3._link import HEAD, NULL, Mailbox, accept, decode, encode, encode_failure, receive, send
 
@@ -91,14 +91,6 @@ class Definition(NamedTuple):
     """None removes what has that name."""
 
 
-class _Failed(Exception):
-    """A collation has raised."""
-
-    def __init__(self, message: str, cause: BaseException) -> None:
-        super().__init__(message)
-        self.__cause__ = cause
-
-
 class Callbacks:
     """The functions of one connection."""
 
@@ -118,7 +110,7 @@ class Callbacks:
         self._mailbox: Mailbox | None = None
         self._reader: threading.Thread | None = None
         self._code: int | None = None
-        self._was_called = False
+        self._was_called = self._is_of_collation = False
         self._raised: BaseException | None = None
 
     def define(self, native: quorate.Connection, definition: Definition) -> None:
@@ -148,7 +140,7 @@ class Callbacks:
 
     def run(self, native: quorate.Connection, sql: str, execute: Callable[..., T], *arguments: Any) -> T:
         """Have `execute` run a statement that may call the functions."""
-        self._has_settings = self._has_settings or changes_session(sql, True)
+        self._has_settings = self._has_settings or read(sql, True).changes_session
         if not self.are_defined:
             return execute(*arguments)
         native._calls_back = True
@@ -175,9 +167,10 @@ class Callbacks:
                 if isinstance(error, Error) and self._raised is not None:
                     raise error from self._take_raised()
                 raise
-            if isinstance(self._raised, _Failed):
+            if self._raised is not None and self._is_of_collation:
                 # SQLite has finished the statement although a collation has failed. It commits no such write.
-                raise OperationalError(str(self._raised), kind="database", outcome=Outcome.UNKNOWN) from self._take_raised()
+                text = "user-defined collation raised exception"
+                raise OperationalError(text, kind="database", outcome=Outcome.UNKNOWN) from self._take_raised()
             return result
 
     def note_failure(self, error: BaseException) -> None:
@@ -187,7 +180,7 @@ class Callbacks:
 
     def _take_raised(self) -> BaseException | None:
         raised, self._raised = self._raised, None
-        return raised.__cause__ if isinstance(raised, _Failed) else raised
+        return raised
 
     def _is_named_in(self, sql: str) -> bool:
         sql = sql.lower()
@@ -313,7 +306,8 @@ class Callbacks:
                 # Ctrl-C, or the exit of a signal handler.
                 raise_later(error)
             # SQLite reports the first error. That of a collation it does not know.
-            self._raised = self._raised or (_Failed(text, error) if method == _COMPARE else error)
+            if self._raised is None:
+                self._raised, self._is_of_collation = error, method == _COMPARE
             return encode_failure(text)
 
 

@@ -71,8 +71,6 @@ class Connection(Functions, errors.HasExceptions):
         self._quorate = session = Session()
         session._level, session._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
         session._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
-        session._trace, session._callbacks = None, Callbacks()
-        session._last_rowid, session._progress = 0, None
         session._converters = Converters(detect_types, as_sqlite_text)
         self.row_factory: Callable[[Any, Any], Any] | None = None
         url, is_read_only = place_of(database, uri)

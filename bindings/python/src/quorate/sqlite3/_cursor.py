@@ -114,17 +114,9 @@ class Cursor(CursorBase):
         try:
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
-                is_watched = session._trace or session._progress or session._callbacks.are_defined
-                if text.is_query and not (is_watched or session._owes_begin or session._is_promised):
-                    try:
-                        native.execute(text.sql, values)
-                    except Error as error:
-                        session._follow_rollback(error, sql)
-                        raise
-                else:
-                    native._trace = session._trace and partial(session._tell, sql)
-                    session._run(native, native.execute, text, values, True)
-                    rowid = session._note_rowid(native, sql) if text.inserts else None
+                native._trace = session._trace and partial(session._tell, sql)
+                session._run(native, native.execute, text, values, True)
+                rowid = session._note_rowid(native, text) if text.inserts else None
             except Error:
                 # Around the statement, the block would cost two calls each time.
                 with translated:

@@ -24,12 +24,12 @@ from quorate._declarations import BEGIN_NEVER
 from quorate._errors import Error, mark_unknown
 from quorate._query import PLAIN
 from quorate._session import attempting
+from quorate._statements import Statement
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._lookahead import COLLECTIONS, is_unseen
 from quorate.sqlite3._session import Session
-from quorate.sqlite3._text import Text
 
 _PART = 1024
 # Outside of a transaction: the least rows of a part, and the seconds that a larger one should take.
@@ -40,7 +40,7 @@ _SMALL_PART, _PART_TIME = 32, 1.0
 class Many:
     """Runs a statement with each set of parameters."""
 
-    def __init__(self, cursor: Cursor, session: Session, text: Text, check: Callable[[Any], Any]) -> None:
+    def __init__(self, cursor: Cursor, session: Session, text: Statement, check: Callable[[Any], Any]) -> None:
         self._cursor, self._session, self._text, self._check = cursor, session, text, check
         self._rows, self._has_run, self._has_tried = 0, False, False
         self._interrupted: list[Parameters] = []

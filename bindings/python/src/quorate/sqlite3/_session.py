@@ -13,13 +13,14 @@ from weakref import ref
 import quorate
 import quorate._errors as errors
 from quorate import _declarations as c
+from quorate import _script
 from quorate._converters import Converters
-from quorate._statements import read
+from quorate._statements import Statement, read
 from quorate.sqlite3._bindings import expanded
 from quorate.sqlite3._callbacks import Callbacks, acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
 from quorate.sqlite3._progress import Progress
-from quorate.sqlite3._text import Text
+from quorate.sqlite3._text import as_sent
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
@@ -41,16 +42,15 @@ class Session:
 
     # It is in autocommit: this class begins the transactions.
     _native: quorate.Connection | None = None
-    _callbacks: Callbacks
     _converters: Converters
     _level: str | None
     _autocommit: bool | int
     _thread: tuple[int, int] | None = None
-    _trace: Callable[[str], object] | None
-    _progress: Progress | None
-    _last_rowid: int
 
     def __init__(self) -> None:
+        self._callbacks, self._last_rowid = Callbacks(), 0
+        self._trace: Callable[[str], object] | None = None
+        self._progress: Progress | None = None
         # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
         self._owes_begin = False
         # Whether an `executemany` has had no row yet. Its transaction begins with the next statement.
@@ -118,12 +118,8 @@ class Session:
         if self._autocommit is False and not self._open().in_transaction:
             self._tell("BEGIN")
             with translated:
-                self._begin_deferred()
-
-    def _begin_deferred(self) -> None:
-        self._owes_begin = True
-        self._begin(c.BEGIN_DEFERRED)
-        self._owes_begin = False
+                self._owes_begin = True
+                self._begin_owed("")
 
     def _begin(self, mode: int) -> bool:
         """Begin a transaction. Return false if another call has just done so."""
@@ -133,7 +129,7 @@ class Session:
         """Return how a write begins a transaction."""
         return _MODES.get(self._level, c.BEGIN_UNCHOSEN) if self._autocommit == LEGACY_TRANSACTION_CONTROL else c.BEGIN_NEVER
 
-    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Text, parameters: object, is_single: bool = False) -> None:
+    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Statement, values: object, is_single: bool = False) -> None:
         """The caller translates the errors. `is_single` is false for a part of an `executemany`."""
         if self._callbacks.is_cut_off:
             self._callbacks.restore(self._open(), text.sql)
@@ -145,7 +141,7 @@ class Session:
         if self._progress is not None and is_single:
             self._progress.restart()
         try:
-            self._send(execute, text, parameters)
+            self._send(execute, text, values)
         except errors.Error as error:
             if has_begun:
                 self._take_back_begin(error)
@@ -170,7 +166,8 @@ class Session:
 
     def _begin_owed(self, sql: str) -> None:
         if self._owes_begin:
-            self._begin_deferred()
+            self._begin(c.BEGIN_DEFERRED)
+            self._owes_begin = False
         if self._is_promised:
             try:
                 self._callbacks.restore(self._open(), sql)
@@ -182,7 +179,7 @@ class Session:
                 self._begin(c.BEGIN_DEFERRED)
             self._is_promised = False
 
-    def _send(self, execute: Execute, text: Text, parameters: object) -> None:
+    def _send(self, execute: Execute, text: Statement, parameters: object) -> None:
         sql = text.sql
         if self._blobs and text.may_change:
             self._warn_blobs(sql)
@@ -254,24 +251,24 @@ class Session:
             self._tell(sql)
             if self._progress is not None:
                 self._progress.restart()
-            self._send(cursor.execute, Text(sql), ())
-            self._note_rowid(cursor, sql)
+            self._send(cursor.execute, text := as_sent(sql), ())
+            self._note_rowid(cursor, text)
 
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             self._end("COMMIT")
         with translated:
             try:
                 is_watched = self._trace is not None or self._progress is not None or self._callbacks.are_defined
-                cursor._run_script(script, run, may_repeat=not is_watched)
+                _script.run(cursor, script, run, may_repeat=not is_watched)
             except errors.Error as error:
                 # The error may be that of the last statement's rows, or of the INSERTs that were run together after it.
                 self._follow_rollback(error, last)
                 raise
 
-    def _note_rowid(self, cursor: quorate.Cursor, sql: str) -> int | None:
+    def _note_rowid(self, cursor: quorate.Cursor, text: Statement) -> int | None:
         """Return the id of the row that a statement has inserted, which another call may replace here at once."""
         # Before the first INSERT, the node has the id of the session's last user.
-        if read(sql, True).command in ("INSERT", "REPLACE") and cursor.rowcount > 0:
+        if text.inserts and cursor.rowcount > 0:
             self._last_rowid = rowid = cursor.lastrowid or 0
             return rowid
         return None
