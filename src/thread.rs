@@ -1,12 +1,32 @@
 //! Starts all threads of the library, so that none of them takes the signals of the program.
 #![allow(unsafe_code)]
 
+use std::cell::Cell;
 use std::mem::MaybeUninit;
 use std::thread::{Builder, JoinHandle, ThreadId};
 use std::{io, ptr};
 
 #[cfg(test)]
 use crate::system;
+
+/// Runs a function on the stack that its thread began with.
+type Return = fn(&mut dyn FnMut());
+
+thread_local! {
+    /// Set by a thread that runs calls on other stacks.
+    pub(crate) static RETURN: Cell<Option<Return>> = const { Cell::new(None) };
+}
+
+/// Runs code that knows the bounds of its thread's stack: an interpreter, or the engine's reader.
+#[inline]
+pub(crate) fn on_own_stack<R>(work: impl FnOnce() -> R) -> R {
+    let Some(run) = RETURN.get() else {
+        return work();
+    };
+    let (mut work, mut result) = (Some(work), None);
+    run(&mut || result = work.take().map(|work| work()));
+    result.expect("BUG: the work was done")
+}
 
 /// A thread that was started.
 pub(crate) enum Thread {

@@ -15,10 +15,10 @@ use crate::ffi::boundary::boundary;
 use crate::ffi::cancel::bounds;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, quorate_status};
-use crate::ffi::suspended::on_own_stack;
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::process::PerProcess;
+use crate::thread::on_own_stack;
 
 /// Called once with `user_data`, when the library will no longer call the callback that the data belongs to.
 /// `NULL` if there is nothing to do.

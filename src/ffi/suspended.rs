@@ -16,14 +16,14 @@ use crate::ffi::cancel::quorate_cancel;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::net::cancel::CancelHandle;
-use crate::thread::Uncancellable;
+use crate::thread::{RETURN, Uncancellable};
 
-/// That of a main thread, since a local read runs SQLite on it. Only the pages that are used take memory.
+/// That of a main thread. Only the pages that are used take memory.
 const STACK_SIZE: usize = 8 << 20;
 
 /// Why a call has left its stack.
 enum Pause {
-    /// For a callback, until whose end the call cannot go on.
+    /// For a callback or a local read, until whose end the call cannot go on.
     Callback(*mut dyn FnMut()),
     /// For the interrupt callback of a handle, and whether the program has requested that.
     Ask(CancelHandle, bool),
@@ -68,6 +68,7 @@ pub(super) unsafe fn completable<O: Outputs + 'static>(
     };
     // The guard of `boundary` may end within that of the handler's call.
     let _whole = Uncancellable::enter();
+    RETURN.set(Some(pause_for));
     let routine = Routine::with_stack(stack, move |yielder, _| {
         YIELDER.set(yielder);
         IS_AWAITED.set(false);
@@ -144,16 +145,12 @@ pub(super) fn pause_to_ask(handle: &CancelHandle, is_requested: bool) -> bool {
     pause(|| Pause::Ask(handle.clone(), is_requested))
 }
 
-/// Runs a callback on the thread's own stack.
-pub(super) fn on_own_stack<R>(callback: impl FnOnce() -> R) -> R {
-    let (mut callback, mut result) = (Some(callback), None);
-    let mut once = || result = callback.take().map(|callback| callback());
+fn pause_for(work: &mut dyn FnMut()) {
     // SAFETY: this changes only a lifetime, and the pointer is used before `pause` returns.
-    let erased = unsafe { std::mem::transmute::<&mut dyn FnMut(), *mut dyn FnMut()>(&mut once) };
+    let erased = unsafe { std::mem::transmute::<&mut dyn FnMut(), *mut dyn FnMut()>(&mut *work) };
     if !pause(|| Pause::Callback(erased)) {
-        once();
+        work();
     }
-    result.expect("BUG: the callback has run")
 }
 
 /// Reports whether a handler waits for the end of the current call.

@@ -98,7 +98,7 @@ CALLS = {
 }
 if "dqlite" not in url:
     CALLS[lambda: (db.set_isolation_level(3), db.execute(insert, (1,)))] = 1
-    CALLS[lambda: (db.listen(table), next(db.notifies(timeout=100)))] = 0
+    CALLS[lambda: (db.set_autocommit(True), db.listen(table), next(db.notifies(timeout=100)))] = 0
 
 def handle(_, frame):
     if frame.f_code is not _interrupt._check_signals.__code__:
@@ -323,6 +323,67 @@ def test_a_handler_writes_after_the_statement_that_ends_their_transaction(is_int
         with pytest.raises(ours.OperationalError if is_interrupted else ours.IntegrityError):
             db.execute(slow, (-1 if is_interrupted else 1_000_000,))
         assert db.execute("SELECT n FROM t").fetchall() == [(7,)]
+
+
+def failing_block(db):
+    db.autocommit = True
+    with suppress(ZeroDivisionError), db.transaction():
+        db.execute("INSERT INTO t VALUES (1)").fetchmany(1 // 0)
+
+
+def failing_load(db):
+    db.autocommit = True
+    with suppress(quorate.IntegrityError):
+        db.executemany("INSERT INTO t VALUES (?)", [(1,), (None,)])
+
+
+def script(db):
+    db.executescript("BEGIN; INSERT INTO t VALUES (1); INSERT INTO t VALUES (2); COMMIT")
+
+
+def long_list(db):
+    db.executemany("INSERT INTO t VALUES (?)", [(1,)] * 1030)
+    assert db.in_transaction
+
+
+@needs_engine
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+@pytest.mark.parametrize(
+    ("module", "call", "rows"),
+    [(quorate, failing_block, 0), (quorate, failing_load, 0)]
+    + [(module, *one) for module in (quorate, ours) for one in ((script, 2), (long_list, 1030))],
+)
+def test_a_handler_splits_no_call(module, call, rows, end, monkeypatch):
+    def handle():
+        # Only the end of a list is the caller's own transaction again.
+        if call is long_list:
+            monkeypatch.undo()
+        try:
+            getattr(db, end)()
+        except quorate.ProgrammingError:
+            native._state()
+        native._turn.ask_after(0)
+
+    with closing(module.connect(":memory:")) as db:
+        native = getattr(db, "_native", db)
+        db.execute("CREATE TABLE t (n NOT NULL)")
+        monkeypatch.setattr("quorate._interrupt._run_errands", handle)
+        native._turn.ask_after(0)
+        call(db)
+        monkeypatch.undo()
+        db.commit()
+        assert db.execute("SELECT count(*) FROM t").fetchone() == (rows,)
+
+
+@needs_engine
+def test_the_commit_of_a_handler_includes_the_write_that_waits_for_the_lock(tmp_path, monkeypatch):
+    with closing(ours.connect(tmp_path / "db", timeout=100)) as db, closing(ours.connect(tmp_path / "db")) as other:
+        other.execute("CREATE TABLE t (n)").execute("BEGIN IMMEDIATE")
+        db.execute("SELECT 1")
+        monkeypatch.setattr("quorate._interrupt._run_errands", lambda: (monkeypatch.undo(), other.commit(), db.commit()))
+        db._native._turn.ask_after(0)
+        db.execute("INSERT INTO t VALUES (?)", (1,))
+        assert other.execute("SELECT n FROM t").fetchall() == [(1,)]
 
 
 def test_a_handler_runs_after_a_statement_within_the_grace_period(picodata):

@@ -160,8 +160,8 @@ def _guarded(make: Callable[..., Any]) -> Callable[..., Any]:
         try:
             return make(*arguments)
         except UNFIT as error:
-            # Its traceback would keep the rows alive, and their connection.
-            return error.with_traceback(None)
+            # Its traceback and its context would keep the rows alive, and their connection.
+            return ValueError(str(error))
 
     return made
 

@@ -10,7 +10,7 @@ from ctypes import byref, c_bool
 from functools import partial
 from io import BytesIO
 from itertools import chain, islice, repeat
-from operator import itemgetter
+from operator import itemgetter, length_hint
 from pickle import Pickler
 from typing import Any, Union
 
@@ -68,7 +68,8 @@ class Many:
         connection, sets = self.connection, seq_of_parameters
         # No code of the program runs between the rows of a list.
         is_list = type(sets) in (list, tuple)
-        parts = self._parts(iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite), not is_list)
+        rest = iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite)
+        parts = self._parts(rest, not is_list)
         try:
             current = next(parts, None)
         except BaseException as error:
@@ -80,30 +81,38 @@ class Many:
         connection._clear_way()
         with connection._turn:
             # One statement is a transaction by itself.
-            statement, was_loading, own = read(self.operation, connection.pool._is_dqlite), connection._is_loading, False
+            statement, outer, own = read(self.operation, connection.pool._is_dqlite), connection._would_tear, False
             wants = statement.wants_transaction if connection.pool._is_dqlite else not statement.rules_transaction
             try:
                 if len(current[0]) > 1 and connection._autocommit and connection.pool.has_transactions and wants:
                     own = self._all.rolls_back = connection._do(c.STEP_BEGIN_UNLESS_OPEN, begin=connection._mode)
-                if own:
-                    connection._is_loading, self._begin = True, connection._mode
+                    self._begin = connection._mode if own else self._begin
+                connection._would_tear = partial(self._would_tear, rest) if own or outer is None else outer
                 while current is not None:
                     if current[0]:
                         self._write(*current)
-                    self._begin = c.BEGIN_NEVER
+                    was_open = not is_list and connection._state().in_transaction
                     current = self._next(parts)
+                    if own or (was_open and not connection._state().in_transaction):
+                        # As in sqlite3, a generator that ends the transaction gets no other.
+                        self._begin = c.BEGIN_NEVER
             except BaseException as error:
-                connection._is_loading = was_loading
                 connection._note_failure(error)
                 self._failed(error, own)
                 raise
+            else:
+                if own:
+                    connection._do(c.STEP_COMMIT)
             finally:
-                connection._written = connection._written or self.rows > 0
-            if own:
-                try:
-                    connection.commit()
-                finally:
-                    connection._is_loading = was_loading
+                connection._would_tear, connection._written = outer, not own and (connection._written or self.rows > 0)
+
+    def _would_tear(self, rest: Iterator[Parameters], is_commit: bool) -> object:
+        # A generator may end the transaction itself, between two round trips.
+        has_more = length_hint(rest, int(self._is_sending))
+        if not is_commit:
+            return has_more or self._all.rolls_back
+        # Asking for the state completes the round trip.
+        return self._all.rolls_back and (has_more or (self.connection._state().in_transaction and self._all.failed))
 
     def _write_early(self, sets: list[Parameters]) -> bool:
         connection = self.connection
@@ -137,7 +146,7 @@ class Many:
         if not isinstance(error, Error):
             if own:
                 with suppress(Error):
-                    self.connection.rollback()
+                    self.connection._do(c.STEP_ROLL_BACK)
         elif own:
             self.connection._roll_back_after(error)
             error.rows_written = None if error.outcome == Outcome.UNKNOWN else 0

@@ -137,8 +137,7 @@ class Reader:
                 found = [] if status else self._take_in(buffer)
             except BaseException:
                 # The rows of this call may be lost, so those after them are not returned.
-                text = "fetching the rows was interrupted; run the statement again"
-                self._hold(OperationalError(text, kind="cancelled", outcome=self.outcome))
+                self._hold(self._interrupted())
                 self._free()
                 raise
             if status:
@@ -146,12 +145,22 @@ class Reader:
                     self._hold(take(error, status))
                     return []
                 self._failed(status)
-                check_call(status, error)
+                try:
+                    check_call(status, error)
+                except BaseException as raised:
+                    # After the exception of a signal handler, the rows so far would look like all.
+                    if not isinstance(raised, Error):
+                        self._hold(self._interrupted())
+                    raise
             if buffer.size <= Buffer.LARGEST or self._handle is not None:
                 self._spare.append(buffer)
             if found or self._handle is None or self._held is not None:
                 return found
             # The buffer had no room for the next row, and the next one has.
+
+    def _interrupted(self) -> Error:
+        text = "fetching the rows was interrupted; run the statement again"
+        return OperationalError(text, kind="cancelled", outcome=self.outcome)
 
     def _borrow(self) -> Buffer:
         try:

@@ -38,7 +38,9 @@ def run(cursor: Any, script: bytes, execute: Callable[[str], object], may_repeat
     may_repeat = may_repeat and is_dqlite and not connection.pool._reports
     with connection._turn:
         autocommit, connection._autocommit = connection._autocommit, True
+        outer, own = connection._would_tear, (0, connection._state().transaction)
         try:
+            connection._would_tear = lambda _: (state := connection._state()).in_transaction and state.transaction in own
             for part in _parts(script, statements(script, is_dqlite), may_repeat):
                 place = part[0]
                 try:
@@ -61,7 +63,7 @@ def run(cursor: Any, script: bytes, execute: Callable[[str], object], may_repeat
                         mark_unknown(error)
                     raise
         finally:
-            connection._autocommit = autocommit
+            connection._autocommit, connection._would_tear = autocommit, outer
     cursor._forget()
 
 

@@ -65,8 +65,8 @@ class Session(Owner):
         self._calls_back = False
         # For each thread whose `executemany` is reading ahead, what sends those rows.
         self._unsent: dict[int, Callable[[bool], None]] = {}
-        # Whether the open transaction is that of an `executemany` in autocommit.
-        self._is_loading = False
+        # During a call of several round trips, tells whether a commit (true) or a rollback would tear it apart.
+        self._would_tear: Callable[[bool], object] | None = None
         # Whether a call waits for a notification, and was cancelled only to admit a guest.
         self._is_waiting = self._goes_on = False
         # What the module sqlite3 does after a call that a guest has completed.
@@ -152,8 +152,8 @@ class Session(Owner):
         if self._blocks:
             raise ProgrammingError(f"a `transaction` block is open, which allows no {word}: leave the block instead")
         self._send_unsent(word == "commit")
-        if self._is_loading and self._turn.is_mine and word == "rollback":
-            raise ProgrammingError("a rollback would undo a part of the executemany that is running: raise an exception in it")
+        if self._turn.is_mine and self._would_tear is not None and self._would_tear(word == "commit"):
+            raise ProgrammingError(f"a {word} would split the script or executemany that is running: end it by an exception")
         self._do(step)
 
     @contextmanager
@@ -166,11 +166,13 @@ class Session(Owner):
         Picodata.
         """
         savepoint = f"quorate_block_{self._blocks}" if self.in_transaction else None
-        if savepoint:
-            self._do(c.STEP_EXEC, f"SAVEPOINT {savepoint}")
-        else:
-            self.begin()
+        # A signal handler must not commit while this waits for the lock.
         self._blocks += 1
+        try:
+            self._do(c.STEP_EXEC, f"SAVEPOINT {savepoint}") if savepoint else self.begin()
+        except BaseException:
+            self._blocks -= 1
+            raise
         try:
             try:
                 yield
@@ -259,7 +261,6 @@ class Session(Owner):
         """Have the library take a step, and return its answer."""
         text, answer = sql.encode(), c_bool()
         with self._turn:
-            self._query.is_cancelled = False
             self._call(library.quorate_session_step, step, begin, text, len(text), outputs=(byref(answer),))
         return answer.value
 
@@ -287,9 +288,10 @@ class Session(Owner):
     def _admit_guest(self) -> Callable[[], object] | None:
         if not self._is_interrupted():
             return None
-        if self._is_waiting and not self._turn.is_cancelled:
+        # No notification would arrive in the transaction that a guest begins.
+        if self._is_waiting and self._autocommit and not self._turn.is_cancelled:
             self._goes_on = self._turn.cancel()
-        if not self._turn.complete():
+        if (self._is_waiting and not self._turn.is_cancelled) or not self._turn.complete():
             raise ProgrammingError(
                 "the connection is in the middle of a call that cannot end before this one, and nothing was done; "
                 "use another connection, or set a flag and act when that call has returned"
@@ -307,7 +309,7 @@ class Session(Owner):
             raise InterfaceError("the connection was closed", outcome=error.outcome) from None
 
     def _repair(self) -> None:
-        self._is_loading = False
+        self._would_tear = None
         # The call that follows gets an error itself.
         with suppress(errors.Error):
             self._do(c.STEP_END_CANCELLED_ROWS)

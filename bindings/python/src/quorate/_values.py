@@ -332,8 +332,8 @@ def _each(change: Callable[[Any], Any], parameters: Parameters) -> Parameters:
 
 
 # Values of exactly these types never change.
-_CONSTANT = frozenset(_FOR_DQLITE.keys() - {bytearray, memoryview, dict, list, Json})
-_are_constant = _CONSTANT.issuperset
+CONSTANT = frozenset(_FOR_DQLITE.keys() - {bytearray, memoryview, dict, list, Json})
+_are_constant = CONSTANT.issuperset
 
 
 def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Iterator[Parameters]:
@@ -343,7 +343,7 @@ def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Ite
         if type(one) is tuple:
             # For a row of a few values, this loop is faster than `_are_constant`.
             for value in one:
-                if type(value) not in _CONSTANT:
+                if type(value) not in CONSTANT:
                     break
             else:
                 yield one
@@ -364,7 +364,7 @@ def constant_set(one: Parameters, operation: str, is_dqlite: bool) -> Parameters
 
 
 def _constant(table: _Table, value: Any) -> Any:
-    if type(value) in _CONSTANT:
+    if type(value) in CONSTANT:
         return value
     try:
         kind, data = sent = _convert(value, table)

@@ -327,7 +327,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Closing):
                     return False
                 self._next, self._rows = 0, []
                 query, self._session._turn.began = self._session._query, self._fetch_began
-                if query.is_cancelled and query.count == self._number:
+                if query.is_cancelled and isinstance(reader, CursorReader) and not reader.count():
                     query.is_cancelled = False
                     self._session._turn.cancel()
                 found = reader.fetch(rows)

@@ -16,6 +16,7 @@ use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Reader, Replica};
 use crate::process::Own;
+use crate::thread::on_own_stack;
 
 // `enum read_result`.
 const ANSWERED: c_int = 0;
@@ -208,8 +209,9 @@ impl Reader for PageReader {
             answer: ptr::null(),
             answer_size: 0,
         };
+        let snapshot = query.snapshot.unwrap_or(0);
         // SAFETY: the reader is open, the statement is null or one of it, and the other pointers outlive the call.
-        let result = unsafe { function(reader, &mut read, query.snapshot.unwrap_or(0)) };
+        let result = on_own_stack(|| unsafe { function(reader, &mut read, snapshot) });
         let (answer, size) = (read.answer, read.answer_size);
         if matches!(result, ANSWERED | NOT_THIS) {
             attempts.note(result == ANSWERED);

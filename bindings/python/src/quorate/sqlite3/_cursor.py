@@ -115,7 +115,7 @@ class Cursor(CursorBase):
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
                 native._trace = session._trace and partial(session._tell, sql)
-                session._run(native, native.execute, text, values, True)
+                session._run(native, native.execute, text, values, None)
                 rowid = session._note_rowid(native, text) if text.inserts else None
             except Error:
                 # Around the statement, the block would cost two calls each time.

@@ -16,6 +16,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
+from operator import length_hint
 from typing import Any
 
 from quorate import _many
@@ -46,6 +47,7 @@ class Many:
         self._interrupted: list[Parameters] = []
         # Whether the current part has only tuples of built-in values.
         self._are_plain = False
+        self._rest: object = ()
 
     def run(self, sets: Iterable[Parameters], is_alone: bool) -> None:
         """Run the statements, and give the cursor the number of all their rows. With `is_alone`, only the call has `sets`."""
@@ -81,7 +83,8 @@ class Many:
                 raise
 
     def _run_collection(self, sets: Iterable[Parameters]) -> None:
-        session, cursor, rest = self._session, self._cursor, iter(sets)
+        session, cursor = self._session, self._cursor
+        self._rest = rest = iter(sets)
         least = size = _PART if session._implicit_mode() != BEGIN_NEVER or cursor.connection.in_transaction else _SMALL_PART
         while True:
             part: list[Parameters] = []
@@ -114,7 +117,7 @@ class Many:
 
     def _write(self, part: list[Parameters]) -> bool:
         self._has_tried = True
-        self._session._run(self._cursor, self._run_part, self._text, part)
+        self._session._run(self._cursor, self._run_part, self._text, part, self._are_plain)
         return True
 
     def _keep_interrupted(self) -> None:
@@ -165,7 +168,9 @@ class Many:
         with connection._turn:
             is_alone = self._cursor._mode == BEGIN_NEVER and not connection._state().in_transaction
             connection._clear_way()
+            outer = connection._would_tear
             try:
+                connection._would_tear = outer or (lambda is_commit: not (is_commit or is_alone) and length_hint(self._rest, 1))
                 if is_alone:
                     attempting.add(connection)
                 if not many.attempt(part, self._are_plain, self._cursor._mode):
@@ -177,6 +182,7 @@ class Many:
                     self._interrupted = part[: many.succeeded]
                 raise
             finally:
+                connection._would_tear = outer
                 attempting.discard(connection)
         self._count(many.rows, many.last_insert_id)
         return True

@@ -14,8 +14,10 @@ import quorate
 import quorate._errors as errors
 from quorate import _declarations as c
 from quorate import _script
+from quorate._adapters import PrepareProtocol, adapters
 from quorate._converters import Converters
 from quorate._statements import Statement, read
+from quorate._values import CONSTANT
 from quorate.sqlite3._bindings import expanded
 from quorate.sqlite3._callbacks import Callbacks, acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
@@ -35,6 +37,11 @@ _MODES = {None: c.BEGIN_NEVER, "IMMEDIATE": c.BEGIN_IMMEDIATE, "EXCLUSIVE": c.BE
 
 T = TypeVar("T")
 Execute = Callable[[str, Any], object]
+
+
+def _need_no_code(values: Any) -> bool:
+    kinds = map(type, values.values() if type(values) is dict else values if type(values) in (tuple, list) else (...,))
+    return all(kind in CONSTANT and (kind, PrepareProtocol) not in adapters for kind in kinds)
 
 
 class Session:
@@ -129,15 +136,17 @@ class Session:
         """Return how a write begins a transaction."""
         return _MODES.get(self._level, c.BEGIN_UNCHOSEN) if self._autocommit == LEGACY_TRANSACTION_CONTROL else c.BEGIN_NEVER
 
-    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Statement, values: object, is_single: bool = False) -> None:
-        """The caller translates the errors. `is_single` is false for a part of an `executemany`."""
+    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Statement, values: Any, are_plain: bool | None) -> None:
+        """The caller translates the errors. `are_plain` is None unless the values are a part of an `executemany`."""
         if self._callbacks.is_cut_off:
             self._callbacks.restore(self._open(), text.sql)
         cursor._mode = mode = self._implicit_mode() if text.writes else c.BEGIN_NEVER
-        has_begun = False
+        has_begun, is_single = False, are_plain is None
         if mode != c.BEGIN_NEVER and not self._is_promised and not self._open().in_transaction:
             self._tell(f"BEGIN {self._level}")
-            has_begun = self._begin_for_write(text.sql if is_single else "")
+            # The statement's own call begins it, unless code of the program runs between the two.
+            has_begun = not (self._trace or self._progress) and (_need_no_code(values) if are_plain is None else are_plain)
+            has_begun = has_begun or self._begin_for_write(text.sql if is_single else "")
         if self._progress is not None and is_single:
             self._progress.restart()
         try:
@@ -149,6 +158,8 @@ class Session:
 
     def _take_back_begin(self, error: errors.Error) -> None:
         """In sqlite3, a statement that cannot run takes no lock."""
+        if error.code == _READ_ONLY and self._level in ("", "DEFERRED"):
+            self._begin(c.BEGIN_DEFERRED)
         is_malformed = isinstance(error, errors.ProgrammingError) and _NOT_COMPILED.match(error._code_message or "")
         cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
         if cannot_run and error.outcome != errors.Outcome.UNKNOWN and self._native is not None:
