@@ -18,6 +18,7 @@ use crate::ffi::status::{Failure, quorate_status};
 use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::process::PerProcess;
+use crate::thread::on_own_stack;
 
 /// Called once with `user_data`, when the library will no longer call the callback that the data belongs to.
 /// `NULL` if there is nothing to do.
@@ -74,6 +75,7 @@ impl UserData {
 
     /// Runs a callback with the data. Returns `None` if it was revoked.
     pub(super) fn call<R>(&self, callback: impl FnOnce(*mut c_void) -> R) -> Option<R> {
+        let callback = |data| on_own_stack(|| callback(data));
         let Some(group) = &self.group else {
             return Some(callback(self.pointer));
         };

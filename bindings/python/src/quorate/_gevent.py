@@ -24,7 +24,7 @@ from collections.abc import Callable
 from ctypes import POINTER, c_int32, c_void_p
 from functools import partial
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any, Generic, TypeVar
 
 from quorate import _declarations as c
 from quorate._ending import end
@@ -38,7 +38,7 @@ T = TypeVar("T")
 _NEVER_WAITS = re.compile(
     r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
     r"|quorate_(pool_(stat|endpoints)|arrow_stream_new)"
-    r"|quorate_connection_(complete|in_transaction|node|query_local|renew_timeout|rows_again)"
+    r"|quorate_(connection_(node|rows_again)|session_(inspect|query_local))"
 )
 _MOST_THREADS = 100_000
 # In seconds. The pool may have counted on an idle thread that was just ending.
@@ -54,6 +54,30 @@ thrown: dict[int, BaseException] = {}
 _local: Any = None
 # The hub of the main thread, once it has made a call, if gevent has patched the locks.
 _main_hub: Any = None
+
+
+class Job(Generic[T]):
+    """Work that another thread or greenlet does, and whose result or exception is taken once."""
+
+    def __init__(self, work: Callable[[], T], done: Callable[[], object] = tuple) -> None:
+        self._work, self._done = work, done
+        self._answers: list[T] = []
+        self._failures: list[BaseException] = []
+
+    def run(self, passed_on: tuple[type[BaseException], ...] = ()) -> None:
+        try:
+            self._answers.append(self._work())
+        except BaseException as error:
+            self._failures.append(error)
+            if isinstance(error, passed_on):
+                raise
+        finally:
+            self._done()
+
+    def result(self) -> T:
+        if self._failures:
+            raise self._failures.pop()
+        return self._answers.pop()
 
 
 def is_patched() -> bool:
@@ -72,19 +96,19 @@ def install(cancel_connections: Callable[[], bool]) -> None:
     for name, (answer, arguments) in c.FUNCTIONS.items():
         if answer is c_int32 and arguments[-1:] == [POINTER(c_void_p)] and not _NEVER_WAITS.fullmatch(name):
             setattr(library, name, partial(_call, getattr(library, name), cancel_connections))
-    library.quorate_connection_query_plain = partial(_query, library.quorate_connection_query_plain)
-    library.quorate_connection_query_local = partial(_query_in_slice, library.quorate_connection_query_local)
+    library.quorate_session_query = partial(_query, library.quorate_session_query)
+    library.quorate_session_query_local = partial(_query_in_slice, library.quorate_session_query_local)
 
 
 def _query_in_slice(query: Callable[..., int], *arguments: object) -> int:
     return c.STATUS_UNSUPPORTED if monotonic() > getattr(_local, "slice_end", 0) else query(*arguments)
 
 
-def _query(on_thread: Callable[..., int], connection: object, query: object, out_rows: object, out_error: object) -> int:
+def _query(on_thread: Callable[..., int], connection: object, query: object, begin: int, rest: object, error: object) -> int:
     # A local query changes nothing, so after any failure the statement can take the usual way.
-    if not library.quorate_connection_query_local(connection, query, out_rows, None):
+    if not library.quorate_session_query_local(connection, query, rest, None):
         return 0
-    status = on_thread(connection, query, out_rows, out_error)
+    status = on_thread(connection, query, begin, rest, error)
     _local.slice_end = monotonic() + _SLICE
     return status
 
@@ -99,27 +123,13 @@ def call_back(function: Callable[..., T], *arguments: object, from_any_thread: b
     hub = _hub_to_call(from_any_thread) if gevent else None
     if hub is None:
         return function(*arguments)
-    results: list[T] = []
-    failures: list[BaseException] = []
-    context, done = contextvars.copy_context(), _original("allocate_lock")()
-
-    def run() -> None:
-        try:
-            results.append(context.run(function, *arguments))
-        except BaseException as error:
-            failures.append(error)
-            if isinstance(error, hub.SYSTEM_ERROR):
-                # gevent passes Ctrl-C on to the main greenlet.
-                raise
-        finally:
-            done.release()
-
+    done = _original("allocate_lock")()
+    job = Job(partial(contextvars.copy_context().run, function, *arguments), done.release)
     done.acquire()
-    hub.loop.run_callback_threadsafe(gevent.spawn, run)
+    # gevent passes Ctrl-C on to the main greenlet.
+    hub.loop.run_callback_threadsafe(gevent.spawn, job.run, hub.SYSTEM_ERROR)
     done.acquire()
-    if failures:
-        raise failures.pop()
-    return results.pop()
+    return job.result()
 
 
 def call_soon(function: Callable[..., object], *arguments: object) -> None:

@@ -27,7 +27,7 @@ from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from sys import _getframe
 from time import monotonic
 from types import FrameType, MethodType, SimpleNamespace
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from quorate import _declarations as c
 from quorate import _gevent, _hold
@@ -47,6 +47,7 @@ _END_GRACE = 0.25
 _END_TIMEOUT = 1.0
 # From Python 3.11 on, handlers run only where a function begins, a call ends or a loop repeats: not on the way into `finally`.
 _IS_FINALLY_SURE = sys.version_info >= (3, 11)
+_OF_NO_HANDLE = ("closed", "null_pointer")
 _NO_ASKER = SimpleNamespace(gi_running=False)
 
 
@@ -77,20 +78,23 @@ class _SignalCheck:
         self.generator: Any = _check_signals()
         """It is running while a signal handler runs that has interrupted a call."""
         next(self.generator)
-        self._ask = c.InterruptFn(self.generator.send)
-        self.handle = self.new_handle()
+        self.ask = c.InterruptFn(self.generator.send)
+        self.handle = _new_handle(self.ask)
 
     def unfired_handle(self) -> CancelHandle:
         """Return the handle for the next call. One that was fired stays fired, so it is replaced."""
         if _is_fired(self.handle):
-            self.handle = self.new_handle()
+            self.handle = _new_handle(self.ask)
         return self.handle
 
-    def new_handle(self) -> CancelHandle:
-        """Return a cancel handle that asks."""
-        handle = CancelHandle()
-        invoke(library.quorate_cancel_new_interrupt, self._ask, None, _no_destroy, byref(handle))
-        return handle
+
+def _new_handle(ask: object = None, destroy: object = None) -> CancelHandle:
+    handle = CancelHandle()
+    if ask is None:
+        invoke(library.quorate_cancel_new, byref(handle))
+    else:
+        invoke(library.quorate_cancel_new_interrupt, ask, None, destroy or c.DestroyFn(), byref(handle))
+    return handle
 
 
 class _Inside(threading.local):
@@ -118,7 +122,6 @@ def _run_errands(_: object = None) -> bool:
     return False
 
 
-_no_destroy = c.DestroyFn()
 _ask_for_errands = c.InterruptFn(_run_errands)
 
 
@@ -183,7 +186,7 @@ cooperate()
 def cancel_handle() -> c_void_p | None:
     """Return the cancel handle for a call of this thread."""
     if _gevent.gevent:
-        return _plain_handle()
+        return _new_handle()
     return _main.asker().unfired_handle() if threading.get_ident() == _main.thread else None
 
 
@@ -221,18 +224,11 @@ class Host(Protocol):
     def _repair(self) -> None:
         """Runs first in the call after one that was cut short."""
 
-    def _admit_guest(self) -> Callable[[], None]:
-        """Make room for a guest, or raise. Return what to do when it leaves."""
+    def _admit_guest(self) -> Callable[[], object] | None:
+        """Complete the call of the library that a guest has interrupted, or raise. Return what the guest has to do first."""
 
     def _explain(self, error: Error) -> None:
         """Raise a better error for a call that has lacked a handle, if there is one."""
-
-
-class _Visit(NamedTuple):
-    """What is restored when a guest leaves."""
-
-    state: tuple[Any, ...]
-    leave: Callable[[], object]
 
 
 class ConnectionLock:
@@ -241,7 +237,7 @@ class ConnectionLock:
     `_hold`. Whatever else a call leaves behind is put right when the next one begins.
 
     A *guest* is a call that the program makes in the middle of another call of the same thread: from a signal handler, a
-    finalizer or a generator. It has a deadline and a cancel handle of its own; `_guests` has the rest."""
+    finalizer or a generator. It has a deadline and a cancel handle of its own."""
 
     def __init__(self, wait_limit: Callable[[], float | None], host: Host | None = None, grace: float = 0) -> None:
         """`wait_limit` is a method of the connection, which is not kept alive. It returns the seconds that a thread may wait;
@@ -260,8 +256,8 @@ class ConnectionLock:
         self._holder = _RUN
         self.ready: tuple[int, Callable[[], object], Callable[[], object], Any] | None = None
         """The thread for which `handle` is right and has not fired, how it takes and releases the lock, and its asker."""
-        self.visits: dict[int, _Visit] = {}
-        """The guests, by the ids of their frames."""
+        # What is restored when a guest leaves, by the id of its frame.
+        self._visits: dict[int, tuple[CancelHandle | None, float, int]] = {}
         self.afterwards: Callable[[], None] | None = None
         """Is run once, when the thread inside has left."""
         self.is_whole = True
@@ -273,8 +269,6 @@ class ConnectionLock:
         self._handles: dict[_SignalCheck | None, CancelHandle] = {}
         self.handle: CancelHandle | None = None
         """The cancel handle for calls of the thread inside."""
-        self.rows_handle: CancelHandle | None = None
-        """The cancel handle of the last query. Its rows are bound to it, whichever thread fetches them."""
         self._errands: deque[Callable[[], None]] | None = None
         self.watch: Callable[[], None] | None = None
         """Is run after the errands, each time that the library asks."""
@@ -298,10 +292,8 @@ class ConnectionLock:
 
     def ask_after(self, seconds: float) -> None:
         """Have the library ask the thread that waits then."""
-        own, of_rows = self.handle, self.rows_handle
-        for handle in (own,) if own is of_rows else (own, of_rows):
-            # This fails for a handle from before `accept_errands`, whose call has none.
-            library.quorate_cancel_ask(handle, milliseconds(seconds), None)
+        # This fails for a handle from before `accept_errands`, whose call has none.
+        library.quorate_cancel_ask(self.handle, milliseconds(seconds), None)
 
     def run_errands(self) -> None:
         # The library checks the deadline between two.
@@ -316,11 +308,6 @@ class ConnectionLock:
     def is_mine(self) -> bool:
         """Whether this thread is inside."""
         return get_ident() in self.owners
-
-    @property
-    def is_on_errand(self) -> bool:
-        """Whether the thread inside is running one."""
-        return self._errands is not None and self not in _held(_inside.locks)
 
     @property
     def is_cancelled(self) -> bool:
@@ -403,7 +390,7 @@ class ConnectionLock:
                 self.ask_after(0)
         if not was_whole and thread in owners:
             self.watch = None
-            self.visits.clear()
+            self._visits.clear()
             if (host := self._host()) is not None:
                 host._repair()
 
@@ -422,47 +409,37 @@ class ConnectionLock:
         handle = self._handles.get(asker)
         # A handle that was fired stays fired.
         if handle is None or _is_fired(handle):
-            handle = self._handles[asker] = asker.new_handle() if asker else self._new_handle()
-            invoke(library.quorate_cancel_set_grace, handle, self._grace)
+            if asker:
+                handle = _new_handle(asker.ask)
+                invoke(library.quorate_cancel_set_grace, handle, self._grace)
+            else:
+                has_errands = self._errands is not None and end.last_thread in (None, threading.get_ident())
+                handle = _new_handle(_ask_for_errands if has_errands else None, end.destroy_nothing)
+            self._handles[asker] = handle
         return handle
 
-    def undisturbed(self, call: Callable[[CancelHandle | None], object]) -> object:
-        """Make a call for a guest that is being admitted. As in sqlite3, further signal handlers wait for its end."""
-        usual = self.handle
-        if get_ident() == _main.thread:
-            self.handle = _main.asker().new_handle()
-            invoke(library.quorate_cancel_set_grace, self.handle, 2**32 - 1)
-            if self._errands:
-                self.ask_after(0)
-        try:
-            return call(self.handle)
-        finally:
-            self.handle = usual
+    def complete(self) -> bool:
+        """Run the call of the library that this thread has interrupted to its end. As in sqlite3, further signal handlers wait
+        for that. Return false if it is waiting for code of the program, such as an errand."""
+        if get_ident() != _main.thread or (self._errands is not None and self not in _held(_inside.locks)):
+            return False
+        if self._errands or self.watch:
+            self.ask_after(0)
+        status = library.quorate_cancel_complete(self.handle, _main.asker().handle, None)
+        raise_pending()
+        return not status
 
     def _enter_again(self, thread: int) -> None:
         if _is_called_by(_getframe(2), self._holder) or (host := self._host()) is None:
             return
-        state, guest = (self.handle, self.rows_handle, self.began, self._holder), id(_getframe(2))
-        try:
-            self.handle, self.began, self._holder = self._handle_of(thread), monotonic(), guest
-            self.visits[guest] = _Visit(state, host._admit_guest())
-        except BaseException:
-            self.handle, self.rows_handle, self.began, self._holder = state
-            raise
+        first, state, guest = host._admit_guest(), (self.handle, self.began, self._holder), id(_getframe(2))
+        self.handle, self.began, self._holder, self._visits[guest] = self._handle_of(thread), monotonic(), guest, state
+        if first is not None:
+            first()
 
     def _leave_inner(self, kind: object, error: object, trace: object) -> None:
-        if self.visits and (visit := self.visits.pop(id(_getframe(1)), None)):
-            try:
-                visit.leave()
-            finally:
-                self.handle, self.rows_handle, self.began, self._holder = visit.state
-
-    def _new_handle(self) -> CancelHandle:
-        if self._errands is None or end.last_thread not in (None, threading.get_ident()):
-            return _plain_handle()
-        handle = CancelHandle()
-        invoke(library.quorate_cancel_new_interrupt, _ask_for_errands, None, end.destroy_nothing, byref(handle))
-        return handle
+        if self._visits and (state := self._visits.pop(id(_getframe(1)), None)):
+            self.handle, self.began, self._holder = state
 
     def _wait(self, thread: int) -> None:
         # In a forked child there may be no thread left that would release the lock. The library refuses the call
@@ -477,22 +454,15 @@ class ConnectionLock:
         timeout = -1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)
         _hold.acquire(self.owners, thread, self.busy, True, timeout)
         if thread not in self.owners:
-            error = OperationalError(
-                f"timeout: another thread has used the connection for {wait_limit:g} s; give each thread a "
-                "connection of its own (Pool.connection)"
-            )
-            error.kind, error.is_retryable = "timeout", True
-            try:
-                raise error
-            finally:
-                # See check_call.
-                del error
+            cure = "give each thread a connection of its own (Pool.connection)"
+            text = f"timeout: another thread has used the connection for {wait_limit:g} s; {cure}"
+            raise OperationalError(text, kind="timeout", is_retryable=True)
 
     def _leave(self, release: Callable[[], object], kind: type[BaseException] | None, error: object, trace: object) -> None:
         thread, afterwards = get_ident(), None
         if thread in self.owners:
-            self.is_whole, self._holder = kind is None or issubclass(kind, Error), _RUN
-            afterwards, self.afterwards = self.afterwards, None
+            self.is_whole = (kind is None or issubclass(kind, Error)) and not _raised and thread not in thrown
+            afterwards, self.afterwards, self._holder = self.afterwards, None, _RUN
         release()
         try:
             if afterwards is not None:
@@ -504,7 +474,7 @@ class ConnectionLock:
             if _raised and (kind is None or issubclass(kind, Error)):
                 # The reply may have arrived already when a handler raised.
                 raise_pending()
-            if kind is not None and isinstance(error, Error) and error.kind == "null_pointer" and (host := self._host()):
+            if kind is not None and isinstance(error, Error) and error.kind in _OF_NO_HANDLE and (host := self._host()):
                 host._explain(error)
         finally:
             # See check_call.
@@ -515,10 +485,9 @@ class ConnectionLock:
         if not self.owners:
             return False
         try:
-            for handle in (self.handle, self.rows_handle):
-                if handle is not None:
-                    self.ready = None
-                    invoke(library.quorate_cancel_fire, handle)
+            self.ready = None
+            # This fails only before the first call has its handle.
+            library.quorate_cancel_fire(self.handle, None)
         finally:
             self.ready = None
         return True
@@ -559,12 +528,6 @@ def _end_calls() -> None:
 
 
 end.end_calls = _end_calls
-
-
-def _plain_handle() -> CancelHandle:
-    handle = CancelHandle()
-    invoke(library.quorate_cancel_new, byref(handle))
-    return handle
 
 
 def check_call(status: int, error: c_void_p) -> None:

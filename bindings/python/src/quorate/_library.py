@@ -9,17 +9,19 @@ import ctypes
 import math
 import os
 import sys
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERSION_MAJOR, VERSION_MINOR, Bytes
 
+T = TypeVar("T")
 # In the package, the library has this name on each system.
 NAME = "libquorate.so"
 INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
 
-# Checking the arguments would take longer than these calls. They get only handles and `byref`.
-_UNCHECKED = ("quorate_connection_query_plain", "quorate_connection_query_local", "quorate_connection_in_transaction")
+# Checking the arguments would take longer than these calls. They get only handles, small numbers and `byref`.
+_UNCHECKED = ("quorate_session_query", "quorate_session_query_local", "quorate_session_inspect")
 
 
 def _path() -> str:
@@ -74,9 +76,20 @@ def text_of(text: Bytes) -> str:
     return text_at(ctypes.c_void_p.from_buffer(text).value, text.length)
 
 
-def seconds_of(microseconds: int) -> float | None:
-    """Convert a latency from the library to seconds. Return None if it was not measured."""
-    return None if microseconds < 0 else microseconds / 1_000_000
+def text_from(function: Any, *arguments: Any) -> str:
+    """Return the text of a function of the library, whose last argument receives its length."""
+    length = ctypes.c_size_t()
+    return text_at(function(*arguments, ctypes.byref(length)), length.value)
+
+
+def record_of(kind: Callable[..., T], structure: Any, /, **given: Any) -> T:
+    """Copy the members of a structure of the library into the fields of the same names, apart from those `given`."""
+    for name in kind.__annotations__.keys() - given.keys():
+        if name == "latency":
+            given[name] = None if structure.latency_us < 0 else structure.latency_us / 1_000_000
+        else:
+            given[name] = text_of(value) if isinstance(value := getattr(structure, name), Bytes) else value
+    return kind(**given)
 
 
 def shown(value: object) -> str:

@@ -8,7 +8,7 @@ from operator import itemgetter
 from types import MethodType
 from typing import Any, NoReturn, SupportsIndex
 
-from quorate._library import library
+from quorate._library import library, text_from
 
 _first = itemgetter(0)
 _untrack = PYFUNCTYPE(None, py_object)(("PyObject_GC_UnTrack", pythonapi))
@@ -61,13 +61,12 @@ class ConnectionHandle(SureHandle):
     _free = library.quorate_connection_free
 
 
-class TransactionHandle(SureHandle):
-    _free = library.quorate_transaction_free
+class CursorHandle(SureHandle):
+    _free = library.quorate_cursor_free
 
 
 class RowsHandle(SureHandle):
     _free = library.quorate_rows_free
-    is_aside = False
 
 
 class BatchHandle(SureHandle):
@@ -94,8 +93,11 @@ class DumpHandle(Handle):
     _free = library.quorate_dump_free
 
 
-class BufferHandle(Handle):
+class BufferHandle(SureHandle):
     _free = library.quorate_buffer_free
+
+    def text(self) -> str:
+        return text_from(library.quorate_buffer_data, self)
 
 
 class CancelHandle(SureHandle):

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from functools import partial
 from itertools import groupby, islice
 from time import monotonic
+from typing import Any
 
-from quorate._attempt import Attempt
+from quorate._declarations import STEP_TRY_EXEC
 from quorate._errors import Error, mark_unknown
 from quorate._library import shown
 from quorate._session import Session
-from quorate._statements import statements
+from quorate._statements import read, statements
 
 # What a dump is made of: a statement that inserts rows, or fails.
 _INSERT = re.compile(rb"insert\s+into\b", re.IGNORECASE)
@@ -30,14 +30,17 @@ def encode(script: str) -> bytes:
     return script.encode()
 
 
-def run(connection: Session, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
-    """Have `execute` run the statements of a connection one by one, each to its last row, until one fails. None of them begins
+def run(cursor: Any, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
+    """Have `execute` run the statements on a cursor one by one, each to its last row, until one fails. None of them begins
     a transaction unless it says so. With `may_repeat`, INSERTs in a transaction of dqlite are first tried many at a time."""
+    connection: Session = cursor._session
     has_written, is_dqlite = False, connection.pool._is_dqlite
     may_repeat = may_repeat and is_dqlite and not connection.pool._reports
-    with connection._inside():
+    with connection._turn:
         autocommit, connection._autocommit = connection._autocommit, True
+        outer, own = connection._would_tear, (0, connection._state().transaction)
         try:
+            connection._would_tear = lambda _: (state := connection._state()).in_transaction and state.transaction in own
             for part in _parts(script, statements(script, is_dqlite), may_repeat):
                 place = part[0]
                 try:
@@ -48,8 +51,10 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
                         statement = script[place].decode()
                         connection._turn.began = monotonic()
                         execute(statement)
+                        if cursor._reader is not None:
+                            cursor._reader.drop()
                         # On PostgreSQL, a query may write through a function.
-                        has_written = has_written or not is_dqlite or not connection._read(statement).only_reads
+                        has_written = has_written or not is_dqlite or not read(statement, is_dqlite).only_reads
                 except Error as error:
                     line = script.count(b"\n", 0, place.start) + 1
                     rest = "; the statements before it have run" if has_written else ""
@@ -58,7 +63,8 @@ def run(connection: Session, script: bytes, execute: Callable[[str], object], ma
                         mark_unknown(error)
                     raise
         finally:
-            connection._autocommit = autocommit
+            connection._autocommit, connection._would_tear = autocommit, outer
+    cursor._forget()
 
 
 def _parts(script: bytes, places: list[slice], may_repeat: bool) -> Iterator[list[slice]]:
@@ -80,9 +86,8 @@ def _parts(script: bytes, places: list[slice], may_repeat: bool) -> Iterator[lis
 
 def _run_together(connection: Session, script: bytes, part: list[slice]) -> bool:
     """Return false if none of the statements was applied. If one fails, the server does not say which."""
-    attempt, text = Attempt(connection), b";".join(script[place] for place in part).decode()
     try:
-        return not attempt.is_alone and attempt.run(partial(connection._exec, text))
+        return connection._do(STEP_TRY_EXEC, b";".join(script[place] for place in part).decode())
     except Error as error:
         error.args = (f"{error}; the failed statement is one of the {len(part)} that start at that line",)
         raise

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+from collections.abc import Iterable
 from ctypes import byref, c_bool, c_size_t
 from functools import lru_cache
 from typing import Any
@@ -17,22 +17,10 @@ RECEIPTS_TABLE = "quorate_receipts"
 # Commands without rows that write nothing.
 _SETTINGS = frozenset(("SET", "RESET", "SAVEPOINT", "RELEASE", "ROLLBACK", "BEGIN", "START TRANSACTION"))
 _WRITE_NOTHING = _SETTINGS | {"SHOW", "LOCK", "DECLARE", "FETCH", "MOVE", "CLOSE"}
-_TABLE = r"""\s+(?:"?main"?\.)?("[^"]+"|`[^`]+`|\[[^]]+]|[\w$.]+)"""
 
 
 class Statement:
     """The properties of a statement. If a text has several statements, these are the first one's."""
-
-    __slots__ = (
-        "answers_rows",
-        "command",
-        "may_end_transaction",
-        "only_reads",
-        "rules_transaction",
-        "sets_foreign_keys",
-        "wants_transaction",
-        "writes",
-    )
 
     def __init__(self, operation: str, is_dqlite: bool) -> None:
         found, text = c.Sql(), _encode(operation)
@@ -47,25 +35,22 @@ class Statement:
         self.rules_transaction = self.command in ("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "RELEASE")
         """Whether it begins or ends a transaction itself."""
         self.may_end_transaction: bool = found.may_end_transaction
-        self.sets_foreign_keys = self.command == "PRAGMA" and "foreign_keys" in operation.lower()
-        """Whether it may have switched SQLite's foreign keys on or off."""
         self.wants_transaction = self.writes or self.command == "SAVEPOINT"
         """Whether Python's sqlite3 begins a transaction before it. Without that, a savepoint would begin one that
         only its release ends."""
+        self.inserts = self.command in ("INSERT", "REPLACE")
+        self.may_change = not self.only_reads or self.command == "ROLLBACK"
+        self.sql, changes = operation, c_bool()
+        if is_dqlite:
+            invoke(library.quorate_sql_changes_session, text, len(text), c.DIALECT_SQLITE, byref(changes))
+        self.changes_session = changes.value
+        """Whether it leaves something in a session of dqlite, such as a setting or a temporary table."""
 
 
 @lru_cache(maxsize=256)
 def read(operation: str, is_dqlite: bool) -> Statement:
     """Parse a text by the rules of SQLite or of PostgreSQL."""
     return Statement(operation, is_dqlite)
-
-
-@lru_cache(maxsize=256)
-def changes_session(operation: str, is_dqlite: bool) -> bool:
-    """Return whether a text leaves something in its session, such as a setting or a temporary table."""
-    changes, text = c_bool(), _encode(operation)
-    invoke(library.quorate_sql_changes_session, text, len(text), _dialect(is_dqlite), byref(changes))
-    return changes.value
 
 
 def parameters(operation: str, is_dqlite: bool, is_pyformat: bool = False) -> list[slice]:
@@ -97,12 +82,13 @@ def names(operation: str, is_dqlite: bool) -> frozenset[str]:
     return frozenset(text[place][1:].decode() for place in parameters(operation, is_dqlite))
 
 
-@lru_cache(maxsize=256)
-def selects_from_target(query: str, write: str) -> bool:
-    """Return whether a query of SQLite names, behind FROM or JOIN, the table that a write changes. It is only a hint."""
-    target = re.search(rf"\b(?:into|delete\s+from|update(?:\s+or\s+\w+)?){_TABLE}", write.lower())
-    sources = re.findall(rf"\b(?:from|join){_TABLE}", query.lower())
-    return target is not None and target[1].strip('"`[]') in (name.strip('"`[]') for name in sources)
+def with_texts(operation: str, places: Iterable[slice], texts: Iterable[str | None]) -> str:
+    """Return a statement with texts in the places of its parameters. None leaves one as it is."""
+    text, parts, copied = _encode(operation), [], 0
+    for place, new in zip(places, texts):
+        parts += [text[copied : place.start].decode(), new or text[place].decode()]
+        copied = place.stop
+    return "".join(parts) + text[copied:].decode()
 
 
 def quoted(name: str) -> str:

@@ -9,13 +9,14 @@ from __future__ import annotations
 import ctypes
 import importlib
 from collections.abc import Mapping
+from contextlib import nullcontext
 from ctypes import PYFUNCTYPE, byref, c_char_p, c_void_p, py_object
 from types import SimpleNamespace
 from typing import Any
 
 from quorate import _declarations as c
 from quorate._blocking import run_to_end
-from quorate._errors import Error, ProgrammingError, after_run, invoke
+from quorate._errors import Error, Outcome, ProgrammingError, invoke
 from quorate._interrupt import invoke_interruptible
 from quorate._library import library
 from quorate._owner import RowsHandle
@@ -27,18 +28,8 @@ _make_capsule = PYFUNCTYPE(py_object, c_void_p, c_char_p, c_void_p)(("PyCapsule_
 # Python may call it while an exception is propagating, when no function written in Python could run.
 _destructor = ctypes.cast(library.quorate_arrow_capsule_free, c_void_p)
 
-TYPES = {
-    "bool": c.TYPE_BOOL,
-    "int64": c.TYPE_INT64,
-    "double": c.TYPE_DOUBLE,
-    "text": c.TYPE_TEXT,
-    "blob": c.TYPE_BLOB,
-    "timestamp": c.TYPE_TIMESTAMP,
-    "date": c.TYPE_DATE,
-    "uuid": c.TYPE_UUID,
-    "decimal": c.TYPE_DECIMAL,
-    "json": c.TYPE_JSON,
-}
+_KINDS = ("bool", "int64", "double", "text", "blob", "timestamp", "date", "uuid", "decimal", "json")
+TYPES = {kind: getattr(c, f"TYPE_{kind.upper()}") for kind in _KINDS}
 
 
 class ArrowRows:
@@ -57,14 +48,15 @@ class ArrowRows:
     _reader: Reader | None
 
     def _take_reader(self) -> Reader:
-        raise NotImplementedError
+        assert self._reader is not None
+        return self._reader
 
     def _take_handle(self, reader: Reader) -> RowsHandle:
         """Return a handle for all rows."""
         raise NotImplementedError
 
     def _inside(self) -> Any:
-        raise NotImplementedError
+        return nullcontext()
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> Any:
         """Return the rows of the last statement as a capsule with an Arrow stream. None of them may have been fetched
@@ -91,8 +83,7 @@ class ArrowRows:
 
     def _misuse(self, text: str) -> Error:
         """Return the error for a wrong use of the result, with the outcome of its statement if one has run."""
-        error = ProgrammingError(text)
-        return error if self._reader is None else after_run(error, self._reader.outcome)
+        return ProgrammingError(text, outcome=Outcome.NOT_SENT if self._reader is None else self._reader.outcome)
 
     def _check_not_exported(self) -> None:
         if self._stream is not None:

@@ -7,26 +7,23 @@ import decimal
 import re
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from ctypes import byref, c_bool, c_size_t, c_uint64, c_void_p, string_at
 from pickle import dumps
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from quorate import _declarations as c
 from quorate._adapters import adapters
 from quorate._decode import UNFIT
-from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, after_run, invoke
-from quorate._interrupt import invoke_interruptible
+from quorate._errors import DataError, Error, NotSupportedError, Outcome, ProgrammingError, invoke
 from quorate._library import library, shown
 from quorate._own_types import text_of
+from quorate._query import PLAIN
 from quorate._server_types import text_reader
 from quorate._session import Session
 from quorate._values import adapted, encode, moment_text
 
-# The types that the library reads from a pickle.
-_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
-_are_plain = _PLAIN.issuperset
+_are_plain = PLAIN.issuperset
 # By the OID of a column, a further type whose values go into the pickle, as their text.
 _AS_TEXT: dict[int, tuple[type, Callable[[Any], str]]] = {
     1082: (datetime.date, datetime.date.isoformat),
@@ -51,9 +48,8 @@ class Copy:
         self.connection = connection
         self._operation, self._has_ended = operation, False
         text, writes, is_binary, columns = operation.encode(), c_bool(), c_bool(), c_size_t()
-        bounds, outputs = (connection._timeout(), connection._turn.handle), (byref(writes), byref(is_binary), byref(columns))
-        start, direction = library.quorate_connection_copy, c.COPY_DIRECTION_ANY
-        invoke_interruptible(start, connection._handle, text, len(text), direction, *bounds, *outputs)
+        outputs = byref(writes), byref(is_binary), byref(columns)
+        connection._call(library.quorate_connection_copy, text, len(text), c.COPY_DIRECTION_ANY, outputs=outputs)
         self._writes, self._is_binary, self._columns = writes.value, is_binary.value, columns.value
         types = (library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns))
         self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(types) if kind in _AS_TEXT]
@@ -133,9 +129,8 @@ class Copy:
             return None if text is None else self._readers[index](text)
         except UNFIT:
             # The value may be a secret.
-            error = DataError(f"row {self._count}: column {index + 1} cannot be read as the type given to set_types")
-            error.kind = "conversion"
-            raise after_run(error, Outcome.UNKNOWN) from None
+            text = f"row {self._count}: column {index + 1} cannot be read as the type given to set_types"
+            raise DataError(text, kind="conversion", outcome=Outcome.UNKNOWN) from None
 
     def rows(self) -> Iterator[tuple[Any, ...]]:
         """Return the remaining rows; see `read_row`."""
@@ -144,10 +139,9 @@ class Copy:
     def _call(self, function: Any, *arguments: Any, outputs: tuple[Any, ...] = ()) -> None:
         if self._has_ended:
             raise self._error or ProgrammingError("the COPY has ended with its `with` block; use it only inside the block")
-        connection, turn = self.connection, self.connection._turn
         # The time that the program takes for its data does not count.
-        turn.began = monotonic()
-        invoke_interruptible(function, connection._check(), *arguments, connection._timeout(), turn.handle, *outputs)
+        self.connection._turn.began = monotonic()
+        self.connection._call(function, *arguments, outputs=outputs)
 
     def _flush(self) -> None:
         if not self._rows:
@@ -188,47 +182,3 @@ class Copy:
 
 def _unescaped(field: str) -> str | None:
     return None if field == "\\N" else _ESCAPE.sub(lambda found: _ESCAPED.get(found[1], found[1]), field)
-
-
-class Copying:
-    """The part of a cursor that runs COPY."""
-
-    _session: Session
-    _rowcount: int
-
-    if TYPE_CHECKING:
-
-        def _check(self) -> Any: ...
-        def _forget(self) -> None: ...
-
-    @contextmanager
-    def copy(self, statement: str) -> Iterator[Copy]:
-        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the duration of a `with` block.
-
-            with cursor.copy("COPY item (id, name) FROM STDIN") as copy:
-                copy.write_row((1, "brick"))
-
-        When the block exits normally, all rows are applied and `rowcount` is set. If it raises an exception, no rows are
-        applied, and an open transaction is aborted. The connection cannot run other statements during the block. Raise
-        NotSupportedError on dqlite and Picodata.
-        """
-        self._check()
-        if not isinstance(statement, str):
-            raise TypeError(f"a statement must be a str, not {shown(statement)}")
-        self._forget()
-        connection = self._session
-        with connection._inside():
-            connection._keep_open_rows()
-            alone = connection._with_ticket(connection._prepare, statement)
-            try:
-                copy = Copy(connection, statement)
-            except Error as error:
-                if alone:
-                    connection._end_failed_transaction(statement, error)
-                raise
-            try:
-                connection._may_write = connection._may_write or copy._writes
-                yield copy
-                self._rowcount = copy._finish()
-            finally:
-                copy._abort()

@@ -5,17 +5,17 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
-from ctypes import CFUNCTYPE, POINTER, addressof, byref, c_char, c_int32, c_size_t, c_void_p, cast
+from ctypes import CFUNCTYPE, POINTER, addressof, byref, c_char, c_int32, c_void_p, cast
 from time import monotonic
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._callbacks import check_function, give, guarded, with_pointer
 from quorate._errors import Diagnostic, Error, NotSupportedError, _read, invoke
-from quorate._interrupt import ConnectionLock, invoke_interruptible
-from quorate._library import check_timeout, library, milliseconds, text_at
+from quorate._interrupt import invoke_interruptible
+from quorate._library import check_timeout, library, milliseconds, text_from
 from quorate._owner import Handle
-from quorate._source import Source
+from quorate._session import Session
 
 NoticeFunction = Callable[[Diagnostic], object]
 # The library's NoticeFn, with the fields as a pointer and not as a number.
@@ -50,27 +50,20 @@ def _set_handlers(handle: c_void_p, setter: Any, handlers: Callable[[], Iterable
     give(handle, setter, cast(_NoticeFn(with_pointer(call)), c.NoticeFn))
 
 
-class Notifications:
+class Notifications(Session):
     """The notices and notifications of a connection."""
 
-    pool: Source
-    _turn: ConnectionLock
-    _open: Any
     _notice_handlers: tuple[NoticeFunction, ...] = ()
     _notify_handlers: tuple[Callable[[Notify], object], ...] = ()
     _missed: Error | None = None
     """Why the handlers may have missed notifications, until the program is told."""
     _is_missing = False
     """Whether the last look for notifications has failed, as each does until the connection listens again."""
-    _is_waiting = False
     _is_closing = False
 
-    if TYPE_CHECKING:
-
-        def _check(self) -> Any: ...
-        def _keep_open_rows(self, in_memory: bool = False) -> None: ...
-        def _at_rest(self, function: Callable[..., Any], *arguments: Any) -> Any: ...
-        def _timeout(self) -> int: ...
+    def _end(self, step: int) -> None:
+        super()._end(step)
+        self._call_notify_handlers()
 
     def add_notice_handler(self, callback: NoticeFunction) -> None:
         """Register a callback that receives a Diagnostic for each notice and warning on this connection, instead of the
@@ -122,10 +115,10 @@ class Notifications:
             return
         # The call before has succeeded, and must not seem to have failed.
         with suppress(Error), self._turn:
-            while self._notify_handlers and self._open is None and (found := self._arrived()) is not None:
+            while self._notify_handlers and not self._state().is_reading and (found := self._arrived()) is not None:
                 for handler in self._notify_handlers:
                     self._turn.began = monotonic()
-                    self._at_rest(guarded, handler, found)
+                    guarded(handler, found)
 
     def _arrived(self) -> Notify | None:
         try:
@@ -152,10 +145,9 @@ class Notifications:
     def listen(self, channel: str) -> None:
         """Listen on a PostgreSQL channel. The name is used verbatim, as in `pg_notify`. Unlike the LISTEN statement, this
         does not begin a transaction."""
-        handle, name = self._check(), channel.encode()
+        name = channel.encode()
         with self._turn:
-            self._keep_open_rows()
-            invoke_interruptible(library.quorate_connection_listen, handle, name, len(name), self._timeout(), self._turn.handle)
+            self._call(library.quorate_connection_listen, name, len(name))
 
     def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Generator[Notify, None, None]:
         """Yield notifications as they arrive, until `timeout` seconds have passed in total (by default, forever) or
@@ -170,8 +162,14 @@ class Notifications:
             check_timeout(timeout)
         end, count = monotonic() + (float("inf") if timeout is None else timeout), 0
         while stop_after is None or count < stop_after:
-            if (found := self._next_notification(max(0.0, end - monotonic()))) is None:
-                return
+            self._goes_on = False
+            try:
+                if (found := self._next_notification(max(0.0, end - monotonic()))) is None:
+                    return
+            except Error as error:
+                if error.kind == "cancelled" and self._goes_on:
+                    continue
+                raise
             count += 1
             yield found
 
@@ -182,10 +180,10 @@ class Notifications:
             self._turn.cancel()
 
     def _next_notification(self, timeout: float) -> Notify | None:
-        handle, found, length = self._check(), _NotificationHandle(), c_size_t()
+        handle, found = self._check(), _NotificationHandle()
         wait = library.quorate_connection_wait_for_notification
         with self._turn:
-            self._keep_open_rows()
+            self._do(c.STEP_SET_ROWS_ASIDE)
             try:
                 self._is_waiting = timeout > 0
                 if self._is_closing:
@@ -195,6 +193,6 @@ class Notifications:
                 self._is_waiting = False
         if not found:
             return None
-        channel = text_at(library.quorate_notification_channel(found, byref(length)), length.value)
-        payload = text_at(library.quorate_notification_payload(found, byref(length)), length.value)
+        channel = text_from(library.quorate_notification_channel, found)
+        payload = text_from(library.quorate_notification_payload, found)
         return Notify(channel, payload, library.quorate_notification_process_id(found))

@@ -23,12 +23,13 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 import quorate
+from quorate import _declarations as c
 from quorate import _gevent
 from quorate._callbacks import report_ignored
 from quorate._ending import end
 from quorate._errors import Error, NotSupportedError, OperationalError, Outcome, ProgrammingError
 from quorate._interrupt import ConnectionLock, raise_later
-from quorate._statements import changes_session, read
+from quorate._statements import read
 from quorate.sqlite3._exceptions import NO_MEMORY, TOO_BIG
 from quorate.sqlite3._link import HEAD, NULL, Mailbox, accept, decode, encode, encode_failure, receive, send
 
@@ -90,14 +91,6 @@ class Definition(NamedTuple):
     """None removes what has that name."""
 
 
-class _Failed(Exception):
-    """A collation has raised."""
-
-    def __init__(self, message: str, cause: BaseException) -> None:
-        super().__init__(message)
-        self.__cause__ = cause
-
-
 class Callbacks:
     """The functions of one connection."""
 
@@ -117,13 +110,13 @@ class Callbacks:
         self._mailbox: Mailbox | None = None
         self._reader: threading.Thread | None = None
         self._code: int | None = None
-        self._was_called = False
+        self._was_called = self._is_of_collation = False
         self._raised: BaseException | None = None
 
     def define(self, native: quorate.Connection, definition: Definition) -> None:
         """Define a function, or replace the one of its name and number of arguments."""
         native._turn.accept_errands()
-        with native._inside():
+        with native._turn:
             self._connect(native)
             number = max(self._definitions, default=0) + 1
             self._send(native, number, definition)
@@ -135,7 +128,7 @@ class Callbacks:
         # A connection whose transaction is lost accepts nothing else.
         is_too_late = _gevent.gevent and end.last_thread is not None
         if self.are_defined and read(sql, True).command != "ROLLBACK" and not is_too_late:
-            with native._inside():
+            with native._turn:
                 self._connect(native)
 
     def may_be_called(self, native: quorate.Connection, sql: str) -> bool:
@@ -147,7 +140,7 @@ class Callbacks:
 
     def run(self, native: quorate.Connection, sql: str, execute: Callable[..., T], *arguments: Any) -> T:
         """Have `execute` run a statement that may call the functions."""
-        self._has_settings = self._has_settings or changes_session(sql, True)
+        self._has_settings = self._has_settings or read(sql, True).changes_session
         if not self.are_defined:
             return execute(*arguments)
         native._calls_back = True
@@ -158,26 +151,26 @@ class Callbacks:
             try:
                 if self.is_cut_off:
                     self.restore(native, sql)
-                if native._open is not None:
-                    native._keep_open_rows()
+                if native._state().is_reading:
+                    native._do(c.STEP_SET_ROWS_ASIDE)
                 self._was_called, self._raised = False, None
                 result = execute(*arguments)
-                if native._open is not None and (self._was_called or self._is_named_in(sql)):
+                if native._state().is_reading and (self._was_called or self._is_named_in(sql)):
                     # The node would go on calling while the program does something else.
-                    native._keep_open_rows(in_memory=True)
+                    native._do(c.STEP_KEEP_ROWS)
             except BaseException as error:
                 if isinstance(error, Error) and error.code in _UNANSWERED and self.is_cut_off and native._turn.is_cancelled:
                     # `_reply` has hung up, and the node has noticed that before the interrupt.
-                    raise _cancelled(error) from None
+                    text = "cancelled: the statement was waiting for a user-defined function"
+                    raise OperationalError(text, kind="cancelled", outcome=error.outcome, node=error.node) from None
                 self.note_failure(error)
                 if isinstance(error, Error) and self._raised is not None:
                     raise error from self._take_raised()
                 raise
-            if isinstance(self._raised, _Failed):
+            if self._raised is not None and self._is_of_collation:
                 # SQLite has finished the statement although a collation has failed. It commits no such write.
-                failure = OperationalError(str(self._raised))
-                failure.kind, failure.outcome = "database", Outcome.UNKNOWN
-                raise failure from self._take_raised()
+                text = "user-defined collation raised exception"
+                raise OperationalError(text, kind="database", outcome=Outcome.UNKNOWN) from self._take_raised()
             return result
 
     def note_failure(self, error: BaseException) -> None:
@@ -187,7 +180,7 @@ class Callbacks:
 
     def _take_raised(self) -> BaseException | None:
         raised, self._raised = self._raised, None
-        return raised.__cause__ if isinstance(raised, _Failed) else raised
+        return raised
 
     def _is_named_in(self, sql: str) -> bool:
         sql = sql.lower()
@@ -198,17 +191,16 @@ class Callbacks:
         if self._socket is not None:
             return
         if not native.pool._runs_here:
-            raise _not_supported(_NO_NODE)
+            raise NotSupportedError(_NO_NODE)
         name, secret = os.urandom(16).hex(), os.urandom(16)
         # For the driver this is a setting: it gives the session to no other user, and does not replace it in silence.
-        native._keep_open_rows()
         try:
-            native._exec(_MARK)
+            native._do(c.STEP_EXEC, _MARK)
         except Error as error:
             # The driver reports the loss of a session with settings once. If the functions were all, nothing is lost.
-            if self._has_settings or error.kind != "closed" or native._has_transaction():
+            if self._has_settings or error.kind != "closed" or native.in_transaction:
                 raise
-            native._exec(_MARK)
+            native._do(c.STEP_EXEC, _MARK)
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind(_SOCKET_PREFIX + name)
             listener.listen()
@@ -217,7 +209,7 @@ class Callbacks:
             except Error as error:
                 if error.code != 1:
                     raise
-                raise _not_supported(_NO_NODE if "no such function" in str(error) else str(error)) from None
+                raise NotSupportedError(_NO_NODE if "no such function" in str(error) else str(error)) from None
             (self._socket, self._mailbox), self.is_cut_off = accept(listener, secret, native._time_left()), False
         self._aggregates.clear()
         try:
@@ -240,7 +232,7 @@ class Callbacks:
                 self._reader = reader
                 return
         if _gevent.gevent:
-            raise _not_supported("under gevent, a function cannot be defined after the exit handlers: define it earlier")
+            raise NotSupportedError("under gevent, a function cannot be defined after the exit handlers: define it earlier")
         served[1].post(partial(_serve_in_turn, *served))
 
     def _prepare_end(self) -> None:
@@ -255,9 +247,7 @@ class Callbacks:
         native._plain_list("SELECT quorate_callback(?, ?, ?, ?, ?)", values)
         if self._code != 0:
             kind = ProgrammingError if one.kind == Kind.WINDOW else OperationalError
-            error = kind(f"Error creating function {one.name}: check the number of its arguments, and its name")
-            error.kind, error.code = "misuse", self._code
-            raise error
+            raise kind(f"Error creating function {one.name}: check the number of its arguments, and its name", code=self._code)
 
     def _hang_up(self) -> None:
         link, self._socket, self.is_cut_off = self._socket, None, True
@@ -316,7 +306,8 @@ class Callbacks:
                 # Ctrl-C, or the exit of a signal handler.
                 raise_later(error)
             # SQLite reports the first error. That of a collation it does not know.
-            self._raised = self._raised or (_Failed(text, error) if method == _COMPARE else error)
+            if self._raised is None:
+                self._raised, self._is_of_collation = error, method == _COMPARE
             return encode_failure(text)
 
 
@@ -325,33 +316,27 @@ def _identity(one: Definition) -> tuple[bytes, int | None]:
     return one.name.encode().lower(), None if one.kind == Kind.COLLATION else one.arguments
 
 
-def _not_supported(text: str) -> NotSupportedError:
-    error = NotSupportedError(text)
-    error.kind = "unsupported"
-    return error
-
-
-def _cancelled(answer: Error) -> OperationalError:
-    error = OperationalError("cancelled: the statement was waiting for a user-defined function")
-    error.kind, error.outcome, error.node = "cancelled", answer.outcome, answer.node
-    return error
+def _next_call(reference: weakref.ref[Callbacks], link: socket.socket) -> _Call | None:
+    """Wait for a call, or for the end of the node's connection. A function may refer to the program's connection, so none is
+    held meanwhile."""
+    with suppress(OSError):
+        size, method, number, run = HEAD.unpack(receive(link, HEAD.size))
+        if reference() is not None:
+            return method, number, run, receive(link, size)
+    link.close()
+    if (callbacks := reference()) is not None and callbacks._socket is link:
+        callbacks._socket, callbacks.is_cut_off = None, True
+    return None
 
 
 def _serve(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
-    """Answer calls until the node's connection ends. A function may refer to the program's connection, so this thread holds
-    none while it waits."""
-    with suppress(OSError), link, link.makefile("rb") as stream:
-        while len(head := stream.read(HEAD.size)) == HEAD.size:
-            size, method, number, run = HEAD.unpack(head)
-            if len(values := stream.read(size)) < size or reference() is None:
-                break
-            reply = partial(_reply, reference, turn, link, (method, number, run, values))
-            if method == _DEFINED or _gevent.gevent:
+    with link:
+        while call := _next_call(reference, link):
+            reply = partial(_reply, reference, turn, link, call)
+            if call[0] == _DEFINED or _gevent.gevent:
                 reply()
             else:
                 turn.post(reply)
-    if (callbacks := reference()) is not None and callbacks._socket is link:
-        callbacks._socket, callbacks.is_cut_off = None, True
 
 
 def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
@@ -359,15 +344,9 @@ def _serve_in_turn(reference: weakref.ref[Callbacks], turn: ConnectionLock, link
     calls = select.poll()
     calls.register(link, select.POLLIN)
     if calls.poll(_LOOK_FOR * 1000):
-        try:
-            size, method, number, run = HEAD.unpack(receive(link, HEAD.size))
-            values = receive(link, size)
-        except OSError:
-            link.close()
-            if (callbacks := reference()) is not None and callbacks._socket is link:
-                callbacks._socket, callbacks.is_cut_off = None, True
+        if not (call := _next_call(reference, link)):
             return
-        _reply(reference, turn, link, (method, number, run, values))
+        _reply(reference, turn, link, call)
     turn.post(partial(_serve_in_turn, reference, turn, link))
 
 

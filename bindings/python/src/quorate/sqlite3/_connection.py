@@ -12,6 +12,7 @@ from sys import getrefcount
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 from urllib.parse import unquote
+from weakref import WeakMethod
 
 import quorate
 import quorate._errors as errors
@@ -48,22 +49,11 @@ def _forwarded(name: str) -> Callable[..., Any]:
     return method
 
 
-class Connection(Functions):
+class Connection(Functions, errors.HasExceptions):
     """A connection with the methods and the transactions of sqlite3; see `connect`."""
 
     # Programs subclass it. So all state is under this name, and only `_finish` calls methods that they may have replaced.
     _quorate = Session()
-
-    Warning = errors.Warning
-    Error = errors.Error
-    InterfaceError = errors.InterfaceError
-    DatabaseError = errors.DatabaseError
-    DataError = errors.DataError
-    OperationalError = errors.OperationalError
-    IntegrityError = errors.IntegrityError
-    InternalError = errors.InternalError
-    ProgrammingError = errors.ProgrammingError
-    NotSupportedError = errors.NotSupportedError
 
     def __init__(
         self,
@@ -81,8 +71,6 @@ class Connection(Functions):
         self._quorate = session = Session()
         session._level, session._autocommit = _checked_level(isolation_level), _checked_autocommit(autocommit)
         session._thread = (threading.get_ident(), threading.get_native_id()) if check_same_thread else None
-        session._trace, session._callbacks = None, Callbacks()
-        session._last_rowid, session._progress = 0, None
         session._converters = Converters(detect_types, as_sqlite_text)
         self.row_factory: Callable[[Any, Any], Any] | None = None
         url, is_read_only = place_of(database, uri)
@@ -100,9 +88,9 @@ class Connection(Functions):
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:
                 with closing(native.cursor()) as first:
-                    [(native._uncounted_changes,)] = first.execute("SELECT total_changes()")
+                    [(session._uncounted_changes,)] = first.execute("SELECT total_changes()")
                     session._converters.learn(first._type_names())
-            native._converters = session._converters
+            native._converters, native._follow_up = session._converters, WeakMethod(session._follow)
             session._native = native
             session._keep_open()
         except BaseException:
@@ -157,7 +145,9 @@ class Connection(Functions):
     def total_changes(self) -> int:
         """The number of rows that the connection has inserted, updated or deleted. The count resets when the leader changes."""
         self._quorate._check_not_called_back()
-        return max(0, _total_changes(self._quorate._open(in_any_thread=True)))
+        native = self._quorate._open(in_any_thread=True)
+        [(changes,)] = native._plain_rows("SELECT total_changes()", ())
+        return max(0, int(changes - native._state().undone_changes) - self._quorate._uncounted_changes)
 
     @overload
     def cursor(self) -> Cursor: ...
@@ -298,11 +288,6 @@ def _finish(connection: Connection, method: str) -> None:
         getattr(connection, method)()
     finally:
         finishing.discard(thread)
-
-
-def _total_changes(native: quorate.Connection) -> int:
-    [(changes,)] = native._plain_rows("SELECT total_changes()", ())
-    return int(changes) - native._uncounted_changes
 
 
 def _checked_level(level: object) -> str | None:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache, partial
+from collections.abc import Callable, Iterable
+from functools import partial
 from sys import getrefcount
 from typing import TYPE_CHECKING, Any
 
 import quorate
 from quorate import _script
+from quorate._declarations import BEGIN_NEVER
 from quorate._decode import Row
+from quorate._description import CursorBase, described
 from quorate._errors import Error
 from quorate._library import shown
 from quorate._local import read_locally
@@ -33,11 +35,10 @@ _NO_MAKER: tuple[object, RowMaker] = None, tuple
 _new = object.__new__
 
 
-class Cursor:
+class Cursor(CursorBase):
     """Runs statements on its connection, and holds the rows of the last one."""
 
     # Programs subclass it, so its private names are mangled, and no method calls one that they may have replaced.
-    arraysize = 1
     __native: quorate.Cursor | None = None
     __column_names: tuple[str, ...] = ()
     __lastrowid: int | None = None
@@ -60,7 +61,7 @@ class Cursor:
     @property
     def description(self) -> tuple[tuple[Any, ...], ...] | None:
         """A 7-item tuple for each column, with its name and six Nones. None if the last statement returns no rows."""
-        return _described(self.__column_names)
+        return described(self.__column_names) or None
 
     @property
     def lastrowid(self) -> int | None:
@@ -88,7 +89,7 @@ class Cursor:
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
         native = self.__open()
-        native._trace = native._mode = None
+        native._trace, native._mode = None, BEGIN_NEVER
         self.__maker = _NO_MAKER
         return self.__run(self.__connection._quorate, native, sql, parameters)
 
@@ -113,17 +114,9 @@ class Cursor:
         try:
             values = parameters if type(parameters) is tuple else with_prefixes(sql, _checked(parameters))
             try:
-                is_watched = session._trace or session._progress or session._callbacks.are_defined
-                if text.is_query and not (is_watched or session._owes_begin or session._is_promised):
-                    try:
-                        native.execute(text.sql, values)
-                    except Error as error:
-                        session._follow_rollback(error, sql)
-                        raise
-                else:
-                    native._trace = session._trace and partial(session._tell, sql)
-                    session._run(native, native.execute, text, values, True)
-                    rowid = session._note_rowid(native, sql) if text.inserts else None
+                native._trace = session._trace and partial(session._tell, sql)
+                session._run(native, native.execute, text, values, None)
+                rowid = session._note_rowid(native, text) if text.inserts else None
             except Error:
                 # Around the statement, the block would cost two calls each time.
                 with translated:
@@ -194,9 +187,6 @@ class Cursor:
         rows = self.__connection._quorate._receive(native._operation, native._fetch, size)
         return rows if self.row_factory is None else list(map(self.__make(native), rows))
 
-    def __iter__(self) -> Iterator[Any]:
-        return self
-
     def __next__(self) -> Any:
         native = self.__native
         if native is None or native._closed:
@@ -224,17 +214,6 @@ class Cursor:
         if self.__native is None or not self.__native._closed:
             with translated:
                 self.__open().close()
-
-    def setinputsizes(self, sizes: object, /) -> None:
-        """Do nothing, as PEP 249 allows."""
-
-    def setoutputsize(self, size: object, column: object = None, /) -> None:
-        """Do nothing, as PEP 249 allows."""
-
-
-@lru_cache(maxsize=256)
-def _described(names: tuple[str, ...]) -> tuple[tuple[Any, ...], ...] | None:
-    return tuple((name, None, None, None, None, None, None) for name in names) or None
 
 
 def _checked(parameters: Any) -> Any:

@@ -12,13 +12,17 @@ from weakref import ref
 
 import quorate
 import quorate._errors as errors
+from quorate import _declarations as c
+from quorate import _script
+from quorate._adapters import PrepareProtocol, adapters
 from quorate._converters import Converters
-from quorate._statements import read
+from quorate._statements import Statement, read
+from quorate._values import CONSTANT
 from quorate.sqlite3._bindings import expanded
 from quorate.sqlite3._callbacks import Callbacks, acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
 from quorate.sqlite3._progress import Progress
-from quorate.sqlite3._text import Text
+from quorate.sqlite3._text import as_sent
 
 LEGACY_TRANSACTION_CONTROL: Final = -1
 """The value of `autocommit` that leaves transactions to `isolation_level`."""
@@ -29,9 +33,15 @@ _NOT_COMPILED = re.compile(
 )
 # SQLite's codes.
 _READ_ONLY, _FULL = 8, 13
+_MODES = {None: c.BEGIN_NEVER, "IMMEDIATE": c.BEGIN_IMMEDIATE, "EXCLUSIVE": c.BEGIN_EXCLUSIVE}
 
 T = TypeVar("T")
 Execute = Callable[[str, Any], object]
+
+
+def _need_no_code(values: Any) -> bool:
+    kinds = map(type, values.values() if type(values) is dict else values if type(values) in (tuple, list) else (...,))
+    return all(kind in CONSTANT and (kind, PrepareProtocol) not in adapters for kind in kinds)
 
 
 class Session:
@@ -39,22 +49,23 @@ class Session:
 
     # It is in autocommit: this class begins the transactions.
     _native: quorate.Connection | None = None
-    _callbacks: Callbacks
     _converters: Converters
     _level: str | None
     _autocommit: bool | int
     _thread: tuple[int, int] | None = None
-    _trace: Callable[[str], object] | None
-    _progress: Progress | None
-    _last_rowid: int
 
     def __init__(self) -> None:
+        self._callbacks, self._last_rowid = Callbacks(), 0
+        self._trace: Callable[[str], object] | None = None
+        self._progress: Progress | None = None
         # Whether a BEGIN has failed on which the program relies. Later statements must not be committed by themselves.
         self._owes_begin = False
         # Whether an `executemany` has had no row yet. Its transaction begins with the next statement.
         self._is_promised = False
         # The threads on which the module is calling the connection's `commit` or `rollback`.
         self._finishing: set[int] = set()
+        # The part of the node's `total_changes()` that is not the program's.
+        self._uncounted_changes = 0
         self._blobs: set[ref[Any]] = set()
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
@@ -114,42 +125,32 @@ class Session:
         if self._autocommit is False and not self._open().in_transaction:
             self._tell("BEGIN")
             with translated:
-                self._begin_deferred()
+                self._owes_begin = True
+                self._begin_owed("")
 
-    def _begin_deferred(self) -> None:
-        self._owes_begin = True
-        self._begin("deferred")
-        self._owes_begin = False
-
-    def _begin(self, mode: str) -> bool:
+    def _begin(self, mode: int) -> bool:
         """Begin a transaction. Return false if another call has just done so."""
-        native = self._open()
-        with native._turn:
-            return native._with_ticket(native._begin_unless_open, mode)
+        return self._open()._do(c.STEP_BEGIN_UNLESS_OPEN, begin=mode)
 
-    def _implicit_mode(self) -> str | None:
-        """Return the mode of the transaction that a write begins. It takes the lock at once in any mode."""
-        if self._level is None or self._autocommit != LEGACY_TRANSACTION_CONTROL:
-            return None
-        return "exclusive" if self._level == "EXCLUSIVE" else "immediate"
+    def _implicit_mode(self) -> int:
+        """Return how a write begins a transaction."""
+        return _MODES.get(self._level, c.BEGIN_UNCHOSEN) if self._autocommit == LEGACY_TRANSACTION_CONTROL else c.BEGIN_NEVER
 
-    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Text, parameters: object, is_single: bool = False) -> None:
-        """The caller translates the errors. `is_single` is false for a part of an `executemany`."""
+    def _run(self, cursor: quorate.Cursor, execute: Execute, text: Statement, values: Any, are_plain: bool | None) -> None:
+        """The caller translates the errors. `are_plain` is None unless the values are a part of an `executemany`."""
         if self._callbacks.is_cut_off:
             self._callbacks.restore(self._open(), text.sql)
-        cursor._mode = mode = self._implicit_mode() if text.writes else None
-        has_begun = False
-        if mode is not None and not self._is_promised and not self._open().in_transaction:
+        cursor._mode = mode = self._implicit_mode() if text.writes else c.BEGIN_NEVER
+        has_begun, is_single = False, are_plain is None
+        if mode != c.BEGIN_NEVER and not self._is_promised and not self._open().in_transaction:
             self._tell(f"BEGIN {self._level}")
-            if is_single and self._level in ("", "DEFERRED") and self._open()._finishes_results(text.sql):
-                # The cursor begins it, so that no read of another thread comes before the write.
-                cursor._mode, has_begun = "deferred", True
-            else:
-                has_begun = self._begin_for_write()
+            # The statement's own call begins it, unless code of the program runs between the two.
+            has_begun = not (self._trace or self._progress) and (_need_no_code(values) if are_plain is None else are_plain)
+            has_begun = has_begun or self._begin_for_write(text.sql if is_single else "")
         if self._progress is not None and is_single:
             self._progress.restart()
         try:
-            self._send(execute, text, parameters)
+            self._send(execute, text, values)
         except errors.Error as error:
             if has_begun:
                 self._take_back_begin(error)
@@ -157,15 +158,18 @@ class Session:
 
     def _take_back_begin(self, error: errors.Error) -> None:
         """In sqlite3, a statement that cannot run takes no lock."""
+        if error.code == _READ_ONLY and self._level in ("", "DEFERRED"):
+            self._begin(c.BEGIN_DEFERRED)
         is_malformed = isinstance(error, errors.ProgrammingError) and _NOT_COMPILED.match(error._code_message or "")
         cannot_run = is_malformed or isinstance(error, (ProgrammingError, errors.DataError))
         if cannot_run and error.outcome != errors.Outcome.UNKNOWN and self._native is not None:
             self._is_promised = False
-            self._native._roll_back_unwritten()
+            with suppress(errors.Error):
+                self._native._do(c.STEP_ROLL_BACK_UNWRITTEN)
 
     def _promise_transaction(self) -> bool:
         """Open the transaction of a write that may not come, and so takes no lock yet. Return whether it needs one."""
-        if self._implicit_mode() is None or self._is_promised or self._open().in_transaction:
+        if self._implicit_mode() == c.BEGIN_NEVER or self._is_promised or self._open().in_transaction:
             return False
         self._tell(f"BEGIN {self._level}")
         self._is_promised = self._level in ("", "DEFERRED")
@@ -173,19 +177,20 @@ class Session:
 
     def _begin_owed(self, sql: str) -> None:
         if self._owes_begin:
-            self._begin_deferred()
+            self._begin(c.BEGIN_DEFERRED)
+            self._owes_begin = False
         if self._is_promised:
             try:
                 self._callbacks.restore(self._open(), sql)
                 # With the lock, what the transaction reads first is still current when it writes.
-                self._begin("deferred") if read(sql, True).rules_transaction else self._begin_for_write()
+                self._begin(c.BEGIN_DEFERRED) if read(sql, True).rules_transaction else self._begin_for_write()
             except errors.Error as error:
                 if error.kind != "busy" or not read(sql, True).only_reads:
                     raise
-                self._begin("deferred")
+                self._begin(c.BEGIN_DEFERRED)
             self._is_promised = False
 
-    def _send(self, execute: Execute, text: Text, parameters: object) -> None:
+    def _send(self, execute: Execute, text: Statement, parameters: object) -> None:
         sql = text.sql
         if self._blobs and text.may_change:
             self._warn_blobs(sql)
@@ -222,32 +227,34 @@ class Session:
     def _follow_rollback(self, error: errors.Error, sql: str) -> None:
         """End the transaction where SQLite does: after an interrupted write, a conflict that ROLLBACK resolves, or a full
         database. The driver would refuse further statements until then. After any other loss, `commit` has to fail."""
-        native, statement = self._native, read(sql, True)
+        statement = read(sql, True)
         changes = not (statement.only_reads or statement.rules_transaction or statement.command == "PRAGMA")
-        is_interrupted = changes and error.kind == "cancelled"
-        may_end = is_interrupted or isinstance(error, errors.IntegrityError) or error.code == _FULL
-        if not may_end or native is None or native.closed or not native.in_transaction:
-            return
-        # The node keeps the transaction of a write that it has not begun, which the program cannot know.
-        if is_interrupted or _is_undone(native):
-            self._warn_blobs("ROLLBACK")
-            # If the rollback fails, the transaction ends with its connection.
-            with suppress(errors.Error):
-                native.rollback()
+        if changes and error.kind == "cancelled":
+            self._follow(c.STEP_ROLL_BACK_INTERRUPTED)
+        elif isinstance(error, errors.IntegrityError) or error.code == _FULL:
+            self._follow()
+
+    def _follow(self, step: int = c.STEP_ROLL_BACK_UNDONE) -> None:
+        # The statement's error comes first.
+        with suppress(errors.Error):
+            if self._open(in_any_thread=True)._do(step):
+                self._warn_blobs("ROLLBACK")
                 self._keep_open()
 
-    def _begin_for_write(self) -> bool:
+    def _begin_for_write(self, sql: str = "") -> bool:
         """Begin the transaction that a write needs. Return false if another call has just done so."""
+        native, mode = self._open(), c.BEGIN_IMMEDIATE if self._implicit_mode() == c.BEGIN_NEVER else self._implicit_mode()
+        native._clear_way()
         try:
-            return self._begin(self._implicit_mode() or "immediate")
+            return native._do(c.STEP_PREPARE, sql, mode) if sql else self._begin(mode)
         except errors.Error as error:
             if error.code != _READ_ONLY or self._level not in ("", "DEFERRED"):
                 raise
             # In sqlite3 it is the statement that fails, and its transaction stays open.
-            return self._begin("deferred")
+            return self._begin(c.BEGIN_DEFERRED)
 
     def _run_script(self, cursor: quorate.Cursor, script: bytes) -> None:
-        last, cursor._mode = "", None
+        last, cursor._mode = "", c.BEGIN_NEVER
 
         def run(sql: str) -> None:
             nonlocal last
@@ -255,24 +262,24 @@ class Session:
             self._tell(sql)
             if self._progress is not None:
                 self._progress.restart()
-            self._send(cursor.execute, Text(sql), ())
-            self._note_rowid(cursor, sql)
+            self._send(cursor.execute, text := as_sent(sql), ())
+            self._note_rowid(cursor, text)
 
         if self._autocommit == LEGACY_TRANSACTION_CONTROL:
             self._end("COMMIT")
         with translated:
             try:
                 is_watched = self._trace is not None or self._progress is not None or self._callbacks.are_defined
-                cursor._run_script(script, run, may_repeat=not is_watched)
+                _script.run(cursor, script, run, may_repeat=not is_watched)
             except errors.Error as error:
                 # The error may be that of the last statement's rows, or of the INSERTs that were run together after it.
                 self._follow_rollback(error, last)
                 raise
 
-    def _note_rowid(self, cursor: quorate.Cursor, sql: str) -> int | None:
+    def _note_rowid(self, cursor: quorate.Cursor, text: Statement) -> int | None:
         """Return the id of the row that a statement has inserted, which another call may replace here at once."""
         # Before the first INSERT, the node has the id of the session's last user.
-        if read(sql, True).command in ("INSERT", "REPLACE") and cursor.rowcount > 0:
+        if text.inserts and cursor.rowcount > 0:
             self._last_rowid = rowid = cursor.lastrowid or 0
             return rowid
         return None
@@ -280,12 +287,3 @@ class Session:
     def _tell(self, sql: str, parameters: object = ()) -> None:
         if self._trace is not None:
             self._trace(expanded(sql, parameters) if parameters else sql)
-
-
-def _is_undone(native: quorate.Connection) -> bool:
-    """Return whether the last error has rolled the transaction back."""
-    try:
-        native._plain_list("SELECT 1", ())
-    except errors.Error as error:
-        return error.kind == "database" and error.code is None and "nothing of it was applied" in str(error)
-    return False
