@@ -52,6 +52,13 @@ impl DqliteConfig {
         self.directory.is_some() || self.throwaway.is_some()
     }
 
+    /// Drops the directory, and the options that only its node has.
+    pub(crate) fn forget_node(&mut self) {
+        (self.directory, self.address, self.max_staleness) = (None, None, None);
+        (self.process, self.linger) = (NodeProcess::Auto, DEFAULT_LINGER);
+        (self.join, self.node) = Default::default();
+    }
+
     /// Fails if options for a node of this process are set without such a node, or `join` is set without `address`.
     pub(super) fn check_node(&self) -> Result<()> {
         let has_store = self.store.is_some() || self.store_path.is_some();

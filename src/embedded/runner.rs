@@ -59,6 +59,13 @@ pub(super) fn find(directory: &Path, config: &Config) -> Result<Found> {
 
 fn search(directory: &Path, config: &Config) -> Result<Found> {
     let marks = Marks::open(directory).filter(|marks| marks.set(Mark::WantsNode));
+    // A node gets another address only when it starts.
+    if let (Some(marks), Some(wanted)) = (&marks, &config.dqlite.address)
+        && marks.is_set(Mark::Guest)
+        && recorded_address(directory)?.as_ref() != Some(wanted)
+    {
+        marks.dismiss_guests();
+    }
     let start = Instant::now();
     let is_late = || start.elapsed() > HOST_TIMEOUT && start.elapsed() > host_timeout(directory);
     let mut why_here = (config.dqlite.process == NodeProcess::Caller)

@@ -12,16 +12,19 @@
 //! | `launch` | finds the program, and starts it |
 //! | `bell` | wakes a host whose node lingers |
 //! | `link` | a user's connection to the host, which lasts as long as its use |
+//! | `guest` | an archiver's use of a directory, which gives way to all others |
 //! | `start` | the host, until its node runs |
 //! | `serve` | the host, from then on |
 
 mod bell;
+mod guest;
 mod launch;
 mod link;
 mod message;
 mod serve;
 mod start;
 
+pub use crate::embedded::host::guest::Guest;
 pub use crate::embedded::host::launch::use_this_program;
 pub use crate::embedded::host::start::run;
 

@@ -149,8 +149,11 @@ impl Host {
     /// Serves the process that has started the host, and all that follow. Ends the process.
     pub(super) fn serve(mut self, first: User) -> ! {
         first.stop_telling();
+        let starter = first.id;
+        let mut mark = Marks::open(&self.directory).filter(|marks| marks.set(Mark::Starter));
         self.welcome(first, true);
         loop {
+            mark.take_if(|_| self.users.iter().all(|user| user.id != starter));
             if !self.anchor.is_in_place() {
                 daemon::exit();
             }

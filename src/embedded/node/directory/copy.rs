@@ -11,6 +11,7 @@ use crate::embedded::node::directory::files::{is_written_by_node, names, unreada
 use crate::embedded::node::directory::holder;
 use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::directory::{identity, salvage};
+use crate::embedded::node::storage::format::Metadata;
 use crate::embedded::node::storage::listing::METADATA;
 use crate::embedded::node::storage::replay::replay;
 #[cfg(any(test, fuzzing))]
@@ -45,9 +46,15 @@ pub fn activity(directory: &Path) -> Result<Activity> {
 }
 
 /// Returns the address of the node of a directory, unless that is an embedded database without one.
-pub fn network_address(directory: &Path) -> Result<Option<String>> {
+fn network_address(directory: &Path) -> Result<Option<String>> {
     let address = identity::recorded(directory)?.map(|node| node.address);
     Ok(address.filter(|address| !address.starts_with('@')))
+}
+
+/// Returns the term of the node of a directory, or 0 if that cannot be read.
+pub(crate) fn stored_term(directory: &Path) -> u64 {
+    let read = |name| Some(Metadata::decode(&fs::read(directory.join(name)).ok()?)?.term);
+    METADATA.into_iter().filter_map(read).max().unwrap_or(0)
 }
 
 /// Reports whether two nodes with these terms belong to different [histories](crate::embedded::node::History).

@@ -7,8 +7,13 @@
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::embedded::version::VERSION;
+use crate::net::deadline::Deadline;
+
+/// How long a process waits for the guests of a directory to leave.
+const GUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The type of a lock.
 type Kind = libc::c_short;
@@ -22,6 +27,10 @@ pub(crate) enum Mark {
     WantsNode = 2,
     /// A process waits for the directory itself, which a host without users gives up.
     WantsDirectory = 3,
+    /// The process that has started the host still uses it. From 0.5.0 on, as the next.
+    Starter = 4,
+    /// An archiver uses the node, and leaves it to a process that wants the directory.
+    Guest = 5,
 }
 
 /// From this byte on, there is one for each id of a process. It says that the process is ready to leave a node of an older release.
@@ -68,6 +77,15 @@ impl Marks {
     /// Reports whether a mark was set through another `Marks`.
     pub(crate) fn is_set(&self, mark: Mark) -> bool {
         self.has_any(mark as u32, 1) == Some(true)
+    }
+
+    /// Asks for the directory, and waits until no archiver uses it.
+    pub(crate) fn dismiss_guests(&self) {
+        self.set(Mark::WantsDirectory);
+        let limit = Deadline::after(GUEST_TIMEOUT);
+        while self.is_set(Mark::Guest) && !limit.has_passed() {
+            std::thread::sleep(Duration::from_millis(5));
+        }
     }
 
     /// Reports whether the node that runs in the directory, if there is one, is of an older release.

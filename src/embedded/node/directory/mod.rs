@@ -70,7 +70,7 @@ impl Directory {
     /// Locks a directory that exists, and waits for a host that is just ending, or has no users.
     fn lock_from_host(path: &Path) -> Result<Option<Directory>> {
         linux::require()?;
-        let marks = Marks::open(path).filter(|marks| marks.set(Mark::WantsDirectory));
+        let marks = Marks::open(path).inspect(Marks::dismiss_guests);
         let limit = Deadline::after(HOST_TIMEOUT);
         loop {
             let has_host = marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host));
