@@ -1,16 +1,14 @@
 """Measures continuous backup: its cost for writers, what the loss of all nodes loses, and the time and memory of a restore.
 
-    make bench-archive [ARGUMENTS='writes loss s3 sizes commits']
+    make bench-archive [ARGUMENTS='writes loss sizes commits']
 
-The data goes to TMPDIR, which must be on a real disk. The part `s3` needs `rclone` and SeaweedFS's `weed`.
+The data goes to TMPDIR, which must be on a real disk.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 import random
-import re
 import signal
 import subprocess
 import tempfile
@@ -22,7 +20,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from statistics import median
 
-from archives import HOST, PROGRAM, ROOT, Archiver, Nodes, Refused, files, periods, quorate, restored, run, wait_for
+from archives import PROGRAM, Archiver, Nodes, files, periods, quorate, restored, run
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, body)"
 ROUNDS, LOSSES = 15, 5
@@ -68,8 +66,8 @@ def writes(top: Path) -> None:
         print(f"{writers} writers: {median(rates[False]):.0f} a second, and {ratio:.2f} of that with the archiver")
 
 
-def lose_site(top: Path, remote: str | None) -> float:
-    """Kill the nodes, the archiver and its uploads at once. Return the age of the oldest write that is lost, in seconds."""
+def lose_site(top: Path) -> float:
+    """Kill the nodes and the archiver at once. Return the age of the oldest write that is lost, in seconds."""
     top.mkdir()
     archive = top / "archive"
     with Nodes(top / "nodes", 3) as nodes, ExitStack() as site:
@@ -78,49 +76,18 @@ def lose_site(top: Path, remote: str | None) -> float:
         archiver.start()
         site.callback(archiver.end, signal.SIGKILL)
         archiver.catch_up()
-        if remote:
-            (recipe,) = re.findall(r"(?s)```sh\n(test -e copied.*?)```", (ROOT / "docs/disaster-recovery.md").read_text())
-            settings = {**os.environ, "ARCHIVE": str(archive), "REMOTE": remote}
-            loop = site.enter_context(subprocess.Popen(["sh", "-c", recipe], cwd=top, env=settings, start_new_session=True))
-            site.callback(os.killpg, loop.pid, signal.SIGKILL)
-            wait_for("the first upload", lambda: any(path.stat().st_mtime for path in top.glob("copied")) or None)
         with writing(nodes.url(), 8) as rows:
             time.sleep(random.uniform(4, 6))
             site.close()
             nodes.destroy()
-    if remote:
-        subprocess.run(["rclone", "copy", remote, archive := top / "fetched"], check=True)
-
-    def kept(*options: str) -> set[int]:
-        return restored(archive, *options, read=lambda database: {n for (n,) in database.execute("SELECT id FROM t")})["app"]
-
-    try:
-        found = kept()
-    except Refused as refusal:
-        # An upload has overtaken another.
-        found = kept("--at", *re.findall(r"--at (\S+)", str(refusal)))
+    found = restored(archive, read=lambda database: {n for (n,) in database.execute("SELECT id FROM t")})["app"]
     end = max(rows.values())
     return end - min((at for number, at in rows.items() if number not in found), default=end)
 
 
-def loss(top: Path, bucket: str | None = None) -> None:
-    lost = [lose_site(top / str(turn), bucket and f"{bucket}/{turn}") for turn in range(LOSSES)]
-    print(f"lost {'through S3' if bucket else 'on disk'}: {median(lost):.2f} s, at most {max(lost):.2f} s")
-
-
-def s3(top: Path) -> None:
-    settings = {"TYPE": "s3", "PROVIDER": "SeaweedFS", "ENDPOINT": f"http://{HOST}:8333", "ENV_AUTH": "true"}
-    # Both the server and its client take these.
-    os.environ.update(AWS_ACCESS_KEY_ID="benchmark", AWS_SECRET_ACCESS_KEY=os.urandom(16).hex())
-    os.environ.update({f"RCLONE_CONFIG_S3_{name}": value for name, value in settings.items()}, RCLONE_CONFIG="/dev/null")
-    command = ["weed", "server", "-s3", f"-dir={top}", f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false"]
-    with subprocess.Popen([*command, "-master.volumeSizeLimitMB=64", "-volume.max=30"], stderr=subprocess.DEVNULL) as server:
-        try:
-            touch = ["rclone", "copy", "--retries=1", "--low-level-retries=1", __file__, "s3:bucket"]
-            wait_for("S3", lambda: subprocess.run(touch, capture_output=True).returncode == 0 or time.sleep(1))
-            loss(top, "s3:bucket")
-        finally:
-            server.kill()
+def loss(top: Path) -> None:
+    lost = [lose_site(top / str(turn)) for turn in range(LOSSES)]
+    print(f"lost on disk: {median(lost):.2f} s, at most {max(lost):.2f} s")
 
 
 def time_restore(what: str, archive: Path) -> None:
@@ -159,10 +126,10 @@ def commits(top: Path) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (writes, loss, s3, sizes, commits)}
+    parts = {part.__name__: part for part in (writes, loss, sizes, commits)}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("parts", nargs="*", help="all but s3 without one")
-    names = parser.parse_args().parts or [name for name in parts if name != "s3"]
+    parser.add_argument("parts", nargs="*", help="all without one")
+    names = parser.parse_args().parts or list(parts)
     if unknown := set(names) - set(parts):
         parser.error(f"there is no part {', '.join(unknown)}; there are {', '.join(parts)}")
     for name in names:

@@ -56,7 +56,7 @@ Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk "$root/usr" | cut -f1)
 Depends: ${depends#shlibs:Depends=}, passwd
-Suggests: pkg-config
+Suggests: pkg-config, rclone
 Section: database
 Priority: optional
 Description: blocking driver and shell for dqlite, Picodata and PostgreSQL

@@ -271,6 +271,15 @@ make_mdbook() {
     fi
 }
 
+make_seaweedfs() {
+    has weed && return
+    if ! find_conda; then
+        echo "the S3 server is missing: install SeaweedFS, whose program is weed" >&2
+        exit 1
+    fi
+    make_conda weed seaweedfs
+}
+
 make_wheel_tools() {
     # auditwheel asks for a later patchelf than Debian 12 has.
     make_tools wheel-tools "auditwheel>=6.8.2 build patchelf wheel"
@@ -469,7 +478,8 @@ harmless)
     need_networks
     need_haproxy
     ;;
-archive)
+archive | offsite)
+    has rclone || need rclone rclone
     need_networks
     need_disks
     has lz4 || need lz4 lz4
@@ -499,6 +509,7 @@ test)
 ci | all)
     pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
     has patch || need patch patch
+    has rclone || need rclone rclone
     has lz4 || need lz4 lz4
     need_engine
     need_linters
@@ -517,7 +528,7 @@ ci | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|harmless|archive|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|harmless|archive|offsite|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
     exit 2
     ;;
 esac
@@ -529,6 +540,10 @@ after_packages() {
     check) make_cargo_deny ;;
     rust) make_promtool ;;
     docs) make_mdbook ;;
+    offsite)
+        make_promtool
+        make_seaweedfs
+        ;;
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
     python) make_python_environment python-venv requirements.txt ;;

@@ -127,6 +127,17 @@ test-archive test-archive-quick:
 	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive
 	python3 tests/archive/campaign.py $(CAMPAIGN)
 
+.PHONY: test-archive-brief test-offsite
+test-archive-brief:
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh archive
+	$(DEBUG_BUILD)
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind'
+
+test-offsite: build
+	@scripts/install-deps.sh offsite
+	QUORATE_PROGRAM='$(CURDIR)/target/$(CARGO_PROFILE)/quorate' python3 tests/archive/offsite.py $(ARGUMENTS)
+
 # Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
 test-engines: export GENERATED_SEEDS ?= 20

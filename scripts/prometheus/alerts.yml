@@ -89,6 +89,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The archiver {{ $labels.instance }} is down, or more than a minute behind."
+      - alert: QuorateArchiveRemoteLags
+        expr: quorate_archive_remote_lag_seconds > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The remote copy of the archiver {{ $labels.instance }} is more than a minute behind, or has no base backup."
       - alert: QuorateArchiveHasGap
         expr: increase(quorate_archive_gaps_total[1h]) > 0
         labels: {severity: warning}

@@ -13,8 +13,8 @@ import subprocess
 import sys
 import tempfile
 import urllib.request
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from datetime import datetime, timezone
 from pathlib import Path
 from urllib.parse import unquote
@@ -23,15 +23,18 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path += [str(ROOT / "bindings/python/src"), str(ROOT / "bindings/testing")]
 PROGRAM = os.environ.setdefault("QUORATE_PROGRAM", str(ROOT / "target/debug/quorate"))
 os.environ.setdefault("QUORATE_LIBRARY", str(Path(PROGRAM).with_name("libquorate.so")))
+# No test may reach a remote of the user's.
+os.environ["RCLONE_CONFIG"] = os.devnull
 
 import causes  # noqa: E402
 import quorate  # noqa: E402
-from dqlite_testing import DqliteNodes  # noqa: E402
+from dqlite_testing import DqliteNodes, Node  # noqa: E402
 from processes import DEADLINE, wait_for  # noqa: E402
 
 __all__ = ["causes", "quorate", "wait_for"]
 
 FORM = "%Y-%m-%dT%H:%M:%S.%f%z"
+TABLE = "CREATE TABLE t (n INTEGER PRIMARY KEY, body)"
 DELETE_DATABASE = "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT"
 HOST = f"127.{128 + (os.getpid() >> 16)}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
 PORTS = itertools.count(9001, 5)
@@ -47,6 +50,16 @@ def run(*words: object) -> str:
         assert done.returncode in (1, 2) and "restored to" not in done.stdout, done
         raise Refused(done.stderr)
     return done.stdout
+
+
+def numbers(archive: object, *options: object) -> list[int]:
+    return restored(archive, *options, read=lambda database: [n for (n,) in database.execute("SELECT n FROM t")])["app"]
+
+
+def insert(url: str, number: int) -> datetime:
+    """Return a moment after the commit."""
+    run("sql", url, f"INSERT INTO t (n) VALUES ({number})")
+    return now()
 
 
 def now() -> datetime:
@@ -68,7 +81,7 @@ def end_of(file: Path) -> datetime:
     return moment(file.name.split("-")[2])
 
 
-def periods(archive: Path) -> list[tuple[datetime, datetime]]:
+def periods(archive: object) -> list[tuple[datetime, datetime]]:
     listing = run("restore", archive, "--list", "--window", "1ms")
     return [(moment(start), moment(end)) for start, end in re.findall(r"covers (\S+) to (\S+Z)", listing)]
 
@@ -80,7 +93,7 @@ def digest(database: sqlite3.Connection) -> str | None:
     return hashlib.sha256(repr((schema, rows)).encode()).hexdigest() if schema else None
 
 
-def restored(archive: Path, *options: object, read=digest) -> dict:
+def restored(archive: object, *options: object, read=digest) -> dict:
     """Restore into a new directory, and return what `read` finds in each database, with plain SQLite."""
     with tempfile.TemporaryDirectory() as top:
         run("restore", archive, f"dqlite://{top}/data/?node_linger=0", *options)
@@ -113,6 +126,14 @@ class Nodes(DqliteNodes):
             shutil.rmtree(self.folder(index))
 
 
+@contextmanager
+def serving(directory: Path, address: str) -> Iterator[str]:
+    """Run `quorate node` in a directory, whatever its id. Yield the connection string of `app`."""
+    with Node(address, directory, directory.with_suffix(".log")) as node:
+        node.wait_until_ready(DEADLINE)
+        yield f"dqlite://{address}/app"
+
+
 class Archiver:
     """`quorate backup --follow`. Its block begins when it has a base backup, and ends with a clean stop."""
 
@@ -122,9 +143,12 @@ class Archiver:
 
     def start(self, before: Sequence[str] = ()) -> None:
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen([*before, *self.command, "--monitor", self.monitor], stderr=log)
+            self.process = subprocess.Popen([*before, *self.command, "--monitor", self.monitor], stderr=log, start_new_session=True)
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> int:
+        """SIGKILL also ends its uploads."""
+        if how == signal.SIGKILL and self.process.poll() is None:
+            os.killpg(self.process.pid, how)
         self.process.send_signal(how)
         self.process.send_signal(signal.SIGCONT)
         return self.process.wait(DEADLINE)
@@ -141,11 +165,17 @@ class Archiver:
         lines = re.findall(r"^quorate_archive_(\w+) (.*)", wait_for("the metrics", ask), re.MULTILINE)
         return {name: float(value) for name, value in lines}
 
-    def catch_up(self) -> None:
+    def catch_up(self, lag: str = "lag_seconds") -> None:
         """Wait until the lag says that all commits so far can be restored."""
         self.metrics()
         asked = now()
-        wait_for("the archive", lambda: (now() - asked).total_seconds() > self.metrics()["lag_seconds"] or None)
+        wait_for("the archive", lambda: (now() - asked).total_seconds() > self.metrics()[lag] or None)
+
+    def upload(self) -> None:
+        self.catch_up("remote_lag_seconds")
+
+    def await_log(self, words: str) -> None:
+        wait_for(repr(words), lambda: words in self.log.read_text() or None)
 
     def __enter__(self) -> Archiver:
         self.start()

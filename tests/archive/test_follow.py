@@ -10,19 +10,7 @@ from pathlib import Path
 from time import sleep
 
 import pytest
-from archives import ROOT, Archiver, Nodes, Refused, end_of, files, now, periods, quorate, restored, run, wait_for
-
-TABLE = "CREATE TABLE t (n INTEGER PRIMARY KEY, body)"
-
-
-def numbers(archive, *options):
-    return restored(archive, *options, read=lambda database: [n for (n,) in database.execute("SELECT n FROM t")])["app"]
-
-
-def insert(url, number):
-    """Return a moment after the commit."""
-    run("sql", url, f"INSERT INTO t (n) VALUES ({number})")
-    return now()
+from archives import ROOT, TABLE, Archiver, Nodes, Refused, end_of, files, insert, now, numbers, periods, quorate, run, wait_for
 
 
 def test_an_embedded_database_is_archived_between_its_programs(tmp_path, archive):
@@ -42,7 +30,7 @@ def test_an_embedded_database_is_archived_between_its_programs(tmp_path, archive
 def test_the_directory_of_a_server_is_left_to_that_server(node, archive):
     with Archiver(node.directory / "0", archive) as archiver:
         described = re.findall(r"quorate_archive_(\w+)", (ROOT / "docs/disaster-recovery.md").read_text())
-        assert set(archiver.metrics()) == set(described)
+        assert set(archiver.metrics()) == set(described) - {"remote_lag_seconds"}
         node.kill(0)
         wait_for("a lag", lambda: archiver.metrics()["lag_seconds"] > 1 or None)
         node.restart(0)
@@ -199,6 +187,35 @@ def test_retention_keeps_each_moment_within_it_and_the_files_of_others(node, arc
     assert numbers(archive, "--at", oldest) == list(range(moments.index(oldest) + 1))
     with pytest.raises(Refused, match="it begins at"):
         numbers(archive, "--at", end_of(first))
+
+
+@pytest.mark.parametrize("days", [-365, 365])
+@pytest.mark.parametrize("whose", ["archiver", "leader", "both", "archiver for ever"])
+def test_a_wrong_clock_at_the_start_does_not_stop_retention(tmp_path, archive, shifted, days, whose):
+    (link := tmp_path / "shift").symlink_to(str(days * 86400))
+    with Nodes(tmp_path / "nodes", before=shifted * ("archiver" not in whose)) as nodes:
+        run("sql", nodes.url(), TABLE)
+        archiver = Archiver(nodes.url(), archive, "--retention", "2s")
+        archiver.command[:0] = shifted * (whose != "leader")
+        with archiver:
+            if "ever" not in whose:
+                link.unlink()
+            archiver.catch_up()
+            moment = insert(nodes.url(), 1)
+            archiver.catch_up()
+            early = files(archive, "commits")
+            wait_for("their deletion", lambda: not any(path.exists() for path in early) or None)
+            assert now() - moment > timedelta(seconds=2)
+    assert numbers(archive) == [1]
+
+
+def test_a_clock_that_goes_back_hides_no_lag(node, archive, tmp_path, shifted):
+    archiver = Archiver(node.url(), archive)
+    archiver.command[:0] = shifted
+    with archiver:
+        node.kill(0)
+        (tmp_path / "shift").symlink_to("-86400")
+        wait_for("a lag", lambda: archiver.metrics()["lag_seconds"] > 1 or None)
 
 
 def test_retention_keeps_the_end_of_a_timeline_until_the_next_one_is_old(node, archive, tmp_path, shifted):

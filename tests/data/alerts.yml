@@ -11,6 +11,8 @@ tests:
       - {series: 'up{job="quorate-archive", instance="dead"}', values: 0x41}
       - {series: 'quorate_archive_lag_seconds{instance="behind"}', values: 0+30x41}
       - {series: 'quorate_archive_lag_seconds{instance="well"}', values: 1x41}
+      - {series: 'quorate_archive_remote_lag_seconds{instance="cut-off"}', values: 0+30x41}
+      - {series: 'quorate_archive_remote_lag_seconds{instance="well"}', values: 2x41}
       - {series: 'quorate_archive_gaps_total{instance="missed"}', values: 0x30 1x10}
       - {series: 'quorate_archive_gaps_total{instance="long-ago"}', values: 1x41}
       - {series: 'quorate_live{instance="stalled"}', values: 0x41}
@@ -74,6 +76,7 @@ tests:
           - {labels: '{alertname="QuorateCertificateExpires", instance="expires"}', value: 1}
           - {labels: '{alertname="QuorateArchiveLags", instance="dead"}', value: 1}
           - {labels: '{alertname="QuorateArchiveLags", instance="behind"}', value: 1}
+          - {labels: '{alertname="QuorateArchiveRemoteLags", instance="cut-off"}', value: 1}
           - {labels: '{alertname="QuorateArchiveHasGap", instance="missed"}', value: 1}
   - name: a job without targets is noticed
     interval: 30s

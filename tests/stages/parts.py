@@ -100,6 +100,7 @@ PARTS = {
     "power-xfs": targets("test-power-xfs"),
     "power-btrfs": targets("test-power-btrfs"),
     "archive": targets("test-archive"),
+    "offsite": targets("test-offsite"),
     "bystanders": targets("bystanders"),
     "limits": targets("limits"),
     "harmless": targets("harmless"),

@@ -114,6 +114,7 @@ REST = [
     test("judge", f"{MAKE} test-judge-quick", "python-tools", "go-check"),
     test("host-names", f"{MAKE} harmless EVENTS=postgres/name", "go-check"),
     test("limits", f"{MAKE} limits-quick PYTEST=--ignore=tests/limits/test_silence.py", "python-tools"),
+    test("recovery", f"{MAKE} test-archive-brief", "python-tools"),
     test("c", f"{MAKE} ffi-quick"),
     test(
         "sanitized-writers",

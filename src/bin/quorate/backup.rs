@@ -4,11 +4,12 @@ pub(crate) mod folder;
 pub(crate) mod manifest;
 pub(crate) mod place;
 pub(crate) mod restore;
+mod unfinished;
 
 use std::ffi::OsString;
 use std::fs;
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
@@ -18,7 +19,7 @@ use quorate::dqlite::copies::{self, Copies};
 use quorate::dqlite::node::copy::{self, Activity};
 use quorate::{Config, ErrorKind};
 
-use crate::archive;
+use crate::archive::{self, rclone::Remote};
 use crate::common::{Stop, say, tell};
 use folder::Folder;
 use manifest::{Entry, Manifest, file_name};
@@ -36,7 +37,7 @@ disk. Only its owner can read it.
 
 With --follow, takes a base backup and then archives each commit to DIR, until
 it is stopped. It goes on through failovers and restarts. Such an archive can be
-restored to any point in time.
+restored to any point in time. --remote keeps a copy of it at another site.
 
 To restore a backup, use quorate restore.";
 
@@ -63,6 +64,9 @@ pub(crate) struct Options {
     /// With --follow, delete the files that no moment of this age needs, such as 7d; without it, all are kept
     #[arg(long, value_name = "AGE", value_parser = archive::time::period, requires = "follow")]
     retention: Option<Duration>,
+    /// With --follow, keep a copy of the archive at this remote of rclone, such as s3:bucket/archive
+    #[arg(long, value_name = "REMOTE", requires = "follow")]
+    remote: Option<String>,
     /// With --follow, serve Prometheus's /metrics over HTTP at this address, without TLS
     #[arg(long, value_name = "HOST:PORT", requires = "follow")]
     monitor: Option<String>,
@@ -87,11 +91,16 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
                 "--follow archives all databases: leave out --database, and choose one when you restore"
             }
             _ => {
+                let remote = options
+                    .remote
+                    .map(|text| remote(&text, directory, &source))
+                    .transpose()?;
                 return archive::follow::run(
                     source,
                     directory,
                     options.retention,
                     options.monitor.as_deref(),
+                    remote,
                 );
             }
         };
@@ -136,14 +145,50 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     }
 }
 
+/// Reads the value of `--remote`. rclone takes a local folder too.
+fn remote(text: &str, archive: &Path, source: &Place) -> Result<Remote, Stop> {
+    if text.trim().is_empty() || Remote::is_named_by(text) && !text.contains(':') {
+        return Err(Stop::Usage(
+            "the remote needs a name and a path, as in s3:bucket/archive".into(),
+        ));
+    }
+    let remote = Remote::new(text)?;
+    if !Remote::is_named_by(text) {
+        for own in source.config.directory().into_iter().chain([archive]) {
+            if real_path(Path::new(text))?.starts_with(real_path(own)?) {
+                let own = own.display();
+                return Err(Stop::Usage(format!(
+                    "the remote is in {own}, and would be lost with it"
+                )));
+            }
+        }
+        tell(&format!(
+            "the remote {remote} is a folder of this machine; one of rclone is written NAME:PATH"
+        ));
+    }
+    Ok(remote)
+}
+
+/// Returns the absolute path without links, also of a folder that is yet to be made.
+fn real_path(path: &Path) -> Result<PathBuf, Stop> {
+    let path = std::path::absolute(path).map_err(place::cannot("open", path))?;
+    let real = |part: &Path| {
+        Some(
+            fs::canonicalize(part)
+                .ok()?
+                .join(path.strip_prefix(part).ok()?),
+        )
+    };
+    Ok(path
+        .ancestors()
+        .find_map(real)
+        .unwrap_or_else(|| path.clone()))
+}
+
 /// Fails if the backups would lie in the data directory, and so be lost with it.
 fn check_apart(data: &Path, backups: &Path) -> Result<(), Stop> {
     let data = fs::canonicalize(data).map_err(place::cannot("open", data))?;
-    let absolute = std::path::absolute(backups).map_err(place::cannot("open", backups))?;
-    let existing = absolute
-        .ancestors()
-        .find_map(|path| fs::canonicalize(path).ok());
-    match existing.is_some_and(|path| path.starts_with(&data)) {
+    match real_path(backups)?.starts_with(&data) {
         true => Err(Stop::Usage(format!(
             "{} is in the data directory: give a folder outside of it",
             backups.display()

@@ -21,6 +21,14 @@ use crate::sql::output::text::for_terminal;
 /// The database to which `quorate check --write` writes.
 pub(crate) const CHECK_DATABASE: &str = "quorate-check";
 
+/// The database in which `quorate restore` notes what it has yet to load.
+pub(crate) const RESTORE_DATABASE: &str = "~restore";
+
+/// Reports whether a database has nothing to restore, and may be in the target already.
+pub(crate) fn is_own_database(name: &str) -> bool {
+    [CHECK_DATABASE, RESTORE_DATABASE].contains(&name)
+}
+
 /// The reason a command ends before its work is done.
 pub(crate) enum Stop {
     /// A text to print, such as the help. Exit status 0.

@@ -139,6 +139,17 @@ impl Writer {
         Ok(())
     }
 
+    /// Adds all commits of another file.
+    pub fn append(&mut self, file: Reader) -> io::Result<()> {
+        let mut content = FrameDecoder::new(file.content);
+        while let bytes @ [_, ..] = content.fill_buf()? {
+            let count = bytes.len();
+            self.add(bytes)?;
+            content.consume(count);
+        }
+        Ok(())
+    }
+
     /// Completes the file, and syncs it. Returns its size.
     pub fn finish(self, trailer: &Trailer) -> io::Result<u64> {
         let (mut file, text) = (self.encoder.finish()?, trailer.encode());

@@ -17,11 +17,14 @@ use quorate::dqlite::node::serve_metrics;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::layout::Timeline;
+use super::merge::Period;
 use super::metrics::Metrics;
+use super::rclone::Remote;
 use super::recorder::{Base, Recorder};
 use super::source::Source;
 use super::time::Time;
 use super::upkeep::Upkeep;
+use super::upload::Uploader;
 use crate::backup::folder;
 use crate::backup::place::{Place, refused};
 use crate::common::{Stop, tell};
@@ -46,8 +49,20 @@ const MISSED: &str = "commits were missed, since the leader had dropped them fro
 const OTHER_HISTORY: &str =
     "the source has another history: it is a new cluster, or was recovered or replaced by a copy";
 const NO_TIME: &str = "a leader of an earlier version has made commits, which have no time";
+const REMOTE_AHEAD: &str = "the remote has later files, which the archiver's folder has lost";
+
+/// Why the log is not read further.
+enum Halt {
+    Signal,
+    /// The node is left for a moment.
+    StepOut,
+    /// The timeline ends.
+    Gap(&'static str),
+}
 
 struct Archiver {
+    source: Source,
+    uploader: Option<Arc<Uploader>>,
     archive: PathBuf,
     retention: Option<Duration>,
     /// The number of the last timeline.
@@ -70,6 +85,7 @@ pub(crate) fn run(
     archive: &Path,
     retention: Option<Duration>,
     monitor: Option<&str>,
+    remote: Option<Remote>,
 ) -> Result<(), Stop> {
     let _lock = folder::lock(archive, LOCK)?;
     let last = Timeline::all(archive)?.pop();
@@ -83,48 +99,45 @@ pub(crate) fn run(
     let mut state = last.map_or(Err(String::new()), |last| Recorder::resume(&last));
     let recorder = state.as_ref().ok();
     let metrics = Arc::new(Mutex::new(Metrics {
-        complete_at: recorder.map_or(Time::now(), |recorder| {
-            recorder.sealed_until().min(Time::now())
-        }),
+        complete_at: recorder
+            .and_then(|recorder| recorder.sealed_until().instant())
+            .unwrap_or_else(Instant::now),
         base: recorder.and_then(|recorder| Some(recorder.base?.0.to)),
         gaps: number.saturating_sub(1),
     }));
-    let shown = Arc::clone(&metrics);
-    let _server = monitor
-        .map(|address| serve_metrics(address, move || shown.lock().text()))
-        .transpose()?;
     let is_signalled = Arc::default();
     for signal in [SIGTERM, SIGINT] {
         signal_hook::flag::register(signal, Arc::clone(&is_signalled))
             .map_err(Stop::cannot(ErrorKind::Node, "wait for signals"))?;
     }
+    let uploader = remote
+        .map(|remote| Uploader::start(remote, archive, Period::of(retention)))
+        .transpose()?;
+    let shown = (Arc::clone(&metrics), uploader.clone());
+    let _server = monitor
+        .map(|address| serve_metrics(address, move || shown.0.lock().text(shown.1.as_deref())))
+        .transpose()?;
+    if let Some(uploader) = uploader.as_ref().filter(|_| state.is_err()) {
+        uploader.await_listing();
+    }
     let mut archiver = Archiver {
+        source: Source::new(&place.config),
+        uploader: uploader.clone(),
         archive: archive.to_owned(),
         retention,
         number,
         metrics,
         is_signalled,
-        upkeep: Upkeep::new(archive, retention),
+        upkeep: Upkeep::new(archive, retention, uploader.clone()),
         base_paused_until: Instant::now(),
         failing: None,
         has_begun: false,
     };
-    let mut source = Source::new(place);
-    loop {
-        let followed = source
-            .connect()
-            .and_then(|mut feed| archiver.follow(&mut feed, &mut state));
-        let paused = state.as_mut().map_or(Ok(()), Recorder::pause);
-        match paused.and(followed) {
-            Ok(()) => break,
-            Err(stop) if archiver.must_stop() => {
-                archiver.failing = None;
-                archiver.bear(stop)?;
-                break;
-            }
-            Err(stop) => archiver.bear(stop)?,
-        }
+    let ended = archiver.run(&mut state);
+    if let Some(uploader) = uploader {
+        uploader.finish();
     }
+    ended?;
     match state.ok().filter(|recorder| recorder.base.is_some()) {
         Some(recorder) => tell(&format!(
             "stopped; the archive ends at {}",
@@ -136,6 +149,43 @@ pub(crate) fn run(
 }
 
 impl Archiver {
+    fn run(&mut self, state: &mut State) -> Result<(), Stop> {
+        loop {
+            let feed = self.source.connect().map_err(Stop::from);
+            let followed = feed.and_then(|mut feed| self.follow(&mut feed, state));
+            let paused = state.as_mut().map_or(Ok(()), |recorder| {
+                let paused = match followed {
+                    Ok(Halt::StepOut) if recorder.has_open_commits() => recorder.seal(),
+                    Ok(Halt::StepOut) => Ok(()),
+                    _ => recorder.pause(),
+                };
+                self.publish(recorder);
+                paused
+            });
+            self.source.disconnect();
+            match paused.and(followed) {
+                Ok(Halt::Signal) => return Ok(()),
+                Ok(_) => {}
+                Err(stop) if self.must_stop() => {
+                    self.failing = None;
+                    return self.bear(stop);
+                }
+                Err(stop) => self.bear(stop)?,
+            }
+        }
+    }
+
+    /// Tells the metrics and the uploads what is on disk.
+    fn publish(&self, recorder: &Recorder) {
+        let head = recorder.head();
+        if let Some(time) = head.complete_at {
+            self.metrics.lock().complete_at = time;
+        }
+        if let Some(uploader) = &self.uploader {
+            uploader.advance(head);
+        }
+    }
+
     fn must_stop(&self) -> bool {
         self.is_signalled.load(Ordering::Relaxed)
     }
@@ -179,8 +229,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Returns after a signal, or with the error that ends the connection.
-    fn follow(&mut self, feed: &mut Feed, state: &mut State) -> Result<(), Stop> {
+    /// Returns when the connection has to end.
+    fn follow(&mut self, feed: &mut Feed, state: &mut State) -> Result<Halt, Stop> {
         if let Ok(recorder) = state
             && let Some(cause) =
                 break_before(&feed.read(recorder.position().0.index, 0, false)?, recorder)
@@ -191,11 +241,15 @@ impl Archiver {
         loop {
             match state {
                 Ok(recorder) => match self.record(feed, recorder, base.take())? {
-                    Some(cause) => *state = Err(self.end_timeline(recorder, cause)?),
-                    None => return Ok(()),
+                    Halt::Gap(cause) => *state = Err(self.end_timeline(recorder, cause)?),
+                    halt => return Ok(halt),
                 },
-                Err(_) if self.must_stop() => return Ok(()),
+                Err(_) if self.must_stop() => return Ok(Halt::Signal),
                 Err(cause) => {
+                    let taken = self.uploader.as_ref().map_or(0, |one| one.taken_number());
+                    if taken > self.number {
+                        (self.number, *cause) = (taken, REMOTE_AHEAD.into());
+                    }
                     let batch = feed.read(0, 0, true)?;
                     let mut recorder =
                         Recorder::begin(&self.archive, self.number + 1, &batch, cause.clone());
@@ -224,28 +278,30 @@ impl Archiver {
         Ok(cause.into())
     }
 
-    /// Returns why the timeline ends, or `None` after a signal.
     fn record(
         &mut self,
         feed: &mut Feed,
         recorder: &mut Recorder,
         mut base: Option<Base>,
-    ) -> Result<Option<&'static str>, Stop> {
+    ) -> Result<Halt, Stop> {
         let (mut signalled, resumed, mut reads) = (None, recorder.sealed_until(), 0);
         loop {
-            let (asked, now, (last, offset)) = (Instant::now(), Time::now(), recorder.position());
+            let (asked, (last, offset)) = (Instant::now(), recorder.position());
+            self.source.check()?;
             signalled = signalled.or(self.must_stop().then_some(asked));
             let pins = base.is_none() && signalled.is_none() && self.is_base_due(recorder);
             let batch = feed.read(last.index, offset, pins)?;
-            if let Some(cause) = break_in(&batch) {
+            let is_behind = |one: &Arc<Uploader>| !one.accepts(self.number, &recorder.timeline);
+            let is_behind = signalled.is_none() && self.uploader.as_ref().is_some_and(is_behind);
+            if let Some(cause) = break_in(&batch).or(is_behind.then_some(REMOTE_AHEAD)) {
                 // Else an archiver that cannot keep up would never have anything to restore.
                 while base.is_some() && !self.must_stop() {
                     self.continue_base(feed, recorder, &mut base)?;
                 }
-                return Ok(Some(cause));
+                return Ok(Halt::Gap(cause));
             }
             self.verify(recorder, Time(batch.now))?;
-            let is_complete = recorder.add(&batch, (asked, now))?;
+            let is_complete = recorder.add(&batch, asked)?;
             let has_recovered = self
                 .failing
                 .take_if(|_| recorder.base.is_some() && recorder.sealed_until() != resumed);
@@ -260,12 +316,13 @@ impl Archiver {
                 recorder.seal()?;
                 base = Some(recorder.begin_base()?);
             }
-            if let Some(time) = recorder.complete_at() {
-                self.metrics.lock().complete_at = time;
-            }
+            self.publish(recorder);
             let is_done = is_complete && (recorder.base.is_some() || base.is_none());
             if signalled.is_some_and(|since| is_done || since.elapsed() >= LAST_READS) {
-                return Ok(None);
+                return Ok(Halt::Signal);
+            }
+            if is_complete && base.is_none() && self.source.should_step_out() {
+                return Ok(Halt::StepOut);
             }
             reads = (reads + 1) % READS_PER_STEP;
             if base.is_some() && (is_complete || reads == 0) {
@@ -282,7 +339,7 @@ impl Archiver {
         let path = base.map(|name| name.path(&recorder.timeline));
         let missing =
             path.filter(|path| Instant::now() >= self.base_paused_until && !path.exists());
-        let fault = self.upkeep.turn(leader_time, base)?;
+        let fault = self.upkeep.turn(leader_time, recorder.head())?;
         if let Some(fault) = fault.or(missing.map(|path| format!("{} is missing", path.display())))
         {
             tell(&format!(

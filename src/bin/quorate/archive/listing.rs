@@ -7,17 +7,36 @@ use quorate::ErrorKind;
 
 use super::layout::{Kind, Name, Timeline};
 use super::plan::CommitId;
+use super::store::Store;
 use super::time::Time;
 use crate::common::{Stop, tell};
 use crate::sql::output::text::escape;
 
 /// Lists the commits within `window` of `time`, or else of the last one. Those of the database `only`, if there is one.
 pub(crate) fn run(
-    timelines: &[Timeline],
+    mut store: Store,
     time: Option<Time>,
     window: Duration,
     only: Option<&str>,
 ) -> Result<(), Stop> {
+    let period = loop {
+        let time = time
+            .or_else(|| last_commit(&store.timelines))
+            .unwrap_or_else(Time::now);
+        let period = (time.minus(window), time.plus(window));
+        for timeline in &store.timelines {
+            let files = files_within(timeline, period);
+            timeline.prefetch(&files);
+            // A fault that remains is reported with the commits.
+            let _ = files
+                .iter()
+                .try_for_each(|name| timeline.open(name).map(drop));
+        }
+        if !store.find_detour() {
+            break period;
+        }
+    };
+    let timelines = &store.timelines;
     let mut output = BufWriter::new(io::stdout().lock());
     let mut list = || {
         for (place, timeline) in timelines.iter().enumerate() {
@@ -26,15 +45,7 @@ pub(crate) fn run(
             }
             periods(&mut output, timeline)?;
         }
-        let time = time
-            .or_else(|| last_commit(timelines))
-            .unwrap_or_else(Time::now);
-        let is_whole = commits(
-            &mut output,
-            timelines,
-            (time.minus(window), time.plus(window)),
-            only,
-        )?;
+        let is_whole = commits(&mut output, timelines, period, only)?;
         output.flush().map(|()| is_whole)
     };
     match list() {
@@ -89,14 +100,15 @@ fn periods(output: &mut impl Write, timeline: &Timeline) -> io::Result<()> {
 }
 
 fn last_commit(timelines: &[Timeline]) -> Option<Time> {
-    timelines.iter().rev().find_map(|timeline| {
-        let file = timeline
-            .files
-            .iter()
-            .rev()
-            .find_map(|name| timeline.open(name).ok())?;
-        file.trailer.last.commit_time().map(Time)
-    })
+    timelines
+        .iter()
+        .rev()
+        .find_map(|timeline| timeline.last_trailer()?.last.commit_time().map(Time))
+}
+
+fn files_within(timeline: &Timeline, (from, to): (Time, Time)) -> Vec<Name> {
+    let is_within = |name: &Name| name.kind == Kind::Commits && name.from <= to && from <= name.to;
+    timeline.files.iter().copied().filter(is_within).collect()
 }
 
 /// Reports whether each file of the period could be read.
@@ -113,11 +125,7 @@ fn commits(
     )?;
     let mut is_whole = true;
     for timeline in timelines {
-        for name in timeline
-            .files
-            .iter()
-            .filter(|name| name.kind == Kind::Commits && name.from <= to && from <= name.to)
-        {
+        for name in &files_within(timeline, (from, to)) {
             let mut written = Ok(());
             let read = timeline.open(name).and_then(|file| {
                 let read = file.replay(None, &mut |index, commit| {

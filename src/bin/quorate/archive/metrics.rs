@@ -1,17 +1,20 @@
 //! The state of an archiver, in Prometheus's text format.
 
+use std::time::Instant;
+
 use super::time::Time;
+use super::upload::Uploader;
 
 pub(super) struct Metrics {
-    /// By this machine's clock, when the archive was last known to restore every commit.
-    pub(super) complete_at: Time,
+    /// When the archive was last known to restore every commit.
+    pub(super) complete_at: Instant,
     pub(super) base: Option<Time>,
     pub(super) gaps: u64,
 }
 
 impl Metrics {
-    pub(super) fn text(&self) -> String {
-        let lag = Time::now().since(self.complete_at).as_secs_f64();
+    pub(super) fn text(&self, uploader: Option<&Uploader>) -> String {
+        let lag = self.complete_at.elapsed().as_secs_f64();
         let base = self.base.unwrap_or(Time(0)).since(Time(0)).as_secs_f64();
         let metrics = [
             (
@@ -33,10 +36,20 @@ impl Metrics {
                 "Timelines that the archive has begun after its first.",
             ),
         ];
-        let text = |(name, kind, value, help)| {
+        let remote = uploader.map(|uploader| {
+            let age = |time: Instant| time.elapsed().as_secs_f64();
+            (
+                "remote_lag_seconds",
+                "gauge",
+                uploader.complete_at().map_or(f64::INFINITY, age),
+                "Time since the remote was last known to restore every commit.",
+            )
+        });
+        let text = |(name, kind, value, help): (_, _, f64, _)| {
+            let value = value.to_string().replace("inf", "+Inf");
             let name = format!("quorate_archive_{name}");
             format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n")
         };
-        metrics.map(text).concat()
+        metrics.into_iter().chain(remote).map(text).collect()
     }
 }

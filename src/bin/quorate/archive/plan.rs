@@ -41,6 +41,17 @@ pub(crate) enum Moment {
     Last,
     At(Time),
     Before(CommitId),
+    /// That of an earlier restore.
+    Same(Entry),
+}
+
+/// A moment that has been found.
+#[derive(Clone, Copy)]
+pub(crate) struct Entry {
+    /// The random number of its timeline.
+    pub(crate) timeline: u64,
+    pub(crate) index: u64,
+    pub(crate) time: Time,
 }
 
 /// What a restore reads.
@@ -71,6 +82,7 @@ impl<'a> Archive<'a> {
             Moment::Last => self.last()?,
             Moment::At(time) => self.at(time)?,
             Moment::Before(commit) => self.before(commit)?,
+            Moment::Same(entry) => self.same(entry)?,
         };
         let timeline = &self.0[place.0];
         let route = Route::to(timeline, place.1 + 1);
@@ -153,6 +165,26 @@ impl<'a> Archive<'a> {
             }
         }
         found.ok_or_else(|| self.not_covered(time))
+    }
+
+    fn same(
+        &self,
+        Entry {
+            timeline,
+            index,
+            time,
+        }: Entry,
+    ) -> Result<Point, Stop> {
+        let Some(line) = self.0.iter().rposition(|one| one.has_id(timeline)) else {
+            return self.at(time);
+        };
+        let is_within =
+            |name: &Name| name.index == index || name.kind == Kind::Commits && name.index > index;
+        let files = &self.0[line].files;
+        let file = files.iter().position(|name| name.index >= index);
+        let file = file.filter(|file| is_within(&files[*file]));
+        let place = (line, file.ok_or_else(|| self.not_covered(time))?);
+        Ok(Point { place, index, time })
     }
 
     fn before(&self, commit: CommitId) -> Result<Point, Stop> {
@@ -284,6 +316,8 @@ impl Route {
             .rev()
             .filter(|(_, name)| name.kind == Kind::Base);
         let base = bases.find_map(|(place, name)| {
+            // These come first, since the last ones are merged on the remote after some minutes.
+            timeline.prefetch(&files[place + 1..]);
             let file = timeline
                 .open(name)
                 .map_err(|fault| route.bypassed.push(fault));

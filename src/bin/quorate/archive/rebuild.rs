@@ -1,27 +1,25 @@
 //! Makes SQLite files of the databases of an archive, as they were at one moment.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::PathBuf;
 
 use quorate::dqlite::copies::{Commit, Images};
 use quorate::{Error, ErrorKind};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
 
-use super::layout::Timeline;
-use super::plan::{Archive, Moment};
+use super::plan::{Archive, Entry, Moment};
+use super::scratch::Scratch;
+use super::store::Store;
 use super::time::Time;
 use crate::backup::manifest::file_name;
-use crate::backup::place::{cannot, refused};
+use crate::backup::place::refused;
 use crate::backup::progress;
-use crate::common::{CHECK_DATABASE, Stop, tell, temporary_directory};
+use crate::common::{Stop, is_own_database, tell};
 
 /// The files are temporary.
 pub(crate) struct Rebuilt {
     /// The name of each database, and its file. There is at least one.
     pub(crate) files: Vec<(String, PathBuf)>,
-    pub(crate) time: Time,
+    pub(crate) entry: Entry,
     /// The time of the last commit that they have, if that is known.
     pub(crate) last_commit: Option<Time>,
     folder: Scratch,
@@ -34,62 +32,29 @@ impl Rebuilt {
     }
 }
 
-/// A folder that is removed on drop, and before a signal ends the program.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> Result<Scratch, Stop> {
-        let signals = Signals::new(
-            [SIGHUP, SIGINT, SIGTERM]
-                .into_iter()
-                .filter(|signal| !is_ignored(*signal)),
-        );
-        let mut signals = signals.map_err(Stop::cannot(ErrorKind::Node, "wait for signals"))?;
-        let path = temporary_directory("restore")
-            .map_err(cannot("create a folder in TMPDIR,", &std::env::temp_dir()))?;
-        let scratch = Scratch(path.clone());
-        std::thread::spawn(move || {
-            if let Some(signal) = signals.forever().next() {
-                drop(Scratch(path));
-                signal_hook::low_level::exit(128 + signal);
-            }
-        });
-        Ok(scratch)
-    }
-}
-
-/// Reports whether the program was started to ignore a signal, as nohup does. Only Linux tells.
-fn is_ignored(signal: i32) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.map_or(signal == SIGHUP, |mask| mask >> (signal - 1) & 1 == 1)
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.0) {
-            tell(&format!(
-                "quorate: warning: cannot remove {}: {error}",
-                self.0.display()
-            ));
-        }
-    }
-}
-
 /// Rebuilds the database `only`, or else all.
 pub(crate) fn rebuild(
-    timelines: &[Timeline],
+    mut store: Store,
     moment: Moment,
     only: Option<&str>,
 ) -> Result<Rebuilt, Stop> {
-    let plan = Archive(timelines).plan(moment)?;
-    let (timeline, time, folder) = (plan.timeline, plan.time, Scratch::new()?);
+    let folder = store.take_scratch()?;
+    let plan = loop {
+        match Archive(&store.timelines).plan(moment) {
+            Ok(plan) => break plan,
+            Err(stop) => store.find_detour().then_some(()).ok_or(stop)?,
+        }
+    };
+    let (timeline, time) = (plan.timeline, plan.time);
+    let mut entry = Entry {
+        timeline: 0,
+        index: plan.index,
+        time,
+    };
     tell(&format!("from {}, as of {time}", timeline.path.display()));
     let path = |name: &str| folder.0.join(file_name(name));
     let path_of = |name: &str| {
-        only.map_or(name != CHECK_DATABASE, |only| name == only)
+        only.map_or(!is_own_database(name), |only| name == only)
             .then(|| path(name))
     };
     let (mut images, mut seen, mut last_commit) = (Images::new(&path_of), BTreeSet::new(), 0);
@@ -97,6 +62,7 @@ pub(crate) fn rebuild(
     for (place, name) in plan.files.iter().enumerate() {
         bar.set_message(format!("file {} of {}", place + 1, plan.files.len()));
         let file = timeline.open(name).map_err(refused)?;
+        entry.timeline = file.trailer.timeline;
         let before_base = (place == 0).then(|| file.trailer.last.commit_time().unwrap_or(0));
         let replayed = file.replay(Some(&mut images), &mut |index, commit: &Commit| {
             if index <= plan.index {
@@ -144,7 +110,7 @@ pub(crate) fn rebuild(
     let last_commit = (last_commit > 0).then_some(Time(last_commit));
     Ok(Rebuilt {
         files,
-        time,
+        entry,
         last_commit,
         folder,
     })

@@ -1,17 +1,14 @@
-//! Writes the files of one timeline. Each gets its name when all of it is on disk.
+//! Writes the files of one timeline.
 
-use std::fs::{self, File};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quorate::dqlite::copies::archive::{Trailer, Writer};
+use quorate::dqlite::copies::archive::Trailer;
 use quorate::dqlite::copies::feed::{Batch, Part, Position};
 
+use super::draft::Draft;
 use super::layout::{Kind, Name, Timeline};
 use super::time::Time;
-use crate::backup::folder::{create_durably, sync};
-use crate::backup::place::cannot;
 use crate::common::{Stop, tell};
 
 /// The time between two files with commits, and between two that only prove that there were none.
@@ -20,61 +17,16 @@ pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// By how much the leader's clock may run ahead of ours before that counts as a jump.
 const JUMP: Duration = Duration::from_secs(5);
 
-/// A file that has no name yet.
-struct Draft {
-    writer: Writer,
-    path: Temporary,
-}
-
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        // It is gone if it has got its name. What an error leaves, the next draft replaces.
-        let _ = fs::remove_file(&self.0);
-    }
-}
-
-impl Draft {
-    fn new(timeline: &Path, kind: &str) -> Result<Draft, Stop> {
-        let path = timeline.with_file_name(format!(".quorate-archive.{kind}.partial"));
-        // After a power cut, this may be a second name of a file of the archive.
-        drop(Temporary(path.clone()));
-        let file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path);
-        let writer = Writer::new(file.map_err(cannot("create", &path))?);
-        Ok(Draft {
-            writer,
-            path: Temporary(path),
-        })
-    }
-
-    /// `start` is the index and the size of a commit that begins with these bytes.
-    fn add(&mut self, start: Option<(u64, u64)>, bytes: &[u8]) -> Result<(), Stop> {
-        let begun = start.map_or(Ok(()), |(index, size)| self.writer.begin(index, size));
-        begun
-            .and_then(|()| self.writer.add(bytes))
-            .map_err(|error| cannot("write", &self.path.0)(error))
-    }
-
-    /// Returns the size of the file.
-    fn complete(self, timeline: &Path, end: &End) -> Result<u64, Stop> {
-        let (folder, path) = (end.name.folder(timeline), end.name.path(timeline));
-        let trailer = Trailer {
-            name: end.name.to_string(),
-            ..end.trailer.clone()
-        };
-        let size = self
-            .writer
-            .finish(&trailer)
-            .map_err(cannot("write", &self.path.0))?;
-        create_durably(&folder)?;
-        let named = fs::rename(&self.path.0, &path).and_then(|()| sync(&folder));
-        named.map(|()| size).map_err(cannot("write", &path))
-    }
+/// How far a timeline is on disk, for the other threads.
+#[derive(Clone)]
+pub(super) struct Head {
+    pub(super) timeline: PathBuf,
+    pub(super) last: Name,
+    pub(super) base: Option<Name>,
+    /// The number of the last base backup that was begun.
+    pub(super) next_base: Option<u64>,
+    /// When these files were last known to restore every commit.
+    pub(super) complete_at: Option<Instant>,
 }
 
 /// The end of a file.
@@ -82,17 +34,24 @@ impl Draft {
 struct End {
     name: Name,
     trailer: Trailer,
-    /// When the leader was last known to have no later commit, by this machine's clock.
-    complete_at: Option<Time>,
+    /// When the leader was last known to have no later commit.
+    complete_at: Option<Instant>,
 }
 
 impl End {
+    /// Makes a draft this file, and returns its size.
+    fn complete(&self, mut draft: Draft, timeline: &Path) -> Result<u64, Stop> {
+        let size = draft.finish(&self.name, &self.trailer)?;
+        draft.publish(timeline, &self.name).map(|()| size)
+    }
+
     /// Returns that of the next file, while it is empty.
     fn next(&self) -> End {
         let name = Name {
             number: self.name.number + 1,
             kind: Kind::Commits,
             from: self.name.to,
+            parts: 1,
             ..self.name
         };
         let (previous, after) = (self.name.to_string(), self.name.index);
@@ -134,6 +93,7 @@ pub(super) struct Recorder {
     /// The last base backup, with its size, and the bytes of files since.
     pub(super) base: Option<(Name, u64)>,
     pub(super) size_since_base: u64,
+    next_base: Option<u64>,
     /// The leader's clock in its last answer, and when that was asked for.
     clock: Option<(Time, Instant)>,
     /// A later time than this is from after a jump.
@@ -151,6 +111,7 @@ impl Recorder {
             offset: 0,
             base: None,
             size_since_base: 0,
+            next_base: None,
             clock: None,
             jump: None,
         }
@@ -165,6 +126,7 @@ impl Recorder {
             from: time,
             to: time,
             index: batch.applied,
+            parts: 0,
         };
         let trailer = Trailer {
             // Every reader of JSON keeps 53 bits.
@@ -205,8 +167,7 @@ impl Recorder {
             .chunk_by(|one, next| next.follows(one))
             .next_back();
         let base = unbroken.and_then(|files| files.iter().rfind(|name| name.kind == Kind::Base));
-        recorder.base =
-            base.and_then(|name| Some((*name, name.path(&timeline.path).metadata().ok()?.len())));
+        recorder.base = base.and_then(|name| Some((*name, timeline.size(name)?)));
         Ok(recorder)
     }
 
@@ -224,17 +185,22 @@ impl Recorder {
         self.sealed.name.to
     }
 
-    /// Returns when the files on disk were last known to restore every commit.
-    pub(super) fn complete_at(&self) -> Option<Time> {
-        self.base.and(self.sealed.complete_at)
+    pub(super) fn head(&self) -> Head {
+        Head {
+            timeline: self.timeline.clone(),
+            last: self.sealed.name,
+            base: self.base.map(|(name, _)| name),
+            next_base: self.next_base,
+            complete_at: self.base.and(self.sealed.complete_at),
+        }
     }
 
-    /// Adds the answer to a request that was sent at this instant and time. Reports whether it reaches the leader's last entry.
-    pub(super) fn add(
-        &mut self,
-        batch: &Batch<'_>,
-        (asked, time): (Instant, Time),
-    ) -> Result<bool, Stop> {
+    pub(super) fn has_open_commits(&self) -> bool {
+        self.draft.is_some()
+    }
+
+    /// Adds the answer to a request that was sent at this instant. Reports whether it reaches the leader's last entry.
+    pub(super) fn add(&mut self, batch: &Batch<'_>, asked: Instant) -> Result<bool, Stop> {
         let expected = self.clock.replace((Time(batch.now), asked));
         let latest = expected.map(|(time, since)| time.plus(since.elapsed() + JUMP));
         self.jump = self
@@ -247,9 +213,9 @@ impl Recorder {
         let is_complete = self.open.name.index == batch.applied;
         if is_complete {
             self.advance(Time(batch.horizon))?;
-            self.open.complete_at = Some(time);
+            self.open.complete_at = Some(asked);
             if self.draft.is_none() {
-                self.sealed.complete_at = Some(time);
+                self.sealed.complete_at = Some(asked);
             }
         }
         let interval = if self.draft.is_some() {
@@ -318,7 +284,7 @@ impl Recorder {
             .draft
             .take()
             .map_or_else(|| Draft::new(&self.timeline, "commits"), Ok);
-        let size = draft.and_then(|draft| draft.complete(&self.timeline, &self.open));
+        let size = draft.and_then(|draft| self.open.complete(draft, &self.timeline));
         self.size_since_base += size.inspect_err(|_| self.discard())?;
         let next = self.open.next();
         self.sealed = std::mem::replace(&mut self.open, next);
@@ -349,9 +315,10 @@ impl Recorder {
         end.name = Name {
             number: self.sealed.name.number,
             kind: Kind::Base,
+            parts: 0,
             ..end.name
         };
-        self.size_since_base = 0;
+        (self.size_since_base, self.next_base) = (0, Some(end.name.number));
         Ok(Base {
             draft: Draft::new(&self.timeline, "base")?,
             end,
@@ -361,7 +328,7 @@ impl Recorder {
     pub(super) fn complete_base(&mut self, base: Base) -> Result<Name, Stop> {
         self.base = Some((
             base.end.name,
-            base.draft.complete(&self.timeline, &base.end)?,
+            base.end.complete(base.draft, &self.timeline)?,
         ));
         Ok(base.end.name)
     }

@@ -1,52 +1,148 @@
-//! The cluster or the data directory that an archiver reads.
+//! The cluster or the data directory that an archiver reads: the one that its argument names now.
 
-use std::time::Duration;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::Copies;
 use quorate::dqlite::copies::feed::Feed;
-use quorate::dqlite::node::{check_directory, copy};
+use quorate::dqlite::host::Guest;
+use quorate::dqlite::node::copy::are_of_two_histories;
+use quorate::{Config, Error, ErrorKind, Result};
 
-use crate::backup::place::{Place, UNNAMED};
-use crate::common::Stop;
+use super::time::Time;
+use crate::backup::place::UNNAMED;
 
 /// How long a leader may be silent, and a search for one may take. Its successor keeps only some seconds of a busy log.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The time between two checks of the cluster that the addresses lead to.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
+/// A node that may run only for archivers is left at each tick of the clock, by all of them at once, and for so long.
+const TICK: Duration = Duration::from_secs(3);
+const ABSENCE: Duration = Duration::from_millis(150);
 
 pub(super) struct Source {
-    place: Place,
-    /// It remembers the members of a cluster, or with `true` keeps the node of an embedded database running.
-    client: Option<(ClusterClient, bool)>,
+    config: Config,
+    /// It remembers the members of a cluster, or keeps the node of an embedded database running.
+    client: Option<ClusterClient>,
+    guest: Option<Guest>,
+    /// The term of the last leader that was reached.
+    term: u64,
+    /// The tick in which the connection was made.
+    tick: u64,
+    probe: Option<JoinHandle<Option<ClusterClient>>>,
+    probed: Instant,
 }
 
 impl Source {
-    pub(super) fn new(place: Place) -> Source {
+    pub(super) fn new(config: &Config) -> Source {
         Source {
-            place,
+            config: config.with_name(UNNAMED),
             client: None,
+            guest: None,
+            term: 0,
+            tick: 0,
+            probe: None,
+            probed: Instant::now(),
         }
     }
 
-    pub(super) fn connect(&mut self) -> Result<Feed, Stop> {
-        let (client, is_embedded) = self.client.take().map_or_else(|| self.open(), Ok)?;
-        let feed = Copies::new(client.within(PATIENCE), PATIENCE).feed();
-        // Another directory may have taken the place of the one that is open.
-        if feed.is_ok() || !is_embedded {
-            self.client = Some((client, is_embedded));
-        }
-        Ok(feed?)
+    pub(super) fn connect(&mut self) -> Result<Feed> {
+        self.check()?;
+        let client = match &self.client {
+            Some(client) => client,
+            None => {
+                let (guest, config) = enter(&self.config)?;
+                let client = ClusterClient::with_config(config)?;
+                self.guest = guest;
+                self.client.insert(client)
+            }
+        };
+        let mut feed = feed_of(client)?;
+        (self.term, self.tick) = (feed.read(0, 0, false)?.term, tick());
+        self.guest
+            .iter()
+            .try_for_each(|guest| guest.check_term(self.term))?;
+        Ok(feed)
     }
 
-    fn open(&self) -> Result<(ClusterClient, bool), Stop> {
-        let mut config = self.place.config.with_name(UNNAMED);
-        if let Some(directory) = self.place.config.directory() {
-            check_directory(directory)?;
-            // To open the directory would start its node, and keep the service that owns it from doing so.
-            if let Some(address) = copy::network_address(directory)? {
-                config = self.place.at(&address)?;
+    /// Follows the end of a connection. The node of a directory then stops, unless it has other users.
+    pub(super) fn disconnect(&mut self) {
+        let outstays = self.should_step_out();
+        if (self.guest.as_ref()).is_some_and(|guest| guest.holds_node() || guest.check().is_err()) {
+            self.client = None;
+            (self.guest, self.probe) = (None, None);
+        }
+        if outstays {
+            thread::sleep(ABSENCE);
+        }
+    }
+
+    /// Reports whether it is time to find out, by leaving it, whether anybody else needs the node.
+    pub(super) fn should_step_out(&self) -> bool {
+        self.tick != tick() && self.guest.as_ref().is_some_and(Guest::may_outstay)
+    }
+
+    /// Fails if the connection has to end, since it is not to what the source names, or is in somebody's way.
+    pub(super) fn check(&mut self) -> Result<()> {
+        if let Some(guest) = &self.guest {
+            guest.check()?;
+            if guest.holds_node() {
+                return Ok(());
             }
         }
-        let is_embedded = config.directory().is_some();
-        Ok((ClusterClient::with_config(config)?, is_embedded))
+        if let Some(probe) = self.probe.take_if(|probe| probe.is_finished()) {
+            self.probed = Instant::now();
+            if let Some(client) = probe.join().expect("BUG: the probe has panicked") {
+                self.client = Some(client);
+                let message = "the source names another cluster now";
+                return Err(Error::new(ErrorKind::Disconnected, message));
+            }
+        }
+        if self.client.is_some() && self.probe.is_none() && self.probed.elapsed() >= PROBE_INTERVAL
+        {
+            let (config, term) = (self.config.clone(), self.term);
+            self.probe = Some(super::spawn(move || other_cluster(&config, term))?);
+        }
+        Ok(())
     }
+}
+
+fn tick() -> u64 {
+    Time::now().since(Time(0)).as_secs() / TICK.as_secs()
+}
+
+fn enter(config: &Config) -> Result<(Option<Guest>, Config)> {
+    match config.directory() {
+        Some(path) => Guest::enter(config, path).map(|(guest, config)| (Some(guest), config)),
+        None => Ok((None, config.clone())),
+    }
+}
+
+fn feed_of(client: &ClusterClient) -> Result<Feed> {
+    Copies::new(client.within(PATIENCE), PATIENCE).feed()
+}
+
+/// Returns a client of the cluster that an address of the source leads to, if none leads to that of `term`.
+fn other_cluster(config: &Config, term: u64) -> Option<ClusterClient> {
+    let (_, config) = enter(config).ok()?;
+    let ways = match config.hosts() {
+        [] if config.directory().is_some() => return None,
+        [] => vec![config],
+        hosts => hosts.iter().map(|host| config.with_host(host)).collect(),
+    };
+    let ask = |config| {
+        let client = ClusterClient::with_config(config)?;
+        let term = feed_of(&client)?.read(0, 0, false)?.term;
+        Ok::<_, Error>((client, term))
+    };
+    let mut other = None;
+    // A node that is down tells nothing.
+    for (client, theirs) in ways.into_iter().flat_map(ask) {
+        if !are_of_two_histories((term, theirs)) {
+            return None;
+        }
+        other.get_or_insert(client);
+    }
+    other
 }

@@ -1,12 +1,19 @@
 //! The times of an archive: as people type them, as they are shown, and in the names of files.
 
+mod printed;
+
 use std::fmt;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use jiff::civil::{self, DateTime};
 use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
+use printed::Printed;
+
+const NO_ZONE: &str =
+    "the time zone of this machine is unknown: add UTC, or an offset such as +01:00";
+const CHANGED: &str = "it is ambiguous, since the clocks of this time zone were changed then: add an offset such as +01:00";
 const EXAMPLES: &str = "write it like \"2026-03-01 14:30:05\", 2026-03-01T13:30:05Z, \"yesterday 14:30\" or \"10m ago\"";
 
 /// Microseconds since 1970.
@@ -31,6 +38,11 @@ impl Time {
         Duration::from_micros(self.0.saturating_sub(other.0))
     }
 
+    /// Returns the instant at which this machine's clock has shown it, unless it is yet to come.
+    pub(super) fn instant(self) -> Option<Instant> {
+        Instant::now().checked_sub(Duration::from_micros(Time::now().0.checked_sub(self.0)?))
+    }
+
     /// Returns the form for a name, which has no colon.
     pub(crate) fn compact(self) -> String {
         self.to_string().replace(['-', ':'], "")
@@ -43,10 +55,23 @@ impl Time {
     fn of(time: Timestamp) -> Time {
         Time(time.as_microsecond().try_into().unwrap_or(0))
     }
+}
 
-    /// Reads the value of `--at`. A time without an offset is local.
-    pub(crate) fn parse(text: &str) -> Result<Time, String> {
-        parse(text, Timestamp::now(), TimeZone::try_system().ok()).map(Time::of)
+/// The value of `--at`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Typed {
+    pub(crate) time: Time,
+    /// Whether it is only the latest of its meanings.
+    pub(crate) lacks_year: bool,
+}
+
+impl Typed {
+    /// A time without an offset is local.
+    pub(crate) fn parse(text: &str) -> Result<Typed, String> {
+        Ok(Typed {
+            time: Time::of(parse(text, Timestamp::now(), TimeZone::try_system().ok())?),
+            lacks_year: Printed::read(text).is_some_and(|printed| printed.lacks_year()),
+        })
     }
 }
 
@@ -95,7 +120,10 @@ fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp
     if lower == "now" {
         return Ok(now);
     }
-    if let Some(seconds) = text.strip_prefix('@') {
+    // Ten digits alone are a date with an hour from the year 1970 on.
+    let is_seconds = |seconds: f64| (1e9..1.97e9).contains(&seconds) || text.find('.') == Some(10);
+    let bare = text.parse().is_ok_and(is_seconds).then_some(&*text);
+    if let Some(seconds) = text.strip_prefix('@').or(bare) {
         let length = period(&format!("{seconds}s"))
             .ok()
             .filter(|_| seconds.parse::<f64>().is_ok());
@@ -103,17 +131,14 @@ fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp
             .and_then(|length| Timestamp::UNIX_EPOCH.checked_add(length).ok())
             .ok_or_else(unknown);
     }
-    // As `date` and systemd print it in UTC.
-    for form in ["%a %b %e %H:%M:%S UTC %Y", "%a %Y-%m-%d %H:%M:%S%.f UTC"] {
-        if let Ok(time) = DateTime::strptime(form, &text) {
-            return TimeZone::UTC.to_timestamp(time).map_err(|_| unknown());
-        }
-    }
     // RFC 2822 has a meaning for CST too, which is not everybody's.
     if (lower.ends_with(|c: char| c.is_ascii_digit()) || lower.ends_with("gmt"))
         && let Ok(time) = jiff::fmt::rfc2822::parse(&text)
     {
         return Ok(time.timestamp());
+    }
+    if let Some(printed) = Printed::read(&text) {
+        return printed.resolve(now, zone);
     }
     let (lower, zone) = match lower.rsplit_once(' ') {
         Some((rest, "utc" | "gmt" | "z")) => (rest, Some(TimeZone::UTC)),
@@ -127,13 +152,12 @@ fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp
         }
         _ => (&*lower, zone),
     };
-    let no_zone = "the time zone of this machine is unknown: add UTC, or an offset such as +01:00";
     let today = zone.as_ref().map(|zone| zone.to_datetime(now).date());
     let standard = match lower.split_once(' ') {
         Some((day, time)) => {
             let day = match day {
-                "today" => Some(today.ok_or(no_zone)?),
-                "yesterday" => today.ok_or(no_zone)?.yesterday().ok(),
+                "today" => Some(today.ok_or(NO_ZONE)?),
+                "yesterday" => today.ok_or(NO_ZONE)?.yesterday().ok(),
                 _ => date(day),
             };
             let zero = if time.find(':') == Some(1) { "0" } else { "" };
@@ -173,10 +197,10 @@ fn parse(text: &str, now: Timestamp, zone: Option<TimeZone>) -> Result<Timestamp
     }
     let local: DateTime = standard.parse().map_err(|_| unknown())?;
     let time = zone
-        .ok_or(no_zone)?
+        .ok_or(NO_ZONE)?
         .to_ambiguous_timestamp(local)
         .unambiguous();
-    time.map_err(|_| "it is ambiguous, since the clocks of this time zone were changed then: add an offset such as +01:00".into())
+    time.map_err(|_| CHANGED.into())
 }
 
 /// Reads the forms in which the day cannot be taken for the month.
@@ -203,7 +227,11 @@ mod tests {
         2026-03-01T09:30|2026-03-01 08:30 UTC|2026-03-01 10:30:00 +0200|2026-03-01 03:30:00-05|20260301T083000Z|2026/3/1 09:30|\
         1.3.2026 09:30|Yesterday 9:30|1d 10m ago|24 Hours 10 minutes AGO|-1450m|@1772353800|Sun Mar  1 08:30:00 UTC 2026|\
         Sun, 1 Mar 2026 09:30:00 +0100|2026-03-01 17:30 Asia/Tokyo|2026-03-01T17:30+09:00[Asia/Tokyo]|2026-03-01 09:30:00,0|\
-        \u{feff}2026-03-01T08:30:00 UTC|2026-03-01 08:30:00 +0000 UTC|Sun 2026-03-01 08:30:00 UTC";
+        \u{feff}2026-03-01T08:30:00 UTC|2026-03-01 08:30:00 +0000 UTC|Sun 2026-03-01 08:30:00 UTC|Mar 01 09:30:00|\
+        Mar  1 09:30:00.000000|Sun 2026-03-01 09:30:00 CET|2026-03-01T09:30:00+0100|1772353800.000000|1772353800|\
+        Sun Mar  1 09:30:00 CET 2026|Sun Mar  1 05:30:00 PM JST 2026|Sun 01 Mar 2026 12:30:00 PM +04|Sun  1 Mar 08:30:00 GMT 2026|\
+        Sun Mar  1 12:30:00 AM -08 2026|Sun Mar  1 14:15:00 +0545 2026|Sun Mar  1 09:30:00 2026|2026-03-01 9:30 am|\
+        2026-03-01T09:30:00,000000000+01:00|Sunday, March 1, 2026 03:30 EST|Sun 2026-03-01 08:30:00.000000 UTC";
 
     #[test]
     fn each_spelling_is_the_same_moment() {
@@ -217,9 +245,44 @@ mod tests {
     }
 
     #[test]
+    fn what_a_machine_prints_is_read_there_in_each_zone_and_season() {
+        let now = "2026-03-02T08:40:00Z".parse().unwrap();
+        // The last three are in hours that Europe or America has had twice.
+        let times = "2025-07-01T00:00:01Z 2025-12-31T23:59:59Z 2025-10-26T00:30:00Z 2025-10-26T01:30:00Z 2025-11-02T06:30:00Z";
+        let forms = [
+            "%a %b %e %T %Z %Y",
+            "%a %d %b %Y %I:%M:%S %p %Z",
+            "%a %F %T %Z",
+            "%FT%T%z",
+            "%b %d %T",
+        ];
+        for name in jiff::tz::db().available() {
+            let zone = TimeZone::get(name.as_str()).unwrap();
+            for time in times
+                .split(' ')
+                .map(|time| time.parse::<Timestamp>().unwrap())
+            {
+                let is_repeated = zone
+                    .to_ambiguous_timestamp(zone.to_datetime(time))
+                    .is_ambiguous();
+                for form in forms {
+                    let text = time.to_zoned(zone.clone()).strftime(form).to_string();
+                    let expected = (!is_repeated || form.contains(['Z', 'z'])).then_some(time);
+                    assert_eq!(
+                        parse(&text, now, Some(zone.clone())).ok(),
+                        expected,
+                        "{name}: {text}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
     fn what_has_several_meanings_or_none_is_refused() {
         let texts = "|2026-03-01|20260301|09:30|yesterday|01/03/2026 09:30|01/03/26 09:30|2026-10-25 02:30|2026-03-29 02:30|\
-            2026-03-01 09:30 CST|2026-03-01 9:30 pm|10m|1M ago|1 month ago|-1m ago|2026-02-30 09:30|1772353800|\
+            2026-03-01 09:30 CST|2026-03-01 13:30 pm|10m|1M ago|1 month ago|-1m ago|2026-02-30 09:30|2026030109|\
+            Mon Mar  1 09:30:00 CET 2026|Sun Mar  1 09:30:00 IST 2026|Sun Mar  1 09:30:00 CEST 2026|Oct 26 02:30:00|Mar 01|Mar 1 2 09:30|\
             2026-10-25T02:30[Europe/Berlin]|Sun, 1 Mar 2026 09:30:00 CST|2026-03-01 14-05|2026-03-01 14:30-15:00|1M 2s ago|@5m";
         for text in texts.split('|') {
             assert!(in_berlin(text).is_err(), "{text}");
@@ -233,9 +296,9 @@ mod tests {
         let letters: Vec<_> = SPELLINGS.chars().collect();
         for _ in 0..2000 {
             let time = Time(random.u64(..1 << 55));
-            assert_eq!(Time::parse(&time.to_string()), Ok(time));
+            assert_eq!(Typed::parse(&time.to_string()).unwrap().time, time);
             let seconds = format!("@{}.{:06}", time.0 / 1_000_000, time.0 % 1_000_000);
-            assert_eq!(Time::parse(&seconds), Ok(time));
+            assert_eq!(Typed::parse(&seconds).unwrap().time, time);
             assert_eq!(Time::of_compact(&time.compact()), Some(time));
             let mut piece = || {
                 String::from_iter(

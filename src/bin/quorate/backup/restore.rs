@@ -10,13 +10,14 @@ use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
 use super::place::{Place, dqlite_config, refused, two_arguments};
+use super::unfinished::{Origin, Unfinished};
 use super::{folder, progress};
-use crate::archive::layout::Timeline;
 use crate::archive::plan::{CommitId, Moment};
 use crate::archive::rebuild::rebuild;
-use crate::archive::time::{self, Time};
+use crate::archive::store::Store;
+use crate::archive::time::{self, Time, Typed};
 use crate::archive::{follow, listing};
-use crate::common::{CHECK_DATABASE, Stop, Warnings, say, tell};
+use crate::common::{CHECK_DATABASE, Stop, Warnings, is_own_database, say, tell};
 
 const DESCRIPTION: &str = "\
 Restores all databases of a backup into TARGET. TARGET is a cluster, such as
@@ -30,9 +31,9 @@ is restored. FROM can then also be any SQLite file, or a folder in which quorate
 dump has written the file main. Other programs may write to the file during the
 restore: the copy is a consistent snapshot.
 
-FROM can also be an archive of quorate backup --follow. Its last commit is
-restored, unless --at or --before chooses another moment; --list helps to find
-one. The databases are rebuilt in TMPDIR first.
+FROM can also be an archive of quorate backup --follow, or its --remote. Its last
+commit is restored, unless --at or --before chooses another moment; --list helps
+to find one. The databases are rebuilt in TMPDIR first.
 
 Each database is restored completely or not at all.";
 
@@ -55,8 +56,8 @@ pub(crate) struct Options {
     #[arg(long = "database", value_name = "NAME")]
     databases: Vec<String>,
     /// Restore an archive as it was at this time, such as "2026-03-01 14:30" (local), 2026-03-01T13:30:00Z or "10m ago"
-    #[arg(long, value_name = "TIME", value_parser = Time::parse)]
-    at: Option<Time>,
+    #[arg(long, value_name = "TIME", value_parser = Typed::parse)]
+    at: Option<Typed>,
     /// Restore an archive as it was just before this commit of --list
     #[arg(long, value_name = "COMMIT", value_parser = CommitId::parse)]
     before: Option<CommitId>,
@@ -76,18 +77,18 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     };
     let moment = match (options.at, options.before) {
         (None, None) => None,
-        (Some(time), None) => Some(Moment::At(time)),
+        (Some(at), None) => Some(Moment::At(at.time)),
         (None, Some(commit)) if !options.list => Some(Moment::Before(commit)),
         _ => return usage("--before goes neither with --at nor with --list"),
     };
     if options.list {
         let [from] = &options.places[..] else {
-            return usage("--list takes one argument, the folder of the archive");
+            return usage("--list takes one argument, the folder or the remote of the archive");
         };
         let window = options.window.unwrap_or(WINDOW);
         return listing::run(
-            &archive_in(Path::new(from), true)?,
-            options.at,
+            archive_in(Path::new(from), true, options.at)?,
+            options.at.map(|at| at.time),
             window,
             database,
         );
@@ -95,11 +96,21 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let [from, url] = two_arguments(options.places)?;
     let from = Path::new(&from);
     let target = Place::parse(&url, ONLY_DQLITE)?;
-    let timelines = archive_in(from, moment.is_some())?;
-    if !timelines.is_empty() {
-        let moment = moment.unwrap_or(Moment::Last);
-        return restore_archive(&timelines, moment, database, target, options.skip_existing);
+    let store = archive_in(from, moment.is_some(), options.at)?;
+    let only = target.has_name.then(|| target.config.name()).or(database);
+    let mut note = Unfinished::new(&target.config, only, options.skip_existing);
+    if !store.timelines.is_empty() {
+        let moment = note.moment(moment, &store)?;
+        return restore_archive(
+            store,
+            moment,
+            database,
+            &target,
+            options.skip_existing,
+            &note,
+        );
     }
+    let from = &note.backup(from)?;
     if let Some(database) = database {
         if !from.is_dir() {
             return usage("--database chooses from a backup or an archive, and FROM is no folder");
@@ -110,12 +121,13 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             database
         };
         let files = vec![(name.to_owned(), file_of(from, database)?)];
-        return load_all(files, &target.config, options.skip_existing, "").map(drop);
+        return load_all(files, &target.config, options.skip_existing, None)
+            .and_then(|_| note.strike(name));
     }
     if !target.has_name
         && let Some(backup) = Backup::find(from)?
     {
-        return restore_all(&backup, &target.config, options.skip_existing);
+        return restore_all(&backup, &target.config, options.skip_existing, &note);
     }
     let config = dqlite_config(&url, ONLY_DQLITE).map_err(|stop| match target.has_name {
         true => stop,
@@ -129,14 +141,15 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let target = Target::open(config)?;
     match options.skip_existing && !target.client.can_restore(&name)? {
         true => say(&format!("{name}: skipped")),
-        false => target.load(&path, &name),
+        false => target.load(&path, &name).and_then(|()| note.strike(&name)),
     }
 }
 
-/// Returns the timelines in `from`. `is_meant` says that an option has asked for an archive.
-fn archive_in(from: &Path, is_meant: bool) -> Result<Vec<Timeline>, Stop> {
-    let timelines = Timeline::all(from)?;
-    match (timelines.last(), is_meant) {
+/// Returns the archive in `from`, which may be empty. `is_meant` says that an option has asked for one.
+fn archive_in(from: &Path, is_meant: bool, at: Option<Typed>) -> Result<Store, Stop> {
+    let store = Store::open(from)?;
+    at.map_or(Ok(()), |at| store.check_year(at))?;
+    match (store.timelines.last(), is_meant) {
         (None, _) if from.join(follow::LOCK).exists() && folder::backups(from)?.is_empty() => {
             Err(refused(format!(
                 "the archive in {} has no complete base backup yet",
@@ -147,7 +160,7 @@ fn archive_in(from: &Path, is_meant: bool) -> Result<Vec<Timeline>, Stop> {
             "there is no archive in {}: only quorate backup --follow records each point in time",
             from.display()
         ))),
-        (Some(last), false) => {
+        (Some(last), false) if from.is_dir() => {
             let end = last.files.last().map(|name| name.to);
             let time_of = |path: &Path| Time::of_compact(path.to_str()?.rsplit('-').next()?);
             match folder::backups(from)?
@@ -159,31 +172,31 @@ fn archive_in(from: &Path, is_meant: bool) -> Result<Vec<Timeline>, Stop> {
                     backup.display(),
                     last.path.display()
                 ))),
-                None => Ok(timelines),
+                None => Ok(store),
             }
         }
-        _ => Ok(timelines),
+        _ => Ok(store),
     }
 }
 
 fn restore_archive(
-    timelines: &[Timeline],
+    store: Store,
     moment: Moment,
     database: Option<&str>,
-    target: Place,
+    target: &Place,
     skips_existing: bool,
+    note: &Unfinished,
 ) -> Result<(), Stop> {
     let new_name = target.has_name.then(|| target.config.name());
-    let rebuilt = rebuild(timelines, moment, database.or(new_name))?;
+    let rebuilt = rebuild(store, moment, database.or(new_name))?;
     let renamed =
         |(name, path): &(String, PathBuf)| (new_name.unwrap_or(name).to_owned(), path.clone());
-    let (files, time) = (rebuilt.files.iter().map(renamed).collect(), rebuilt.time);
-    // The last commit, or "10m ago", would be another moment in a second run.
-    let same_moment = match moment {
-        Moment::Before(_) => String::new(),
-        _ => format!(" --at {time}"),
-    };
-    match load_all(files, &target.config, skips_existing, &same_moment) {
+    let (files, time) = (
+        rebuilt.files.iter().map(renamed).collect(),
+        rebuilt.entry.time,
+    );
+    let origin = Origin::Archive(rebuilt.entry);
+    match load_all(files, &target.config, skips_existing, Some((note, origin))) {
         Ok(0) => {}
         Ok(skipped) if skipped == rebuilt.files.len() => {
             return say("nothing is restored: each database was skipped");
@@ -241,27 +254,31 @@ fn file_of(from: &Path, name: &str) -> Result<PathBuf, Stop> {
     backup.checked(entry)
 }
 
-fn restore_all(backup: &Backup, config: &Config, skips_existing: bool) -> Result<(), Stop> {
+fn restore_all(
+    backup: &Backup,
+    config: &Config,
+    skips_existing: bool,
+    note: &Unfinished,
+) -> Result<(), Stop> {
     let mut files = Vec::new();
-    // The database of `quorate check` has nothing to keep, and may be in the target already.
     for entry in backup
         .manifest
         .entries
         .iter()
-        .filter(|entry| entry.name != CHECK_DATABASE)
+        .filter(|entry| !is_own_database(&entry.name))
     {
         files.push((entry.name.clone(), backup.checked(entry)?));
     }
-    load_all(files, config, skips_existing, "").map(drop)
+    let origin = Origin::of_backup(&backup.path)?;
+    load_all(files, config, skips_existing, Some((note, origin))).map(drop)
 }
 
 /// Loads each file as the database of its name, and returns how many were skipped.
-/// `resume` has the further options with which a second run goes on.
 fn load_all(
     mut files: Vec<(String, PathBuf)>,
     config: &Config,
     skips_existing: bool,
-    resume: &str,
+    noted: Option<(&Unfinished, Origin)>,
 ) -> Result<usize, Stop> {
     // dqlite 1.11 takes a name for an earlier one that begins with it, so the shorter is opened first.
     files.sort_unstable();
@@ -285,15 +302,27 @@ fn load_all(
             existing.join(", ")
         )));
     }
+    if let Some((note, origin)) = &noted {
+        let names = files.iter().map(|(name, _)| name);
+        note.begin(
+            origin,
+            &names
+                .filter(|name| !existing.contains(name))
+                .collect::<Vec<_>>(),
+        )?;
+    }
     for (name, path) in &files {
         match existing.contains(name) {
             true => say(&format!("{name}: skipped"))?,
             false => target.load(path, name).inspect_err(|_| {
                 tell(&format!(
-                    "quorate: the restore stopped at {name}; run it again with --skip-existing{resume} to resume"
+                    "quorate: the restore stopped at {name}; run it again with --skip-existing to resume"
                 ));
             })?,
         }
+        noted
+            .as_ref()
+            .map_or(Ok(()), |(note, _)| note.strike(name))?;
     }
     Ok(existing.len())
 }

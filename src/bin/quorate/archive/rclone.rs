@@ -1,0 +1,231 @@
+//! A remote of rclone. Each operation is one process, so no port is open and no state outlives a failure.
+
+use std::ffi::OsStr;
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::{env, fmt, thread};
+
+use parking_lot::Mutex;
+use quorate::{Error, ErrorKind};
+
+use crate::common::Stop;
+
+/// rclone's exit status if a folder does not exist.
+const NO_FOLDER: i32 = 3;
+/// Settings that the environment may change. rclone's own would hide a failure for many minutes.
+const DEFAULTS: [(&str, &str); 5] = [
+    ("RETRIES", "1"),
+    ("LOW_LEVEL_RETRIES", "2"),
+    ("CONTIMEOUT", "10s"),
+    ("TIMEOUT", "30s"),
+    ("ASK_PASSWORD", "false"),
+];
+/// The beginnings of settings that would leave files out, or change what rclone prints.
+const IGNORED: &str = "DRY_RUN INTERACTIVE IGNORE_EXISTING UPDATE EXCLUDE INCLUDE FILTER FILES_FROM MIN_AGE MAX_AGE MIN_SIZE \
+    MAX_SIZE MAX_DEPTH COMPARE_DEST PROGRESS STATS VERBOSE QUIET DUMP LOG_ SYSLOG USE_JSON_LOG";
+
+pub(crate) struct Remote {
+    /// It may hold secrets.
+    text: String,
+    /// The processes that run, or `None` after [`cancel`](Remote::cancel).
+    running: Mutex<Option<Vec<Child>>>,
+}
+
+impl Remote {
+    /// Fails if rclone cannot be run.
+    pub(crate) fn new(text: &str) -> Result<Remote, Stop> {
+        let remote = Remote {
+            text: text.to_owned(),
+            running: Mutex::new(Some(Vec::new())),
+        };
+        match remote.run("version", &[], "") {
+            Ok(_) => Ok(remote),
+            Err(error) => Err(Stop::Usage(format!(
+                "the remote {remote} needs the program rclone in PATH, from your system's packages or rclone.org: {}",
+                error.message()
+            ))),
+        }
+    }
+
+    /// Reports whether rclone takes an argument for more than a local path.
+    pub(crate) fn is_named_by(text: &str) -> bool {
+        let rest = text.trim_start_matches(|c: char| !matches!(c, ':' | ',' | '/'));
+        rest.starts_with(':') || rest.starts_with(',') && rest.contains('=')
+    }
+
+    /// Returns the last part of its path.
+    pub(super) fn folder(&self) -> &str {
+        let text = self.text.trim_end_matches('/');
+        text.rsplit(['/', ':']).next().unwrap_or(text)
+    }
+
+    fn at(&self, path: &Path) -> String {
+        let slash = if self.text.ends_with([':', '/']) {
+            ""
+        } else {
+            "/"
+        };
+        format!("{}{slash}{}", self.text, path.display())
+    }
+
+    /// Returns the size and the path of each file that is at most `depth` levels below a folder.
+    pub(super) fn list(&self, folder: &Path, depth: u8) -> Result<Vec<(u64, String)>, Error> {
+        let command = format!("lsf --recursive --files-only --format=sp --max-depth={depth}");
+        let lines = self.run(&command, &[self.at(folder).as_ref()], "")?;
+        let file = |line: &str| {
+            let (size, path) = line.split_once(';')?;
+            Some((size.parse().ok()?, path.to_owned()))
+        };
+        Ok(lines.lines().filter_map(file).collect())
+    }
+
+    pub(super) fn upload(&self, file: &Path, path: &Path) -> Result<(), Error> {
+        let file = Path::new(".").join(file);
+        let command = "copyto --no-check-dest --error-on-no-transfer --copy-links";
+        self.run(command, &[file.as_ref(), self.at(path).as_ref()], "")
+            .map(drop)
+    }
+
+    /// Copies the files of a folder that `lines` names. One that is missing is no error.
+    pub(super) fn fetch(&self, folder: &Path, lines: &str, to: &Path) -> Result<(), Error> {
+        let command = "copy --files-from-raw=- --no-traverse --no-check-dest --transfers=16";
+        let to = Path::new(".").join(to);
+        self.run(command, &[self.at(folder).as_ref(), to.as_ref()], lines)
+            .map(drop)
+    }
+
+    pub(super) fn delete(&self, folder: &Path, lines: &str) -> Result<(), Error> {
+        let command = "delete --files-from-raw=- --no-traverse";
+        self.run(command, &[self.at(folder).as_ref()], lines)
+            .map(drop)
+    }
+
+    /// Ends the operations that run, and refuses further ones.
+    pub(super) fn cancel(&self) {
+        for mut child in self.running.lock().take().unwrap_or_default() {
+            // It may have ended.
+            let _ = child.kill().and_then(|()| child.wait());
+        }
+    }
+
+    fn run(&self, words: &str, places: &[&OsStr], input: &str) -> Result<String, Error> {
+        let mut command = Command::new("rclone");
+        command.args(words.split(' ')).arg("--").args(places);
+        for (name, value) in DEFAULTS {
+            let name = format!("RCLONE_{name}");
+            command.env(&name, env::var_os(&name).unwrap_or(value.into()));
+        }
+        for (name, _) in env::vars_os() {
+            let setting = name.to_str().and_then(|name| name.strip_prefix("RCLONE_"));
+            if setting.is_some_and(|name| IGNORED.split(' ').any(|one| name.starts_with(one))) {
+                command.env_remove(name);
+            }
+        }
+        let message = match self.output(command, input) {
+            Ok((Some(0), output, _)) => return Ok(output),
+            Ok((Some(NO_FOLDER), output, _)) if words.starts_with("lsf") => return Ok(output),
+            Ok((_, _, errors)) => {
+                // An error may have several lines, of which the first begins with the date.
+                let last = errors.rfind("\n2").unwrap_or(0);
+                let words: Vec<_> = errors[last..]
+                    .split_whitespace()
+                    .map(without_login)
+                    .collect();
+                let words = words.join(" ");
+                match words.trim_start_matches(|c: char| !c.is_alphabetic()) {
+                    "" => "rclone has ended without a message".into(),
+                    words => format!("rclone: {}", self.without_secrets(words)),
+                }
+            }
+            Err(error) => format!("cannot run rclone: {error}"),
+        };
+        Err(Error::new(ErrorKind::Store, message))
+    }
+
+    /// Returns the exit status, standard output and standard error.
+    fn output(
+        &self,
+        mut command: Command,
+        input: &str,
+    ) -> io::Result<(Option<i32>, String, String)> {
+        let cancelled = || io::Error::from(io::ErrorKind::Interrupted);
+        let ((output, output_end), (errors, errors_end)) = (io::pipe()?, io::pipe()?);
+        command
+            .stdin(Stdio::piped())
+            .stdout(output_end)
+            .stderr(errors_end);
+        let (id, feed) = {
+            let mut running = self.running.lock();
+            let running = running.as_mut().ok_or_else(cancelled)?;
+            let mut child = command.spawn()?;
+            let started = (child.id(), child.stdin.take());
+            running.push(child);
+            started
+        };
+        drop(command);
+        let read = |mut pipe: io::PipeReader| {
+            let mut bytes = Vec::new();
+            pipe.read_to_end(&mut bytes)?;
+            io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        let errors = thread::Builder::new().spawn(move || read(errors));
+        // rclone reads the whole list before it prints anything, unless it fails, which its status tells.
+        let _ = feed.map(|mut feed| feed.write_all(input.as_bytes()));
+        let output = read(output);
+        let child = self.running.lock().as_mut().and_then(|running| {
+            let place = running.iter().position(|child| child.id() == id)?;
+            Some(running.swap_remove(place))
+        });
+        let status = child.ok_or_else(cancelled)?.wait()?;
+        let errors = errors?.join().expect("BUG: a reader has panicked");
+        Ok((status.code(), output?, errors?))
+    }
+
+    /// Returns the part that may be shown, and the rest. With a wrong quote, a secret is a part of the path, so that is hidden too.
+    fn parts(&self) -> (&str, &str) {
+        if !self.text.contains([',', '=', '@']) {
+            return (&self.text, "");
+        }
+        let rest = self.text.trim_start_matches(':');
+        let rest = rest.trim_start_matches(|c: char| c.is_alphanumeric() || "_-./".contains(c));
+        self.text.split_at(self.text.len() - rest.len())
+    }
+
+    /// rclone quotes, escapes and cuts what it repeats, so each run of letters and digits is hidden by itself.
+    fn without_secrets(&self, message: &str) -> String {
+        let is_gap = |c: char| !c.is_alphanumeric();
+        let hidden = self.parts().1.to_lowercase();
+        let is_secret = |word: &str| {
+            (hidden.split(is_gap)).any(|one| one == word || one.len() > 3 && word.contains(one))
+        };
+        let message = message.replace(&self.text, &self.to_string());
+        let message = percent_encoding::percent_decode_str(&message).decode_utf8_lossy();
+        let shown = |piece: &str| {
+            let word = piece.trim_end_matches(is_gap);
+            match !word.is_empty() && is_secret(&word.to_lowercase()) {
+                true => format!("*{}", &piece[word.len()..]),
+                false => piece.to_owned(),
+            }
+        };
+        message.split_inclusive(is_gap).map(shown).collect()
+    }
+}
+
+/// Cuts the user and the query out of a URL. rclone's configuration may have put a secret there.
+fn without_login(word: &str) -> String {
+    let Some((scheme, rest)) = word.split_once("://") else {
+        return word.into();
+    };
+    let rest = rest.split('?').next().unwrap_or(rest);
+    format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or(rest))
+}
+
+impl fmt::Display for Remote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.parts() {
+            (all, "") => f.write_str(all),
+            (name, _) => write!(f, "{name},***"),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+"""Writes the past of a busy database as the archiver of 0.4.0 would have: one file a second, by docs/archive-format.md alone."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import sqlite3
+import struct
+import tempfile
+import time
+from contextlib import closing
+from pathlib import Path
+
+from archives import files
+
+# An LZ4 frame with independent blocks of up to 64 KiB, and without checksums.
+FRAME = bytes.fromhex("04224d18604082")
+PAGE = 4096
+
+
+def stamp(seconds: int) -> str:
+    return time.strftime("%Y%m%dT%H%M%S.000000Z", time.gmtime(seconds))
+
+
+def compress(record: bytes) -> bytes:
+    """Return an LZ4 frame, in which the free space of the last page is one match."""
+
+    def length(count: int) -> bytes:
+        return b"\xff" * ((count - 15) // 255) + bytes([(count - 15) % 255])
+
+    head, tail = record[: 16 - PAGE], record[-16:]
+    block = b"\xff" + length(len(head)) + head + b"\x01\x00" + length(PAGE - 36) + b"\xf0" + length(16) + tail
+    return FRAME + struct.pack("<I", len(block)) + block + bytes(4)
+
+
+class Past:
+    """In each of these databases, the one row of `t` has the time of its last commit, which is amid each second."""
+
+    def __init__(self, archive: Path, start: int, databases: tuple[str, ...] = ("app",)) -> None:
+        with tempfile.NamedTemporaryFile() as file, closing(sqlite3.connect(file.name)) as database:
+            database.executescript(f"CREATE TABLE t (n); INSERT INTO t VALUES ({start})")
+            self.pages = file.read()
+        self.timeline, self.databases = archive / f"timeline-000001-{stamp(start)}", databases
+        self.time, self.number, self.previous, self.base = start, 0, "", ""
+        self.add_base()
+
+    def write(self, folder: Path, kind: str, start: int, first_page: int) -> str:
+        pages = (self.pages[:-4] + struct.pack(">I", self.time))[(first_page - 1) * PAGE :]
+        micros, index, records = self.time * 10**6 - 500_000, self.number + 1, b""
+        for database in self.databases:
+            head = struct.pack("<2B6x8sQ4xB3xIH2x", 1, 2, database.encode(), micros, 1, len(pages) // PAGE, PAGE)
+            commit = head + b"".join(struct.pack("<Q", page) for page in range(first_page, 3)) + pages
+            records += struct.pack("<QQ", index, len(commit)) + commit
+        name = f"{self.number:010}-{stamp(start)}-{stamp(self.time)}-{index}.{kind}.lz4"
+        names = {"format": 1, "name": name, "previous": self.previous, "base": self.base, "timeline": 7, "cause": ""}
+        place = {"after": index - (kind == "commits"), "index": index, "term": 1, "time": micros, "leader_term": 1}
+        trailer = json.dumps(names | place).encode()
+        content = compress(records) + struct.pack("<II", 0x184D2A50, len(trailer) + 36) + trailer + struct.pack("<I", len(trailer))
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content + hashlib.sha256(content).digest())
+        return name
+
+    def add_base(self) -> None:
+        self.base = self.write(self.timeline, "base", self.time, 1)
+
+    def add(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.time, self.number = self.time + 1, self.number + 1
+            self.previous = self.write(self.timeline / f"commits-{self.number // 10000:06}", "commits", self.time - 1, 2)
+
+
+def merged(archive: Path) -> list[Path]:
+    return [path for path in files(archive, "commits") if path.name.count("-") == 4]
+
+
+def age(paths: list[Path]) -> None:
+    """Make merged files look an hour old, so that their parts are deleted."""
+    for path in paths:
+        os.utime(path, (time.time() - 3600,) * 2)
