@@ -23,7 +23,7 @@ def interrupt(source, target):
         blocker.execute("ROLLBACK")
 
 
-@pytest.mark.parametrize("how", ["again", "one by one", "another moment"])
+@pytest.mark.parametrize("how", ["again", "one by one", "another moment", "replace"])
 @pytest.mark.parametrize("kind", ["archive", "remote", "backups"])
 @pytest.mark.parametrize("place", ["cluster", "directory"])
 def test_a_continued_restore_is_of_one_moment(node, archive, tmp_path, monkeypatch, place, kind, how):
@@ -41,13 +41,16 @@ def test_a_continued_restore_is_of_one_moment(node, archive, tmp_path, monkeypat
         shutil.rmtree(data)
         return [made]
 
-    go_on()
-    first = past.time
+    earlier, first = go_on(), past.time
     interrupt(source, target)
     later = go_on()
     if how == "another moment":
         with pytest.raises(Refused, match="b is of another moment"):
             run("restore", *later, target, "--skip-existing")
+    if how == "replace":
+        with pytest.raises(Refused, match="name that moment"):
+            run("restore", source, target + "b", "--replace")
+        run("restore", *earlier, target + "b", "--replace")
     if how == "one by one":
         run("restore", source, target + "b")
         run("restore", source, target, "--database", "c")

@@ -103,6 +103,7 @@ PARTS = {
     "offsite": targets("test-offsite"),
     "bystanders": targets("bystanders"),
     "limits": targets("limits"),
+    "recovery": targets("recovery"),
     "harmless": targets("harmless"),
     "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),

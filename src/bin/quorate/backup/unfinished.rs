@@ -12,6 +12,7 @@ use quorate::dqlite::node::check_directory;
 use quorate::{Config, ErrorKind, Outcome, Pool, Transaction, TransactionMode};
 
 use super::place::refused;
+use super::restore::IfExists;
 use super::{folder, manifest};
 use crate::archive::plan::{Entry, Moment};
 use crate::archive::store::Store;
@@ -78,7 +79,7 @@ pub(super) struct Unfinished {
     config: Config,
     /// The one database that this run loads.
     only: Option<String>,
-    skips_existing: bool,
+    if_exists: IfExists,
     pool: OnceCell<Pool>,
     has_rows: Cell<bool>,
     /// The databases that an interrupted restore has left out, and that this run may load.
@@ -86,11 +87,11 @@ pub(super) struct Unfinished {
 }
 
 impl Unfinished {
-    pub(super) fn new(config: &Config, only: Option<&str>, skips_existing: bool) -> Unfinished {
+    pub(super) fn new(config: &Config, only: Option<&str>, if_exists: IfExists) -> Unfinished {
         Unfinished {
             config: config.with_name(RESTORE_DATABASE),
             only: only.map(str::to_owned),
-            skips_existing,
+            if_exists,
             pool: OnceCell::new(),
             has_rows: Cell::new(false),
             pending: Vec::new(),
@@ -116,7 +117,7 @@ impl Unfinished {
             .directory()
             .is_some_and(|path| check_directory(path).is_err());
         // Any other run loads all its databases, or none.
-        if is_new || self.only.is_none() && !self.skips_existing {
+        if is_new || self.only.is_none() && self.if_exists != IfExists::Skip {
             return Ok(());
         }
         let rows = self.with(|pool| match pool.query_row(TABLES, ())? {
@@ -157,7 +158,7 @@ impl Unfinished {
                     .rev()
                     .any(|one| one.has_id(entry.timeline))
             {
-                tell(&format!("continuing the interrupted restore of {origin}"));
+                self.continue_from(origin)?;
                 return Ok(Moment::Same(*entry));
             }
         }
@@ -180,15 +181,27 @@ impl Unfinished {
             .collect();
         if let Some((_, latest)) = origins.first() {
             self.read()?;
-            for (path, origin) in &origins {
+            for (path, origin) in origins.iter().filter(|(_, origin)| !origin.is_same(latest)) {
                 if self.pending.iter().any(|(_, other)| other.is_same(origin)) {
-                    tell(&format!("continuing the interrupted restore of {origin}"));
+                    self.continue_from(origin)?;
                     return Ok(path.into());
                 }
             }
             self.check(latest, &Vec::from_iter(&self.only))?;
         }
         Ok(from.to_owned())
+    }
+
+    /// The note may be of a restore that was given up long ago, so it never chooses what overwrites data.
+    fn continue_from(&self, origin: &Origin) -> Result<(), Stop> {
+        if self.if_exists == IfExists::Replace {
+            return Err(refused(format!(
+                "nothing is restored, since an interrupted restore has loaded other databases from {origin}: name that moment \
+                 or another, or replace all databases"
+            )));
+        }
+        tell(&format!("continuing the interrupted restore of {origin}"));
+        Ok(())
     }
 
     /// Refuses to continue at another moment. One database that is asked for by itself gets a warning.
@@ -202,7 +215,7 @@ impl Unfinished {
         let fault = format!(
             "{name} is of another moment than the databases that an interrupted restore has loaded from {other}"
         );
-        if self.skips_existing {
+        if self.if_exists == IfExists::Skip {
             return Err(refused(format!(
                 "nothing is restored: {fault}; continue from that, or restore into a new cluster or directory"
             )));
