@@ -59,5 +59,5 @@ def test_the_commands_of_the_manual(node, tmp_path, monkeypatch):
             archiver.start()
             archiver.upload()
     assert re.findall(r"timeline (\d) covers", run("restore", "s3:bucket/archive", "--list")) == ["1", "2"]
-    for time in re.findall(r'`"?([^`"]+)"?`(?=.* \| .)', PAGE.partition("| `--at` | means |")[2].partition("\n\n")[0]):
+    for time in re.findall(r'`"?([^`"|]+)"?`(?=.* \| .)', PAGE.partition("| `--at` | means |")[2].partition("\n\n")[0]):
         run("restore", "archive", "--list", "--at", time)

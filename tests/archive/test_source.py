@@ -71,11 +71,19 @@ def test_an_address_that_another_cluster_has_taken_is_followed_though_the_first_
     with Nodes(tmp_path / "old", 3) as old, Archiver(f"dqlite://{old.address(2)}", archive) as archiver:
         run("sql", old.url(), TABLE)
         old.kill(2)
-        with serving(tmp_path / "new", old.address(2)) as new:
-            run("sql", new, f"{TABLE}; INSERT INTO t (n) VALUES (2)")
+        run("sql", f"dqlite://{tmp_path}/new/app", f"{TABLE}; INSERT INTO t (n) VALUES (2)")
+        with serving(tmp_path / "new", old.address(2)):
             archiver.await_log("another history")
             archiver.catch_up()
     assert numbers(archive) == [2]
+
+
+def test_a_second_cluster_among_the_addresses_is_reported(node, tmp_path, archive):
+    other = f"{HOST}:{next(PORTS)}"
+    with Archiver(f"dqlite://{other},{node.address(0)}", archive) as archiver, serving(tmp_path / "other", other):
+        archiver.await_log("also leads to another cluster")
+        insert(node.url(), 1)
+    assert (len(periods(archive)), numbers(archive)) == (1, [1])
 
 
 def test_another_cluster_at_the_address_of_a_directory_is_not_archived(node, tmp_path, archive):

@@ -12,6 +12,7 @@ use quorate::{Config, Error, ErrorKind, Result};
 
 use super::time::Time;
 use crate::backup::place::UNNAMED;
+use crate::common::tell;
 
 /// How long a leader may be silent, and a search for one may take. Its successor keeps only some seconds of a busy log.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -30,7 +31,9 @@ pub(super) struct Source {
     term: u64,
     /// The tick in which the connection was made.
     tick: u64,
-    probe: Option<JoinHandle<Option<ClusterClient>>>,
+    probe: Option<JoinHandle<Vec<(u64, ClusterClient)>>>,
+    /// Whether the addresses lead to two clusters.
+    is_split: bool,
     probed: Instant,
 }
 
@@ -43,12 +46,13 @@ impl Source {
             term: 0,
             tick: 0,
             probe: None,
+            is_split: false,
             probed: Instant::now(),
         }
     }
 
     pub(super) fn connect(&mut self) -> Result<Feed> {
-        self.check()?;
+        self.guest.iter().try_for_each(Guest::check)?;
         let client = match &self.client {
             Some(client) => client,
             None => {
@@ -62,7 +66,8 @@ impl Source {
         (self.term, self.tick) = (feed.read(0, 0, false)?.term, tick());
         self.guest
             .iter()
-            .try_for_each(|guest| guest.check_term(self.term))?;
+            .try_for_each(|guest| guest.check_term(self.term))
+            .inspect_err(|_| self.client = None)?;
         Ok(feed)
     }
 
@@ -71,8 +76,10 @@ impl Source {
         let outstays = self.should_step_out();
         if (self.guest.as_ref()).is_some_and(|guest| guest.holds_node() || guest.check().is_err()) {
             self.client = None;
-            (self.guest, self.probe) = (None, None);
+            self.guest = None;
         }
+        // Whether a cluster that does not answer is given up, its client decides.
+        self.probe = None;
         if outstays {
             thread::sleep(ABSENCE);
         }
@@ -93,16 +100,27 @@ impl Source {
         }
         if let Some(probe) = self.probe.take_if(|probe| probe.is_finished()) {
             self.probed = Instant::now();
-            if let Some(client) = probe.join().expect("BUG: the probe has panicked") {
+            let found = probe
+                .join()
+                .expect("BUG: the probe has panicked")
+                .into_iter();
+            let (mut others, ours): (Vec<_>, Vec<_>) =
+                found.partition(|(term, _)| are_of_two_histories((self.term, *term)));
+            let is_split = !others.is_empty() && !ours.is_empty();
+            if !std::mem::replace(&mut self.is_split, is_split) && is_split {
+                tell(
+                    "quorate: warning: the source also leads to another cluster, which is not archived: stop the one that is not wanted",
+                );
+            }
+            if let Some((_, client)) = others.pop().filter(|_| !is_split) {
                 self.client = Some(client);
                 let message = "the source names another cluster now";
                 return Err(Error::new(ErrorKind::Disconnected, message));
             }
         }
-        if self.client.is_some() && self.probe.is_none() && self.probed.elapsed() >= PROBE_INTERVAL
-        {
-            let (config, term) = (self.config.clone(), self.term);
-            self.probe = Some(super::spawn(move || other_cluster(&config, term))?);
+        if self.probe.is_none() && self.probed.elapsed() >= PROBE_INTERVAL {
+            let config = self.config.clone();
+            self.probe = Some(super::spawn(move || leaders(&config))?);
         }
         Ok(())
     }
@@ -123,26 +141,18 @@ fn feed_of(client: &ClusterClient) -> Result<Feed> {
     Copies::new(client.within(PATIENCE), PATIENCE).feed()
 }
 
-/// Returns a client of the cluster that an address of the source leads to, if none leads to that of `term`.
-fn other_cluster(config: &Config, term: u64) -> Option<ClusterClient> {
-    let (_, config) = enter(config).ok()?;
-    let ways = match config.hosts() {
-        [] if config.directory().is_some() => return None,
-        [] => vec![config],
-        hosts => hosts.iter().map(|host| config.with_host(host)).collect(),
-    };
+/// Returns the term of the leader that each address of the source leads to, and a client. A node that is down tells nothing.
+fn leaders(config: &Config) -> Vec<(u64, ClusterClient)> {
+    let ways = enter(config)
+        .into_iter()
+        .flat_map(|(_, config)| match config.hosts() {
+            [] if config.directory().is_none() => vec![config],
+            hosts => hosts.iter().map(|host| config.with_host(host)).collect(),
+        });
     let ask = |config| {
         let client = ClusterClient::with_config(config)?;
         let term = feed_of(&client)?.read(0, 0, false)?.term;
-        Ok::<_, Error>((client, term))
+        Ok::<_, Error>((term, client))
     };
-    let mut other = None;
-    // A node that is down tells nothing.
-    for (client, theirs) in ways.into_iter().flat_map(ask) {
-        if !are_of_two_histories((term, theirs)) {
-            return None;
-        }
-        other.get_or_insert(client);
-    }
-    other
+    ways.flat_map(ask).collect()
 }
