@@ -143,7 +143,8 @@ class Archiver:
 
     def start(self, before: Sequence[str] = ()) -> None:
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen([*before, *self.command, "--monitor", self.monitor], stderr=log, start_new_session=True)
+            command = [*before, *self.command, "--monitor", self.monitor]
+            self.process = subprocess.Popen(command, stderr=log, start_new_session=True)
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> int:
         """SIGKILL also ends its uploads."""

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import glob
 import itertools
 import json
 import os
+import random
+import re
 import shutil
 import signal
 import socket
@@ -27,7 +30,8 @@ from synthetic import Past, age, merged
 
 # There is no network but loopback, and the end of the first process ends all others.
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--kill-child", "--mount-proc"]
-S3, LINK, PROMETHEUS = 8333, 8334, 8990
+# SeaweedFS names sockets in /tmp after its ports, which two runs must not share.
+S3, LINK, PROMETHEUS = random.randrange(2000, 8000, 4), 8334, 8990
 RATE, DAY = 1 << 20, 86400
 
 
@@ -122,7 +126,7 @@ def loss(top: Path, node: Nodes, link: Link) -> None:
     shutil.rmtree(archive)
     found = numbers("fast:bucket/loss", "--database", "app")
     missing = lost_at - times[len(found) - 1]
-    print(f"amid a base backup, {missing:.2f} s of writes are lost; the lag was {median(lags):.2f} s, at most {max(lags):.2f} s")
+    print(f"amid a base backup, {missing:.2f} s are lost; the lag was {median(lags):.2f} s, at most {max(lags):.2f} s")
     assert found == list(range(len(found))) and missing <= 3
     link.is_down = False
 
@@ -156,32 +160,35 @@ def processor_time(archiver: Archiver) -> float:
     return sum(map(int, Path(f"/proc/{archiver.process.pid}/stat").read_text().split()[13:17])) / os.sysconf("SC_CLK_TCK")
 
 
-def add_day(past: Past, node: Nodes, is_last: bool) -> None:
-    """Have an archiver merge it. The parts of the last 20 minutes stay, as they may under writes."""
-    if past.number:
-        past.add_base()
-    past.add(DAY)
-    with Archiver(node.url(), past.timeline.parent) as archiver:
-        # The first files of the day are merged last.
-        number = past.number - DAY + 299
-        first = f"commits-{number // 10000:06}/{number:010}-*-*-*-*"
-        until("the merge", lambda: any(past.timeline.glob(first)), 600)
-    recent = merged(past.timeline)[-4:] * is_last
-    age([path for path in merged(past.timeline) if path not in recent])
+def merge(timeline: Path, node: Nodes) -> None:
+    """The parts of the last 20 minutes stay, as they may under writes."""
+    with Archiver(node.url(), timeline.parent) as archiver:
+        # The first files are merged last.
+        first = f"{timeline}/commits-000000/{299:010}-*-299.commits.lz4"
+        until("the merge", lambda: glob.glob(first) or time.sleep(2), 1800)
+    old = merged(timeline)[:-4]
+    age(old)
     with archiver:
-        most = len(merged(past.timeline)) + 1200 * is_last + 100
-        until("the deletion of the parts", lambda: sum(len(names) for *_, names in os.walk(past.timeline)) < most, 600)
+        last = f"{old[-1].parent}/{old[-1].name[:10]}-*"
+        until("the deletion of the parts", lambda: len(glob.glob(last)) == 1 or time.sleep(2), 1800)
 
 
 def week(top: Path, node: Nodes, _: Link) -> None:
     # A retention of seven days keeps up to eight.
     end, sizes = int(time.time()) // 300 * 300, {"day": 1, "week": 8}
+    past = Past(top / "week", end - 8 * DAY)
+    past.add(DAY)
+    for _day in range(7):
+        past.add_base()
+        past.add(DAY)
+    merge(past.timeline, node)
+    shutil.copytree(top / "week", top / "day")
+    for path in files(top / "day" / past.timeline.name):
+        if int(path.name[:10]) <= 7 * DAY and path.name != past.base:
+            path.unlink()
     for name, days in sizes.items():
-        past = Past(top / name, end - days * DAY)
-        for day in range(days):
-            add_day(past, node, day == days - 1)
         subprocess.run(["rclone", "copy", "--exclude=.*", top / name, f"fast:bucket/{name}"], check=True)
-        print(f"{days} days: {past.number} files became {(count := len(files(top / name)))}")
+        print(f"{days} days: {days * DAY} files became {(count := len(files(top / name)))}")
         assert count <= 5000
     restores: dict[tuple[str, str], list[tuple[float, float]]] = {}
     for turn, place, name in itertools.product(range(5), [str(top), "fast:bucket"], sizes):
@@ -214,8 +221,11 @@ def s3(top: str) -> Iterator[Link]:
         settings = {"TYPE": "s3", "PROVIDER": "SeaweedFS", "ENDPOINT": f"http://{HOST}:{port}"}
         settings |= {"ACCESS_KEY_ID": key, "SECRET_ACCESS_KEY": secret}
         os.environ.update({f"RCLONE_CONFIG_{name}_{setting}": value for setting, value in settings.items()})
-    command = ["env", f"AWS_ACCESS_KEY_ID={key}", f"AWS_SECRET_ACCESS_KEY={secret}", "weed", "server", "-s3", f"-dir={top}"]
-    with server(*command, f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false", "-master.volumeSizeLimitMB=128", "-volume.max=30"):
+    command = ["env", f"AWS_ACCESS_KEY_ID={key}", f"AWS_SECRET_ACCESS_KEY={secret}", "weed", f"-logdir={top}"]
+    command += ["server", "-s3", f"-dir={top}", "-volume.minFreeSpace=500MiB"]
+    command += [f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false", "-master.volumeSizeLimitMB=128", "-volume.max=30"]
+    command += [f"-{part}.port={S3 + place}" for place, part in enumerate(["s3", "master", "volume", "filer"])]
+    with server(*command):
         touch = ["rclone", "copy", "--retries=1", "--low-level-retries=1", __file__, "fast:bucket"]
         until("S3", lambda: subprocess.run(touch, capture_output=True).returncode == 0, 120)
         yield Link()
@@ -230,7 +240,7 @@ def main() -> int:
         if subprocess.run([*NAMESPACES, "true"], capture_output=True).returncode:
             not_run("the archiver on S3", "it needs root")
             return 0
-        settings = {name: value for name, value in os.environ.items() if not name.startswith("AWS_") and "proxy" not in name.lower()}
+        settings = {name: value for name, value in os.environ.items() if not re.search("(?i)^AWS_|proxy", name)}
         settings["PATH"] += f":/usr/sbin:/sbin:{ROOT}/target/weed/bin:{ROOT}/target/prometheus"
         return subprocess.run([*NAMESPACES, sys.executable, "-u", *sys.argv], env=settings).returncode
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

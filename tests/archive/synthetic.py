@@ -1,4 +1,4 @@
-"""Writes the past of a busy database as the archiver of 0.4.0 would have: one file a second, by docs/archive-format.md alone."""
+"""Writes a busy archive as 0.4.0 would have: one file a second, by docs/archive-format.md alone."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ import struct
 import tempfile
 import time
 from contextlib import closing
+from functools import lru_cache
 from pathlib import Path
-
-from archives import files
 
 # An LZ4 frame with independent blocks of up to 64 KiB, and without checksums.
 FRAME = bytes.fromhex("04224d18604082")
 PAGE = 4096
 
 
+@lru_cache(2)
 def stamp(seconds: int) -> str:
     return time.strftime("%Y%m%dT%H%M%S.000000Z", time.gmtime(seconds))
 
@@ -45,7 +45,7 @@ class Past:
         self.time, self.number, self.previous, self.base = start, 0, "", ""
         self.add_base()
 
-    def write(self, folder: Path, kind: str, start: int, first_page: int) -> str:
+    def write(self, folder: str, kind: str, start: int, first_page: int) -> str:
         pages = (self.pages[:-4] + struct.pack(">I", self.time))[(first_page - 1) * PAGE :]
         micros, index, records = self.time * 10**6 - 500_000, self.number + 1, b""
         for database in self.databases:
@@ -56,22 +56,25 @@ class Past:
         names = {"format": 1, "name": name, "previous": self.previous, "base": self.base, "timeline": 7, "cause": ""}
         place = {"after": index - (kind == "commits"), "index": index, "term": 1, "time": micros, "leader_term": 1}
         trailer = json.dumps(names | place).encode()
-        content = compress(records) + struct.pack("<II", 0x184D2A50, len(trailer) + 36) + trailer + struct.pack("<I", len(trailer))
-        folder.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_bytes(content + hashlib.sha256(content).digest())
+        content = compress(records) + struct.pack("<II", 0x184D2A50, len(trailer) + 36)
+        content += trailer + struct.pack("<I", len(trailer))
+        if self.number % 10000 < 2:
+            os.makedirs(f"{self.timeline}/{folder}", exist_ok=True)
+        with open(f"{self.timeline}/{folder}/{name}", "wb", buffering=0) as file:
+            file.write(content + hashlib.sha256(content).digest())
         return name
 
     def add_base(self) -> None:
-        self.base = self.write(self.timeline, "base", self.time, 1)
+        self.base = self.write("", "base", self.time, 1)
 
     def add(self, seconds: int) -> None:
         for _ in range(seconds):
             self.time, self.number = self.time + 1, self.number + 1
-            self.previous = self.write(self.timeline / f"commits-{self.number // 10000:06}", "commits", self.time - 1, 2)
+            self.previous = self.write(f"commits-{self.number // 10000:06}", "commits", self.time - 1, 2)
 
 
 def merged(archive: Path) -> list[Path]:
-    return [path for path in files(archive, "commits") if path.name.count("-") == 4]
+    return sorted(Path(folder, name) for folder, _, names in os.walk(archive) for name in names if name.count("-") == 4)
 
 
 def age(paths: list[Path]) -> None:

@@ -146,8 +146,34 @@ def test_a_local_loss_takes_nothing_from_the_remote_and_mixes_nothing(node, arch
         archiver.await_log("timeline 2 begins")
         archiver.upload()
     assert all(path.read_bytes() == content for path, content in stored.items())
+    assert len(list(bucket.path.iterdir())) == 2
     kept = {"archive and data": [], "rollback of both": [1]}.get(loss, [1, 2])
     assert (numbers(bucket.remote, "--at", old), numbers(bucket.remote)) == ([1, 2], [*kept, 3, 4, 5])
+
+
+@pytest.mark.parametrize("was_stopped", [True, False])
+def test_the_archiver_of_a_lost_site_leaves_the_remote_to_its_successor(node, archive, bucket, tmp_path, was_stopped):
+    run("sql", new := f"dqlite://{tmp_path}/new/app", f"{TABLE}; INSERT INTO t (n) VALUES (2)")
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--retention", "1m") as lost:
+        lost.upload()
+        if was_stopped:
+            lost.end()
+        with Archiver(new, tmp_path / "successor", "--remote", bucket.remote) as successor:
+            successor.upload()
+            if was_stopped:
+                lost.start()
+            lost.await_log("another archiver has taken it over")
+        insert(node.url(), 1)
+        assert lost.metrics()["remote_lag_seconds"] == math.inf
+    assert (numbers(bucket.remote), numbers(archive)) == ([2], [1])
+
+
+def test_a_remote_that_leads_to_the_archive_is_no_copy(node, archive):
+    with Archiver(node.url(), archive, "--remote", f":local:{archive}") as archiver:
+        insert(node.url(), 1)
+        archiver.await_log("the archive's own folder")
+        assert archiver.metrics()["remote_lag_seconds"] == math.inf
+    assert numbers(archive) == [1]
 
 
 @pytest.mark.parametrize("damage", [os.unlink, lambda path: os.truncate(path, 9)])
@@ -217,6 +243,8 @@ def test_a_missing_rclone_and_a_wrong_remote_are_errors_at_the_start(node, archi
     for remote, words in [("", "needs a name"), (archive / "copy", "would be lost with it")]:
         with pytest.raises(Refused, match=words):
             run("backup", "--follow", node.url(), archive, "--remote", remote)
+    with pytest.raises(Refused, match="give the remote with --remote"):
+        run("backup", "--follow", node.url(), "name,key=secret:bucket")
     with pytest.raises(Refused, match="there is no archive in the remote"):
         run("restore", f":local:{archive}/none", "--list")
     monkeypatch.setenv("PATH", "/nowhere")

@@ -11,11 +11,11 @@ from synthetic import Past
 NAMES = ("a", "b", "c")
 
 
-def interrupt(source, target):
+def interrupt(source, target, *options):
     """Kill a restore while it waits for the lock of its second database."""
     with quorate.connect(target + "b", autocommit=True) as blocker, quorate.Pool(target + "a") as pool:
         blocker.execute("BEGIN IMMEDIATE")
-        with subprocess.Popen([PROGRAM, "restore", source, target]) as restore:
+        with subprocess.Popen([PROGRAM, "restore", source, target, *options]) as restore:
             try:
                 wait_for("the first database", lambda: pool.query_row("SELECT count(*) FROM sqlite_master")[0] or None)
             finally:
@@ -60,6 +60,17 @@ def test_a_continued_restore_is_of_one_moment(node, archive, tmp_path, monkeypat
     found = [run("sql", target + name, "SELECT n FROM t", "--format", "csv").split()[-1] for name in (*NAMES, "new")]
     assert list(map(int, found)) == [first, first, first, past.time]
     assert "restore" not in run("sql", target + "a", ".databases").replace(str(tmp_path), "")
+
+
+def test_an_interrupted_replacement_is_not_taken_for_complete(node, archive, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    Past(archive, int(time.time()), NAMES)
+    run("sql", node.url("b"), "CREATE TABLE old (n)")
+    interrupt(archive, node.url(""), "--replace")
+    with pytest.raises(Refused, match="again with --replace"):
+        run("restore", archive, node.url(""), "--skip-existing")
+    assert run("restore", archive, node.url(""), "--replace").count("1 rows") == 3
+    assert "each database was skipped" in run("restore", archive, node.url(""), "--skip-existing")
 
 
 def test_a_time_without_a_year_needs_an_archive_of_less_than_one(archive):

@@ -90,6 +90,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             (_, false) => {
                 "--follow archives all databases: leave out --database, and choose one when you restore"
             }
+            _ if !directory.exists() && directory.to_str().is_some_and(Remote::has_parameters) => {
+                "DIR is a folder of this machine: give the remote with --remote"
+            }
             _ => {
                 let remote = options
                     .remote

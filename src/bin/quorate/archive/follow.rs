@@ -46,10 +46,9 @@ const BASE_PAUSE: Duration = Duration::from_secs(60);
 const READS_PER_STEP: u32 = 16;
 
 const MISSED: &str = "commits were missed, since the leader had dropped them from its log";
-const OTHER_HISTORY: &str =
-    "the source has another history: it is a new cluster, or was recovered or replaced by a copy";
+const OTHER_HISTORY: &str = "the source has another history: it is a new cluster, was recovered or replaced by a copy, or has got its first address";
 const NO_TIME: &str = "a leader of an earlier version has made commits, which have no time";
-const REMOTE_AHEAD: &str = "the remote has later files, which the archiver's folder has lost";
+const REMOTE_AHEAD: &str = "the remote has files that the archiver's folder lacks";
 
 /// Why the log is not read further.
 enum Halt {
@@ -111,7 +110,7 @@ pub(crate) fn run(
             .map_err(Stop::cannot(ErrorKind::Node, "wait for signals"))?;
     }
     let uploader = remote
-        .map(|remote| Uploader::start(remote, archive, Period::of(retention)))
+        .map(|remote| Uploader::start(remote, archive, Period::of(retention), number == 0))
         .transpose()?;
     let shown = (Arc::clone(&metrics), uploader.clone());
     let _server = monitor
@@ -291,7 +290,7 @@ impl Archiver {
             signalled = signalled.or(self.must_stop().then_some(asked));
             let pins = base.is_none() && signalled.is_none() && self.is_base_due(recorder);
             let batch = feed.read(last.index, offset, pins)?;
-            let is_behind = |one: &Arc<Uploader>| !one.accepts(self.number, &recorder.timeline);
+            let is_behind = |one: &Arc<Uploader>| !one.accepts(&recorder.timeline);
             let is_behind = signalled.is_none() && self.uploader.as_ref().is_some_and(is_behind);
             if let Some(cause) = break_in(&batch).or(is_behind.then_some(REMOTE_AHEAD)) {
                 // Else an archiver that cannot keep up would never have anything to restore.

@@ -8,6 +8,7 @@ use super::chain::holder;
 use super::layout::{Kind, Listing, Name, Timeline};
 use super::merge::{Period, with_parts};
 use super::retention::Retention;
+use super::time::Time;
 
 /// The most files that one process deletes.
 const BATCH: usize = 2000;
@@ -96,13 +97,31 @@ impl Inventory {
         self.timelines.get(timeline)?.get(name)?.whole_since
     }
 
-    /// Returns the highest number of a timeline that is not among the local ones, or 0.
-    pub(super) fn last_number_beside(&self, local: &[Timeline]) -> u64 {
-        let last = self
-            .timelines
-            .keys()
-            .rfind(|path| local.iter().all(|own| own.path != **path));
-        last.and_then(|path| Timeline::number_of(path)).unwrap_or(0)
+    /// Returns the highest number of a timeline that is not among the local ones, or 0. A remote belongs to the archive that has
+    /// come to it last, so this fails with the timeline of a later one. `is_new` if the archiver has begun with an empty folder.
+    pub(super) fn taken_number(&self, local: &[Timeline], is_new: bool) -> Result<u64, &Path> {
+        let is_own = |path: &&PathBuf| local.iter().any(|own| own.path == **path);
+        let Some(other) = self.timelines.keys().rfind(|path| !is_own(path)) else {
+            return Ok(0);
+        };
+        let start = |path: &Path| Time::of_compact(path.to_string_lossy().rsplit('-').next()?);
+        let is_later = match self.timelines.keys().rfind(is_own) {
+            Some(own) => other > own,
+            None => {
+                !is_new
+                    && local
+                        .first()
+                        .is_some_and(|own| start(other) > start(&own.path))
+            }
+        };
+        match is_later {
+            true => Err(other),
+            false => Ok(Timeline::number_of(other).unwrap_or(0)),
+        }
+    }
+
+    pub(super) fn has(&self, timeline: &Path) -> bool {
+        self.timelines.contains_key(timeline)
     }
 
     fn timeline(&self, path: &Path) -> Timeline {

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{env, fmt, thread};
 
 use parking_lot::Mutex;
@@ -28,6 +29,8 @@ const IGNORED: &str = "DRY_RUN INTERACTIVE IGNORE_EXISTING UPDATE EXCLUDE INCLUD
 pub(crate) struct Remote {
     /// It may hold secrets.
     text: String,
+    /// Whether the last listing has found its folder.
+    exists: AtomicBool,
     /// The processes that run, or `None` after [`cancel`](Remote::cancel).
     running: Mutex<Option<Vec<Child>>>,
 }
@@ -37,6 +40,7 @@ impl Remote {
     pub(crate) fn new(text: &str) -> Result<Remote, Stop> {
         let remote = Remote {
             text: text.to_owned(),
+            exists: AtomicBool::new(false),
             running: Mutex::new(Some(Vec::new())),
         };
         match remote.run("version", &[], "") {
@@ -52,6 +56,11 @@ impl Remote {
     pub(crate) fn is_named_by(text: &str) -> bool {
         let rest = text.trim_start_matches(|c: char| !matches!(c, ':' | ',' | '/'));
         rest.starts_with(':') || rest.starts_with(',') && rest.contains('=')
+    }
+
+    /// Reports whether an argument is a connection string, `NAME,OPTION=VALUE:PATH`.
+    pub(crate) fn has_parameters(text: &str) -> bool {
+        Remote::is_named_by(text) && [',', '=', ':'].iter().all(|sign| text.contains(*sign))
     }
 
     /// Returns the last part of its path.
@@ -89,7 +98,7 @@ impl Remote {
 
     /// Copies the files of a folder that `lines` names. One that is missing is no error.
     pub(super) fn fetch(&self, folder: &Path, lines: &str, to: &Path) -> Result<(), Error> {
-        let command = "copy --files-from-raw=- --no-traverse --no-check-dest --transfers=16";
+        let command = "copy --files-from-raw=- --no-traverse --retries=2 --transfers=16";
         let to = Path::new(".").join(to);
         self.run(command, &[self.at(folder).as_ref(), to.as_ref()], lines)
             .map(drop)
@@ -112,7 +121,12 @@ impl Remote {
     fn run(&self, words: &str, places: &[&OsStr], input: &str) -> Result<String, Error> {
         let mut command = Command::new("rclone");
         command.args(words.split(' ')).arg("--").args(places);
-        for (name, value) in DEFAULTS {
+        // Else each upload tries to create the bucket, to which a key may have no right.
+        let exists = self.exists.load(Ordering::Relaxed);
+        for (name, value) in DEFAULTS
+            .into_iter()
+            .chain(exists.then_some(("S3_NO_CHECK_BUCKET", "true")))
+        {
             let name = format!("RCLONE_{name}");
             command.env(&name, env::var_os(&name).unwrap_or(value.into()));
         }
@@ -123,8 +137,11 @@ impl Remote {
             }
         }
         let message = match self.output(command, input) {
+            Ok((Some(status @ (0 | NO_FOLDER)), output, _)) if words.starts_with("lsf") => {
+                self.exists.store(status == 0, Ordering::Relaxed);
+                return Ok(output);
+            }
             Ok((Some(0), output, _)) => return Ok(output),
-            Ok((Some(NO_FOLDER), output, _)) if words.starts_with("lsf") => return Ok(output),
             Ok((_, _, errors)) => {
                 // An error may have several lines, of which the first begins with the date.
                 let last = errors.rfind("\n2").unwrap_or(0);
@@ -195,7 +212,18 @@ impl Remote {
     /// rclone quotes, escapes and cuts what it repeats, so each run of letters and digits is hidden by itself.
     fn without_secrets(&self, message: &str) -> String {
         let is_gap = |c: char| !c.is_alphanumeric();
-        let hidden = self.parts().1.to_lowercase();
+        let is_option = |name: &str| {
+            name.contains('_') && name.chars().all(|c| c.is_ascii_lowercase() || c == '_')
+        };
+        let values = self
+            .parts()
+            .1
+            .split(',')
+            .map(|part| match part.split_once('=') {
+                Some((name, value)) if is_option(name) => value,
+                _ => part,
+            });
+        let hidden = values.collect::<Vec<_>>().join(",").to_lowercase();
         let is_secret = |word: &str| {
             (hidden.split(is_gap)).any(|one| one == word || one.len() > 3 && word.contains(one))
         };

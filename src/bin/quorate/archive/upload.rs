@@ -40,7 +40,7 @@ struct State {
     head: Option<Head>,
     retention: Option<Retention>,
     inventory: Inventory,
-    /// The highest number of a timeline that only the remote had at its first listing. `None` before that.
+    /// The highest number of a timeline that only the remote has. Nothing is uploaded while this is `None`.
     taken: Option<u64>,
     is_listing_due: bool,
     /// The last head that the remote was seen to reach.
@@ -51,6 +51,12 @@ struct State {
 }
 
 impl State {
+    /// Reports whether files of this timeline may be uploaded. No number gets a second one.
+    fn accepts(&self, timeline: &Path) -> bool {
+        let has_number = self.inventory.has(timeline) || Timeline::number_of(timeline) > self.taken;
+        has_number && !self.inventory.forked.contains(timeline)
+    }
+
     fn restores(&self, head: &Head) -> bool {
         (self.inventory.end()).is_some_and(|(timeline, end)| {
             timeline == head.timeline && end.index >= head.last.index
@@ -69,6 +75,10 @@ pub(super) struct Uploader {
     remote: Remote,
     archive: PathBuf,
     period: Period,
+    /// Whether the archive was empty at the start.
+    is_new: bool,
+    /// The path of a file that only the archive itself has.
+    marker: String,
     state: Mutex<State>,
     changed: Condvar,
 }
@@ -87,12 +97,17 @@ impl Uploader {
         remote: Remote,
         archive: &Path,
         period: Period,
+        is_new: bool,
     ) -> Result<Arc<Uploader>, Stop> {
         let outbox = archive.join(OUTBOX);
         create_durably(&outbox)?;
         let left = fs::read_dir(&outbox).map_err(cannot("read", &outbox))?;
         left.flatten().for_each(|file| drop(Temporary(file.path())));
+        let marker = format!("{OUTBOX}/.{:016x}", fastrand::u64(..));
+        fs::write(archive.join(&marker), "").map_err(cannot("write to", &outbox))?;
         let uploader = Arc::new(Uploader {
+            is_new,
+            marker,
             remote,
             archive: archive.to_owned(),
             period,
@@ -128,9 +143,8 @@ impl Uploader {
         self.state.lock().taken.unwrap_or(0)
     }
 
-    /// Reports whether this timeline can be the last one of the remote.
-    pub(super) fn accepts(&self, number: u64, timeline: &Path) -> bool {
-        number > self.taken_number() && !self.state.lock().inventory.forked.contains(timeline)
+    pub(super) fn accepts(&self, timeline: &Path) -> bool {
+        self.state.lock().accepts(timeline)
     }
 
     pub(super) fn advance(&self, head: Head) {
@@ -221,9 +235,7 @@ impl Uploader {
             return Ok(false);
         };
         let inventory = &state.inventory;
-        let base = head
-            .base
-            .filter(|_| !inventory.forked.contains(&head.timeline));
+        let base = head.base.filter(|_| state.accepts(&head.timeline));
         let other = base.map(|base| (head.timeline.clone(), inventory.reach(&head.timeline, base)));
         let mut ends: Vec<_> = inventory.end().into_iter().chain(other).collect();
         drop(state);
@@ -313,8 +325,9 @@ impl Uploader {
             None => backlog.insert(self.list()?),
         };
         let send = |(path, name): (PathBuf, Name)| {
-            let is_forked = self.state.lock().inventory.forked.contains(&path);
-            Ok::<_, Stop>(!is_forked && self.send(&Timeline::new(path, Vec::new()), &[name])?)
+            Ok::<_, Stop>(
+                self.accepts(&path) && self.send(&Timeline::new(path, Vec::new()), &[name])?,
+            )
         };
         let (head, base) = {
             let state = self.state.lock();
@@ -354,14 +367,24 @@ impl Uploader {
     /// Lists the remote, and compares it with the archive.
     fn list(&self) -> Result<Backlog, Stop> {
         let listed = Instant::now();
-        let listing = layout::listing(self.remote.list(Path::new(""), 3)?, "");
+        let files = self.remote.list(Path::new(""), 3)?;
+        // Later, somebody may have copied the archive there.
+        if self.state.lock().taken.is_none() && files.iter().any(|(_, path)| *path == self.marker) {
+            return Err(refused("it is the archive's own folder"));
+        }
+        let listing = layout::listing(files, "");
         let local = Timeline::all(&self.archive)?;
         let mut inventory = Inventory::of(listing, &self.archive, &local);
-        let taken = inventory.last_number_beside(&local);
+        let taken = inventory.taken_number(&local, self.is_new).map_err(|other| {
+self.change(|state| (state.taken, state.inventory) = Default::default());
+refused(format!(
+                "another archiver has taken it over with {}; if this one is wanted, stop the other, and start this one with an \
+                 empty folder or another remote", folder_of(other).display()))
+})?;
         self.change(|state| {
             inventory.inherit(std::mem::take(&mut state.inventory), listed);
             state.inventory = inventory.clone();
-            state.taken.get_or_insert(taken);
+            state.taken = Some(taken);
         });
         let retention = self.state.lock().retention;
         Ok(Backlog {

@@ -20,8 +20,7 @@ use crate::archive::time::Time;
 use crate::common::{RESTORE_DATABASE, Stop, tell};
 
 /// `has_begun` is set once another database of the same origin is loaded.
-const TABLE: &str =
-    "CREATE TABLE IF NOT EXISTS pending (name TEXT PRIMARY KEY, origin TEXT, has_begun INTEGER)";
+const TABLE: &str = "CREATE TABLE IF NOT EXISTS pending (name TEXT PRIMARY KEY, origin TEXT, has_begun INTEGER, replaces INTEGER)";
 const TABLES: &str = "SELECT count(*) FROM sqlite_master";
 
 pub(super) enum Origin {
@@ -127,10 +126,18 @@ impl Unfinished {
                 .typed()
                 .collect(),
         })?;
-        let (rows, mut begun): (Vec<(String, String, i64)>, _) =
+        let (rows, mut begun): (Vec<(String, String, i64, i64)>, _) =
             (rows.unwrap_or_default(), Vec::new());
         self.has_rows.set(!rows.is_empty());
-        for (name, origin, has_begun) in &rows {
+        for (name, origin, has_begun, replaces) in &rows {
+            if *replaces != 0
+                && self.if_exists == IfExists::Skip
+                && self.only.as_ref().is_none_or(|only| only == name)
+            {
+                return Err(refused(format!(
+                    "nothing is restored: an interrupted restore has yet to replace {name}; run it again with --replace"
+                )));
+            }
             // The first may have been loaded just before the interruption.
             if *has_begun != 0
                 || !ClusterClient::with_config(self.config.clone())?.can_restore(name)?
@@ -138,7 +145,7 @@ impl Unfinished {
                 begun.push(origin);
             }
         }
-        for (name, origin, _) in &rows {
+        for (name, origin, ..) in &rows {
             if begun.contains(&origin) && self.only.as_ref().is_none_or(|only| only == name) {
                 self.pending
                     .extend(Origin::decode(origin).map(|origin| (name.clone(), origin)));
@@ -231,13 +238,14 @@ impl Unfinished {
             return Ok(());
         }
         let has_begun = i64::from(self.pending.iter().any(|(_, other)| other.is_same(origin)));
+        let replaces = i64::from(self.if_exists == IfExists::Replace);
         let is_noted = self.write(|transaction| {
             transaction.exec(TABLE, ())?;
             let add = |name: &&String| {
                 transaction
                     .exec(
-                        "REPLACE INTO pending VALUES (?, ?, ?)",
-                        (name.as_str(), origin.encode(), has_begun),
+                        "REPLACE INTO pending VALUES (?, ?, ?, ?)",
+                        (name.as_str(), origin.encode(), has_begun, replaces),
                     )
                     .map(drop)
             };
