@@ -134,9 +134,10 @@ test-archive-brief:
 	$(DEBUG_BUILD)
 	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind'
 
-test-offsite: build
+test-offsite: engine
 	@scripts/install-deps.sh offsite
-	QUORATE_PROGRAM='$(CURDIR)/target/$(CARGO_PROFILE)/quorate' python3 tests/archive/offsite.py $(ARGUMENTS)
+	$(DEBUG_BUILD)
+	python3 tests/archive/offsite.py $(ARGUMENTS)
 
 # Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
 FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import glob
 import itertools
 import json
 import os
@@ -26,7 +25,7 @@ from statistics import median
 
 from archives import HOST, ROOT, TABLE, Archiver, Nodes, files, numbers, periods, quorate, run
 from not_run import not_run
-from synthetic import Past, age, merged
+from synthetic import Past
 
 # There is no network but loopback, and the end of the first process ends all others.
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--kill-child", "--mount-proc"]
@@ -160,57 +159,32 @@ def processor_time(archiver: Archiver) -> float:
     return sum(map(int, Path(f"/proc/{archiver.process.pid}/stat").read_text().split()[13:17])) / os.sysconf("SC_CLK_TCK")
 
 
-def merge(timeline: Path, node: Nodes) -> None:
-    """The parts of the last 20 minutes stay, as they may under writes."""
-    with Archiver(node.url(), timeline.parent) as archiver:
-        # The first files are merged last.
-        first = f"{timeline}/commits-000000/{299:010}-*-299.commits.lz4"
-        until("the merge", lambda: glob.glob(first) or time.sleep(2), 1800)
-    old = merged(timeline)[:-4]
-    age(old)
-    with archiver:
-        last = f"{old[-1].parent}/{old[-1].name[:10]}-*"
-        until("the deletion of the parts", lambda: len(glob.glob(last)) == 1 or time.sleep(2), 1800)
-
-
 def week(top: Path, node: Nodes, _: Link) -> None:
-    # A retention of seven days keeps up to eight.
-    end, sizes = int(time.time()) // 300 * 300, {"day": 1, "week": 8}
-    past = Past(top / "week", end - 8 * DAY)
-    past.add(DAY)
-    for _day in range(7):
-        past.add_base()
-        past.add(DAY)
-    merge(past.timeline, node)
-    shutil.copytree(top / "week", top / "day")
-    for path in files(top / "day" / past.timeline.name):
-        if int(path.name[:10]) <= 7 * DAY and path.name != past.base:
-            path.unlink()
+    end, sizes = int(time.time()) // 300 * 300, {"day": 1, "week": 7}
     for name, days in sizes.items():
-        subprocess.run(["rclone", "copy", "--exclude=.*", top / name, f"fast:bucket/{name}"], check=True)
-        print(f"{days} days: {days * DAY} files became {(count := len(files(top / name)))}")
-        assert count <= 5000
-    restores: dict[tuple[str, str], list[tuple[float, float]]] = {}
-    for turn, place, name in itertools.product(range(5), [str(top), "fast:bucket"], sizes):
-        before, target = os.times(), node.url(f"{name}{turn}{len(place)}")
-        run("restore", f"{place}/{name}", target, "--database", "app", "--at", f"@{end}")
-        after = os.times()
-        restores.setdefault((place, name), []).append((after.elapsed - before.elapsed, sum(after[2:4]) - sum(before[2:4])))
-        assert str(end) in run("sql", target, "SELECT n FROM t")
-    costs = []
-    for (place, name), turns in restores.items():
-        seconds, cost = map(median, zip(*turns))
-        costs.append(cost)
-        print(f"a restore from {place}/{name}: {seconds:.2f} s, and {cost:.2f} s of CPU")
+        past = Past(top / name, end - days * DAY)
+        for _day in range(days):
+            past.add_base()
+            past.add(DAY, 300)
+        subprocess.run(["rclone", "copy", "--s3-no-head", "--transfers=16", top / name, f"fast:bucket/{name}"], check=True)
+        print(f"a {name} has {len(files(top / name))} files")
     with ExitStack() as stack:
         both = [stack.enter_context(Archiver(node.url(), top / name, "--remote", f"fast:bucket/{name}")) for name in sizes]
+        target, costs = stack.enter_context(Nodes(top / "target")), []
         # Without the start, and with one round of merging and listing.
-        time.sleep(30)
-        start = list(map(processor_time, both))
-        time.sleep(300)
-        costs += [processor_time(archiver) - used for archiver, used in zip(both, start)]
-        assert all(remote_lag(archiver) < 3 for archiver in both)
-    print(f"CPU of an idle archiver and its rclone in 300 s: {costs[-2]:.2f} s with a day, {costs[-1]:.2f} s with a week")
+        until("the uploads", lambda: max(map(remote_lag, both)) < 3, 120)
+        time.sleep(20)
+        began, start = time.monotonic(), list(map(processor_time, both))
+        for place, name in itertools.product([top, "fast:bucket"], sizes):
+            before, url = os.times(), target.url(f"copy{len(costs)}")
+            run("restore", f"{place}/{name}", url, "--database", "app", "--at", f"@{end}")
+            after = os.times()
+            costs.append(sum(after[2:4]) - sum(before[2:4]))
+            print(f"a restore from {place}/{name}: {after.elapsed - before.elapsed:.1f} s, and {costs[-1]:.2f} s of CPU")
+            assert str(end) in run("sql", url, "SELECT n FROM t")
+        time.sleep(max(0, began + 300 - time.monotonic()))
+        costs += [(processor_time(one) - used) / (time.monotonic() - began) for one, used in zip(both, start)]
+        print(f"an idle archiver and its rclone take {costs[-2]:.1%} of a core with a day, and {costs[-1]:.1%} with a week")
     assert all(long < 1.5 * short for short, long in zip(costs[::2], costs[1::2]))
 
 

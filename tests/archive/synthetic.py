@@ -1,4 +1,4 @@
-"""Writes a busy archive as 0.4.0 would have: one file a second, by docs/archive-format.md alone."""
+"""Writes a busy archive with one commit a second, by docs/archive-format.md alone."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import struct
 import tempfile
 import time
 from contextlib import closing
-from functools import lru_cache
 from pathlib import Path
 
 # An LZ4 frame with independent blocks of up to 64 KiB, and without checksums.
@@ -18,20 +17,19 @@ FRAME = bytes.fromhex("04224d18604082")
 PAGE = 4096
 
 
-@lru_cache(2)
 def stamp(seconds: int) -> str:
     return time.strftime("%Y%m%dT%H%M%S.000000Z", time.gmtime(seconds))
 
 
 def compress(record: bytes) -> bytes:
-    """Return an LZ4 frame, in which the free space of the last page is one match."""
+    """Return an LZ4 block, in which the free space of the last page is one match."""
 
     def length(count: int) -> bytes:
         return b"\xff" * ((count - 15) // 255) + bytes([(count - 15) % 255])
 
     head, tail = record[: 16 - PAGE], record[-16:]
     block = b"\xff" + length(len(head)) + head + b"\x01\x00" + length(PAGE - 36) + b"\xf0" + length(16) + tail
-    return FRAME + struct.pack("<I", len(block)) + block + bytes(4)
+    return struct.pack("<I", len(block)) + block
 
 
 class Past:
@@ -45,32 +43,38 @@ class Past:
         self.time, self.number, self.previous, self.base = start, 0, "", ""
         self.add_base()
 
-    def write(self, folder: str, kind: str, start: int, first_page: int) -> str:
-        pages = (self.pages[:-4] + struct.pack(">I", self.time))[(first_page - 1) * PAGE :]
-        micros, index, records = self.time * 10**6 - 500_000, self.number + 1, b""
+    def block(self, earlier: int, first_page: int) -> bytes:
+        pages = (self.pages[:-4] + struct.pack(">I", self.time - earlier))[(first_page - 1) * PAGE :]
+        micros, index, records = (self.time - earlier) * 10**6 - 500_000, self.number + 1 - earlier, b""
         for database in self.databases:
             head = struct.pack("<2B6x8sQ4xB3xIH2x", 1, 2, database.encode(), micros, 1, len(pages) // PAGE, PAGE)
             commit = head + b"".join(struct.pack("<Q", page) for page in range(first_page, 3)) + pages
             records += struct.pack("<QQ", index, len(commit)) + commit
-        name = f"{self.number:010}-{stamp(start)}-{stamp(self.time)}-{index}.{kind}.lz4"
+        return compress(records)
+
+    def write(self, folder: str, parts: int) -> str:
+        blocks = b"".join(self.block(earlier, 2) for earlier in reversed(range(parts))) or self.block(0, 1)
+        micros, index = self.time * 10**6 - 500_000, self.number + 1
+        kind = {0: ".base", 1: ".commits"}.get(parts, f"-{parts}.commits")
+        name = f"{self.number:010}-{stamp(self.time - parts)}-{stamp(self.time)}-{index}{kind}.lz4"
         names = {"format": 1, "name": name, "previous": self.previous, "base": self.base, "timeline": 7, "cause": ""}
-        place = {"after": index - (kind == "commits"), "index": index, "term": 1, "time": micros, "leader_term": 1}
+        place = {"after": index - parts, "index": index, "term": 1, "time": micros, "leader_term": 1}
         trailer = json.dumps(names | place).encode()
-        content = compress(records) + struct.pack("<II", 0x184D2A50, len(trailer) + 36)
+        content = FRAME + blocks + bytes(4) + struct.pack("<II", 0x184D2A50, len(trailer) + 36)
         content += trailer + struct.pack("<I", len(trailer))
-        if self.number % 10000 < 2:
-            os.makedirs(f"{self.timeline}/{folder}", exist_ok=True)
+        os.makedirs(f"{self.timeline}/{folder}", exist_ok=True)
         with open(f"{self.timeline}/{folder}/{name}", "wb", buffering=0) as file:
             file.write(content + hashlib.sha256(content).digest())
         return name
 
     def add_base(self) -> None:
-        self.base = self.write("", "base", self.time, 1)
+        self.base = self.write("", 0)
 
-    def add(self, seconds: int) -> None:
-        for _ in range(seconds):
-            self.time, self.number = self.time + 1, self.number + 1
-            self.previous = self.write(f"commits-{self.number // 10000:06}", "commits", self.time - 1, 2)
+    def add(self, seconds: int, parts: int = 1) -> None:
+        """With `parts`, the files are merged ones."""
+        for _ in range(seconds // parts):
+            self.time, self.number = self.time + parts, self.number + parts
+            self.previous = self.write(f"commits-{self.number // 10000:06}", parts)
 
 
 def merged(archive: Path) -> list[Path]:

@@ -160,3 +160,46 @@ pub(super) fn delete_parts(timeline: &Timeline, period: Period) -> Result<(), St
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_week_has_at_most_5000_files() {
+        const DAY: u64 = 86_400;
+        let (period, mut files) = (Period::of(Some(Duration::from_secs(7 * DAY))), Vec::new());
+        // Such a retention keeps up to nine days.
+        for number in 1..=9 * DAY {
+            let [from, to] = [number - 1, number].map(|second| Time(second * 1_000_000));
+            let name = Name {
+                number,
+                kind: Kind::Commits,
+                to,
+                index: number,
+                from,
+                parts: 1,
+            };
+            files.push(name);
+            if number % DAY == 7 {
+                files.push(Name {
+                    kind: Kind::Base,
+                    from: to,
+                    parts: 0,
+                    ..name
+                });
+            }
+        }
+        let head = Head {
+            timeline: "".into(),
+            last: files[0],
+            base: None,
+            next_base: None,
+            complete_at: None,
+        };
+        let merged = files.chunk_by(|one, next| period.joins(&head, one, next));
+        // A part waits for the end of its period, for the round that merges it, and for the one that deletes it.
+        let parts = (3 * period.0 + period.overlap()).as_secs();
+        assert!(merged.count() as u64 + parts <= 5000);
+    }
+}

@@ -266,7 +266,10 @@ mod tests {
                     .to_ambiguous_timestamp(zone.to_datetime(time))
                     .is_ambiguous();
                 for form in forms {
-                    let text = time.to_zoned(zone.clone()).strftime(form).to_string();
+                    let text = time
+                        .to_zoned_datetime(zone.clone())
+                        .strftime(form)
+                        .to_string();
                     let expected = (!is_repeated || form.contains(['Z', 'z'])).then_some(time);
                     assert_eq!(
                         parse(&text, now, Some(zone.clone())).ok(),
