@@ -241,7 +241,7 @@ static void cursor_outlives_commit(void)
     CHECK(HAS("KM\x85"));
     OK(quorate_cursor_close(connection, cursor, DEFAULT, &error));
     quorate_cursor_free(cursor);
-    CHECK(quorate_cancel_complete(NULL, NULL, NULL) == QUORATE_STATUS_NULL_POINTER);
+    CHECK(quorate_cancel_complete(NULL, NULL, 0, NULL) == QUORATE_STATUS_NULL_POINTER);
 }
 
 int main(void)

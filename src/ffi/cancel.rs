@@ -152,17 +152,22 @@ pub unsafe extern "C" fn quorate_cancel_set_grace(
 /// timeout and `cancel` still apply. Meanwhile only `quorate_cancel_ask` has a callback run, which is that of `instead`.
 ///
 /// Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless the call is one of a session or a cursor, a ping, or is about
-/// notifications.
+/// notifications. It also returns that if the call is still waiting after about `patience_ms`, for which 0 is no limit.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_cancel_complete(
     cancel: *const quorate_cancel,
     instead: *const quorate_cancel,
+    patience_ms: u32,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
     boundary(out_error, (), || {
         complete(
             &borrow(cancel, "cancel")?.handle,
             &borrow(instead, "instead")?.handle,
+            match patience_ms {
+                0 => Deadline::NONE,
+                _ => Deadline::after(Duration::from_millis(patience_ms.into())),
+            },
         )
     })
 }

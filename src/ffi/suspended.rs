@@ -16,6 +16,7 @@ use crate::ffi::cancel::quorate_cancel;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
 use crate::net::cancel::CancelHandle;
+use crate::net::deadline::Deadline;
 use crate::thread::{RETURN, Uncancellable};
 
 /// That of a main thread. Only the pages that are used take memory.
@@ -76,7 +77,8 @@ pub(super) unsafe fn completable<O: Outputs + 'static>(
         YIELDER.set(null());
         status
     });
-    drive(routine, None)
+    // Without a deadline, the call is never given back.
+    drive(routine, None, Deadline::NONE).unwrap_or(quorate_status::Internal)
 }
 
 fn stack() -> Option<DefaultStack> {
@@ -84,18 +86,25 @@ fn stack() -> Option<DefaultStack> {
     (SPARE.try_with(Cell::take).ok()?).or_else(|| DefaultStack::new(STACK_SIZE).ok())
 }
 
-/// Runs a call to its end. `instead` is the handle of a handler that waits for that.
-fn drive(mut routine: Routine, instead: Option<&CancelHandle>) -> quorate_status {
+/// Runs a call to its end, or gives it back at its first question after `until`. `instead` is the handle of a handler that waits for that.
+fn drive(
+    mut routine: Routine,
+    instead: Option<&CancelHandle>,
+    until: Deadline,
+) -> Result<quorate_status, Routine> {
     loop {
         let (handle, is_requested) = match routine.resume(instead.is_some()) {
             CoroutineResult::Return(status) => {
                 SPARE.set(Some(routine.into_stack()));
-                return status;
+                return Ok(status);
             }
             CoroutineResult::Yield(Pause::Callback(callback)) => {
                 // SAFETY: it is on the call's stack, and only this frame can resume that.
                 unsafe { (*callback)() };
                 continue;
+            }
+            CoroutineResult::Yield(Pause::Ask(_, false)) if until.has_passed() => {
+                return Err(routine);
             }
             CoroutineResult::Yield(Pause::Ask(_, false)) if instead.is_some() => continue,
             CoroutineResult::Yield(Pause::Ask(handle, is_requested)) => (handle, is_requested),
@@ -112,20 +121,28 @@ fn drive(mut routine: Routine, instead: Option<&CancelHandle>) -> quorate_status
         ASKING.with_borrow_mut(|all| all.retain(|one| !Rc::ptr_eq(one, &asking)));
         match asking.routine.take() {
             Some(unfinished) => routine = unfinished,
-            None => return asking.status.get(),
+            None => return Ok(asking.status.get()),
         }
     }
 }
 
 /// Completes the call of this thread that is asking `handle`.
-pub(super) fn complete(handle: &CancelHandle, instead: &CancelHandle) -> FfiResult<()> {
+pub(super) fn complete(
+    handle: &CancelHandle,
+    instead: &CancelHandle,
+    until: Deadline,
+) -> FfiResult<()> {
     let found = ASKING.with_borrow(|all| {
         let mut same = all.iter().rev().filter(|one| one.handle.is(handle));
         same.find_map(|one| Some((Rc::clone(one), one.routine.take()?)))
     });
     let none = || Failure::misuse("no call of this thread can be completed for the handle");
     let (asking, routine) = found.ok_or_else(none)?;
-    asking.status.set(drive(routine, Some(instead)));
+    let status = drive(routine, Some(instead), until).map_err(|unfinished| {
+        asking.routine.set(Some(unfinished));
+        Failure::misuse("the call has not ended in time, and goes on after the callback")
+    })?;
+    asking.status.set(status);
     Ok(())
 }
 

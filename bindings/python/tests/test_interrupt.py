@@ -319,9 +319,11 @@ def test_a_signal_handler_may_query_while_a_call_waits(picodata: str) -> None:
         def handle(*_):
             with quorate.connect(sys.argv[1]) as other:
                 print(other.execute("SELECT 7 FROM pg_sleep(1.2)").fetchall(), pool.query_row("SELECT 8"), flush=True)
-                # The statement that waits has to end first.
-                connection.cancel()
-                print(*connection.execute("SELECT 1").fetchone(), flush=True)
+                try:
+                    # The connection that waits cannot be asked something else.
+                    connection.execute("SELECT 1")
+                except quorate.ProgrammingError as error:
+                    print(error.kind, flush=True)
                 other.execute("SELECT pg_sleep(60)")
 
         signal.signal(signal.SIGUSR1, handle)
@@ -336,7 +338,7 @@ def test_a_signal_handler_may_query_while_a_call_waits(picodata: str) -> None:
     process = run(program, picodata)
     interrupt_when_waiting(process, signal.SIGUSR1)
     assert process.stdout is not None
-    assert [process.stdout.readline() for _ in range(2)] == ["[(7,)] (8,)\n", "1\n"]
+    assert [process.stdout.readline() for _ in range(2)] == ["[(7,)] (8,)\n", "misuse\n"]
     sent = time.monotonic()
     # One signal for the handler that waits, and one for the program's second call, which no handler has interrupted.
     process.send_signal(signal.SIGINT)

@@ -418,14 +418,14 @@ class ConnectionLock:
             self._handles[asker] = handle
         return handle
 
-    def complete(self) -> bool:
+    def complete(self, patience_ms: int = 0) -> bool:
         """Run the call of the library that this thread has interrupted to its end. As in sqlite3, further signal handlers wait
-        for that. Return false if it is waiting for code of the program, such as an errand."""
+        for that. Return false if it is waiting for code of the program, such as an errand, or outlasts a `patience_ms`."""
         if get_ident() != _main.thread or (self._errands is not None and self not in _held(_inside.locks)):
             return False
         if self._errands or self.watch:
             self.ask_after(0)
-        status = library.quorate_cancel_complete(self.handle, _main.asker().handle, None)
+        status = library.quorate_cancel_complete(self.handle, _main.asker().handle, patience_ms, None)
         raise_pending()
         return not status
 

@@ -30,6 +30,8 @@ from quorate.rows import RowFactory, tuple_row
 MODES = {"deferred": c.BEGIN_DEFERRED, "immediate": c.BEGIN_IMMEDIATE, "exclusive": c.BEGIN_EXCLUSIVE}
 # For how many seconds a signal handler waits for the end of a statement.
 _GRACE = 0.1
+# Released programs rely on the refusal of a signal handler during a long statement of PostgreSQL or Picodata.
+_PATIENCE_MS = 5000
 # PostgreSQL's code for statements after an error in their transaction.
 _FAILED_TRANSACTION = "25P02"
 attempting: set[Session] = set()
@@ -291,7 +293,8 @@ class Session(Owner):
         # No notification would arrive in the transaction that a guest begins.
         if self._is_waiting and self._autocommit and not self._turn.is_cancelled:
             self._goes_on = self._turn.cancel()
-        if (self._is_waiting and not self._turn.is_cancelled) or not self._turn.complete():
+        patience = 0 if self.pool._is_dqlite else _PATIENCE_MS
+        if (self._is_waiting and not self._turn.is_cancelled) or not self._turn.complete(patience):
             raise ProgrammingError(
                 "the connection is in the middle of a call that cannot end before this one, and nothing was done; "
                 "use another connection, or set a flag and act when that call has returned"
