@@ -234,8 +234,12 @@ class Cluster(Owner, Closing):
             raise InterfaceError(text, kind="forked")
         handle = self._handle
         if handle is None:
-            raise InterfaceError("the cluster was closed", kind="closed")
+            raise unusable("closed", "the cluster was closed")
         return handle
+
+
+def unusable(kind: str, text: str) -> InterfaceError:
+    return InterfaceError(text, kind=kind)
 
 
 def unsigned(name: str, value: int) -> int:

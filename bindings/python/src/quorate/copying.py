@@ -7,6 +7,7 @@ import decimal
 import re
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from ctypes import byref, c_bool, c_size_t, c_uint64, c_void_p, string_at
 from pickle import dumps
 from time import monotonic
@@ -182,3 +183,39 @@ class Copy:
 
 def _unescaped(field: str) -> str | None:
     return None if field == "\\N" else _ESCAPE.sub(lambda found: _ESCAPED.get(found[1], found[1]), field)
+
+
+class Copying:
+    """The part of a cursor that runs COPY."""
+
+    @contextmanager
+    def copy(self: Any, statement: str) -> Iterator[Copy]:
+        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the duration of a `with` block.
+
+            with cursor.copy("COPY item (id, name) FROM STDIN") as copy:
+                copy.write_row((1, "brick"))
+
+        When the block exits normally, all rows are applied and `rowcount` is set. If it raises an exception, no rows are
+        applied, and an open transaction is aborted. The connection cannot run other statements during the block. Raise
+        NotSupportedError on dqlite and Picodata.
+        """
+        self._check()
+        if not isinstance(statement, str):
+            raise TypeError(f"a statement must be a str, not {shown(statement)}")
+        self._forget()
+        connection = self._session
+        with connection._turn:
+            alone = not connection._autocommit and connection._do(c.STEP_PREPARE, statement, connection._mode)
+            try:
+                copy = Copy(connection, statement)
+            except Error:
+                if alone:
+                    connection._do(c.STEP_ROLL_BACK_UNWRITTEN)
+                raise
+            try:
+                if copy._writes:
+                    connection._do(c.STEP_NOTE_WRITE)
+                yield copy
+                self._rowcount = copy._finish()
+            finally:
+                copy._abort()

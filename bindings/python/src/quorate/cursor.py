@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Sequence
 from copy import copy
 from ctypes import byref
 from time import monotonic
@@ -29,7 +28,7 @@ from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, adapted, encode
 from quorate.arrow import ArrowRows
-from quorate.copying import Copy
+from quorate.copying import Copying
 from quorate.rows import RowFactory, RowMaker, maker_of, tuple_row
 
 if TYPE_CHECKING:
@@ -39,13 +38,14 @@ if TYPE_CHECKING:
 _REPLACED = "the cursor was closed or has run another statement while its rows were being fetched"
 
 
-class Cursor(Owner, CursorBase, ArrowRows, Closing):
+class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
     Rows are fetched when they are requested. If another statement is run on the connection before that, the engine
     keeps a large rest of a query. Any other rest is first received, into a temporary file if it is large.
     """
 
+    _session: Connection
     format = Refused("the driver chooses between text and binary for each type")
     _is_plain = False
     """Whether the cursor is the driver's own, to which no adapters and converters apply."""
@@ -274,38 +274,6 @@ class Cursor(Owner, CursorBase, ArrowRows, Closing):
             _script.run(self, text, self.execute, not self._session._calls_back)
         return self
 
-    @contextmanager
-    def copy(self, statement: str) -> Iterator[Copy]:
-        """Run PostgreSQL's `COPY … FROM STDIN` or `COPY … TO STDOUT` for the duration of a `with` block.
-
-            with cursor.copy("COPY item (id, name) FROM STDIN") as copy:
-                copy.write_row((1, "brick"))
-
-        When the block exits normally, all rows are applied and `rowcount` is set. If it raises an exception, no rows are
-        applied, and an open transaction is aborted. The connection cannot run other statements during the block. Raise
-        NotSupportedError on dqlite and Picodata.
-        """
-        self._check()
-        if not isinstance(statement, str):
-            raise TypeError(f"a statement must be a str, not {shown(statement)}")
-        self._forget()
-        connection = self._session
-        with connection._turn:
-            alone = not connection._autocommit and connection._do(c.STEP_PREPARE, statement, connection._mode)
-            try:
-                copy = Copy(connection, statement)
-            except Error:
-                if alone:
-                    connection._do(c.STEP_ROLL_BACK_UNWRITTEN)
-                raise
-            try:
-                if copy._writes:
-                    connection._do(c.STEP_NOTE_WRITE)
-                yield copy
-                self._rowcount = copy._finish()
-            finally:
-                copy._abort()
-
     def _fetch_more(self, rows: int) -> bool:
         """Fetch rows into the empty buffer. Return false if there are no more."""
         self._check_not_exported()
@@ -509,3 +477,9 @@ class Cursor(Owner, CursorBase, ArrowRows, Closing):
                 self._rowcount, self._lastrowid = self.rowcount, self.lastrowid
             if not self._session.closed:
                 self._drop()
+
+    def setinputsizes(self, sizes: Any) -> None:
+        """Do nothing, as PEP 249 allows."""
+
+    def setoutputsize(self, size: int, column: int | None = None) -> None:
+        """Do nothing, as PEP 249 allows."""

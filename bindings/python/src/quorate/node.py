@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable
 from ctypes import byref, c_uint64
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from quorate._blocking import run_in_thread
 from quorate._callbacks import DialFunction, set_dial
@@ -102,7 +102,7 @@ class Node(Owner, Closing):
     @property
     def bind_address(self) -> str:
         """The address at which it listens, with host names resolved."""
-        return text_from(library.quorate_node_bind_address, self._running())
+        return text_of(library.quorate_node_bind_address, self._running())
 
     def _running(self) -> NodeHandle:
         if self._handle is None:
@@ -172,3 +172,7 @@ class Node(Owner, Closing):
             add = library.quorate_nodes_add
             invoke(add, members, unsigned("id", node.id), address, len(address), int(node.role))
         invoke(library.quorate_node_reconfigure, path, len(path), members)
+
+
+def text_of(function: Any, handle: Handle) -> str:
+    return text_from(function, handle)

@@ -63,15 +63,6 @@ class OverQuorate:
         names = super().get_table_names(*arguments, **options)  # type: ignore[misc]
         return [name for name in names if name != RECEIPTS_TABLE]
 
-    def do_ping(self, dbapi_connection: Any) -> bool:
-        dbapi_connection.ping()
-        return True
-
-    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        # Outside of a transaction the connection finds a new leader by itself.
-        kind = getattr(e, "kind", "")
-        return kind in ("disconnected", "closed", "forked", "protocol") or (kind, self.driver) == ("not_leader", "dqlite")
-
     def create_connect_args(self, url: URL) -> Any:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
         overrides = "placeholders" in url.query and self.driver != "dqlite"

@@ -212,5 +212,14 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
         parent.do_rollback(dbapi_connection)
         rebuild.after_transaction(self.own(dbapi_connection))
 
+    def do_ping(self, dbapi_connection: Any) -> bool:
+        dbapi_connection.ping()
+        return True
+
+    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
+        # Outside of a transaction the connection finds a new leader by itself.
+        kind: str = getattr(e, "kind", "")
+        return kind in ("disconnected", "closed", "not_leader", "forked", "protocol")
+
 
 dialect = DqliteDialect

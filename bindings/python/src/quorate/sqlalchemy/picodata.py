@@ -453,6 +453,10 @@ class PicodataDialect(OverQuorate, default.DefaultDialect):
         elif connection.take_written() and connection not in self._for_good:
             unsettled.tell()
 
+    def do_ping(self, dbapi_connection: Any) -> bool:
+        dbapi_connection.ping()
+        return True
+
     def get_isolation_level_values(self, dbapi_connection: Any) -> Any:
         has_transactions = self.own(dbapi_connection).pool.has_transactions
         return [_READ_COMMITTED, "AUTOCOMMIT"] if has_transactions else ["AUTOCOMMIT"]
@@ -473,6 +477,10 @@ class PicodataDialect(OverQuorate, default.DefaultDialect):
         if self.own(dbapi_conn).pool.has_transactions or self._on_connect_isolation_level is not None:
             parent: Any = super()
             parent.reset_isolation_level(dbapi_conn)
+
+    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
+        kind: str = getattr(e, "kind", "")
+        return kind in ("disconnected", "closed", "forked", "protocol")
 
     def _table(self, connection: Any, name: str, column: str) -> Any:
         """Return a column of the row for a table in `_pico_table`."""

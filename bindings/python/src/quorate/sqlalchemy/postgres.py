@@ -216,5 +216,13 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         autocommit: bool = dbapi_conn.autocommit
         return autocommit
 
+    def do_ping(self, dbapi_connection: Any) -> bool:
+        dbapi_connection.ping()
+        return True
+
+    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
+        kind: str = getattr(e, "kind", "")
+        return kind in ("disconnected", "closed", "forked", "protocol")
+
 
 dialect = PostgresDialect
