@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use crate::error::{Error, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
-use crate::picodata::discovery::optional;
-use crate::pool::driver::{Session, read_rows};
+use crate::picodata::discovery::{optional, read_all};
+use crate::pool::driver::Session;
 use crate::system;
 use crate::value::ValueRef;
 
@@ -48,7 +48,7 @@ impl Rights {
         if let Some(known) = self.refusal(query) {
             return Ok(Some(known));
         }
-        let refused = optional(read_rows(session, query, call, take))?;
+        let refused = optional(read_all(session, query, call, take))?;
         self.0.lock().extend(refused.as_ref().and_then(denial));
         Ok(refused)
     }

@@ -18,6 +18,7 @@ use crate::net::deadline::Deadline;
 use crate::net::socket::Socket;
 use crate::net::traffic::{Bell, Listener, Peer, Remote, Traffic, Weight};
 use crate::net::waker::Waker;
+use crate::pool::driver::Session;
 use crate::pool::timer::{Alarm, Timer};
 use crate::thread;
 
@@ -33,6 +34,14 @@ pub(super) type ServerId = (Arc<str>, Remote);
 pub(super) trait Inquirer: Send + Sync {
     /// Calls [`Lookout::cut_if_lost`] for a silent server, on a thread of its own.
     fn inquire(self: Arc<Self>, server: &ServerId);
+}
+
+/// What an endpoint can lend for questions to a silent server.
+pub(super) trait Spares {
+    /// Calls `ask` if there is an idle session with the server.
+    fn lend(&self, server: &ServerId, ask: &mut dyn FnMut(&mut dyn Session));
+    /// Takes a free place for a connection until the result is dropped.
+    fn reserve(&self) -> Option<Box<dyn Send + '_>>;
 }
 
 pub(crate) struct Lookout {
@@ -72,6 +81,8 @@ pub(crate) struct Silence<'a> {
     /// Ends when the pool closes.
     call: Call<'a>,
     lookout: &'a Lookout,
+    /// The pool's only endpoint, if it has no other.
+    endpoint: Option<&'a dyn Spares>,
 }
 
 impl Silence<'_> {
@@ -135,6 +146,24 @@ impl Silence<'_> {
         self.connections().iter().any(|one| one.is_spared())
     }
 
+    /// Lends `ask` an idle session with the server, if there is one. What it receives does not end the silence.
+    pub(crate) fn with_idle<R>(&self, mut ask: impl FnMut(&mut dyn Session) -> R) -> Option<R> {
+        let mut answer = None;
+        self.endpoint?.lend(self.id, &mut |session| {
+            let traffic = session.socket().and_then(|one| one.replace_traffic(None));
+            answer = Some(ask(session));
+            if let Some(socket) = session.socket() {
+                socket.replace_traffic(traffic);
+            }
+        });
+        answer
+    }
+
+    /// Takes one of the pool's `pool_max_conns` places until the result is dropped, if one is free.
+    pub(crate) fn reserve(&self) -> Option<impl Sized + '_> {
+        self.endpoint?.reserve()
+    }
+
     /// Returns the limits of one question to a server.
     pub(crate) fn within(&self, time: Duration) -> Call<'_> {
         self.call.at_most(Deadline::after(time))
@@ -196,6 +225,7 @@ impl Lookout {
     pub(super) fn cut_if_lost(
         &self,
         server: &ServerId,
+        endpoint: Option<&dyn Spares>,
         call: Call<'_>,
         await_loss: impl FnOnce(&Silence<'_>) -> Option<String>,
     ) -> Option<String> {
@@ -204,6 +234,7 @@ impl Lookout {
             id: server,
             call,
             lookout: self,
+            endpoint,
         };
         // A function of the user may panic, which the panic hook reports.
         let verdict = catch_unwind(AssertUnwindSafe(|| await_loss(&silence))).ok()??;

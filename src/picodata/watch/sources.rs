@@ -1,6 +1,7 @@
 //! Finds an instance that tells the topology: the one that did last time, or else the first that responds.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use crate::picodata::refusals::{is_final, is_permanent_refusal};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Found, Memory, Reading, Watch};
 use crate::pool::driver::Attempt;
+use crate::postgres::login::Destination;
 use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
@@ -34,8 +36,21 @@ impl Watch {
     pub(in crate::picodata) fn connect_to_any(&self, call: &Call<'_>) -> Result<PostgresSession> {
         let hosts = self.members.seeds.clone();
         self.try_each(hosts, Vec::new(), NO_HOST, call, |host, call| {
-            self.login.connect((&**host).into(), Attempt::ALONE, call)
+            self.login.connect(
+                self.first_login(host, &self.members.seeds),
+                Attempt::ALONE,
+                call,
+            )
         })
+    }
+
+    /// A refused password is tried at a second host only if that spares a third one. A program that starts again and again with a
+    /// mistyped password must not lock the user out everywhere.
+    fn first_login<'a>(&self, host: &'a str, all: &[Arc<str>]) -> Destination<'a> {
+        match !self.cluster.is_known() && BTreeSet::from_iter(all).len() > 2 {
+            true => Destination::one_of_several(host),
+            false => host.into(),
+        }
     }
 
     /// Returns the hosts that the program has given for reading the topology.
@@ -138,7 +153,8 @@ impl Watch {
     /// Reads the topology of whichever cluster a given host leads to.
     fn meet(&self, host: &Arc<str>, call: &Call<'_>) -> Result<Answer> {
         let began = system::now();
-        let mut session = (self.login()).connect((&**host).into(), Attempt::ALONE, call)?;
+        let mut session =
+            (self.login()).connect(self.first_login(host, self.given()), Attempt::ALONE, call)?;
         if session.options.server == Server::Postgres && !has_topology(&mut session, call)? {
             return Ok(Err(self.plain(session)));
         }
@@ -193,12 +209,13 @@ impl Watch {
     /// error of each server.
     fn try_each<R>(
         &self,
-        servers: Vec<Arc<str>>,
+        mut servers: Vec<Arc<str>>,
         mut causes: Vec<NodeCause>,
         fault: &str,
         call: &Call<'_>,
         visit: impl Fn(&Arc<str>, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
+        servers.sort_by_cached_key(|address| self.login().was_refused_at(address));
         let mut servers = servers.into_iter().peekable();
         let mut refusal = None;
         while let Some(address) = servers.next() {

@@ -17,6 +17,7 @@ pub(crate) mod promise;
 pub(crate) mod recovery;
 pub(crate) mod salvage;
 pub(crate) mod tls_record;
+pub(crate) mod unjoined;
 
 use std::ffi::CString;
 use std::fs::{self, DirBuilder, File};
@@ -70,7 +71,7 @@ impl Directory {
     /// Locks a directory that exists, and waits for a host that is just ending, or has no users.
     fn lock_from_host(path: &Path) -> Result<Option<Directory>> {
         linux::require()?;
-        let marks = Marks::open(path).filter(|marks| marks.set(Mark::WantsDirectory));
+        let marks = Marks::open(path).inspect(Marks::dismiss_guests);
         let limit = Deadline::after(HOST_TIMEOUT);
         loop {
             let has_host = marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host));

@@ -49,9 +49,13 @@ unsafe extern "C" fn warn(text: *const c_char) {
     let text = unsafe { CStr::from_ptr(text) }
         .to_string_lossy()
         .into_owned();
-    // The program's logger may wait for the node. Without a thread, the engine repeats the warning later.
+    let line = format!("quorate: {text}\n");
+    // The program's logger may wait for the node.
     let tell = move || log::warn!(target: "quorate", "{text}");
-    drop(start_thread("quorate-warn", "for a warning", tell));
+    if start_thread("quorate-warn", "for a warning", tell).is_err() {
+        // The memory may be used up, which is what some warnings say. There is no other place to tell of a failure.
+        let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
+    }
 }
 
 /// The functions of `engine/src/node.c`.
@@ -71,8 +75,9 @@ pub(crate) struct Functions {
     last_heard: Option<unsafe extern "C" fn(*mut c_void) -> u64>,
     /// Nor this.
     advance_unless_heard: Option<unsafe extern "C" fn(*mut c_void, u64, u64)>,
-    /// Nor this.
+    /// Nor these two.
     set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
+    withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -112,6 +117,7 @@ impl Functions {
                 advance_unless_heard: (library.get(b"quorate_engine_advance_unless_heard\0").ok())
                     .map(|found| *found),
                 set_quota: (library.get(b"quorate_engine_set_quota\0").ok()).map(|found| *found),
+                withhold: (library.get(b"quorate_engine_withhold\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -247,6 +253,13 @@ impl Node {
             .map(OwnedFd::from)
             .or_else(|_| borrowed.try_clone_to_owned()))
         .ok()
+    }
+
+    pub(super) fn withhold(self, is_withheld: bool) {
+        if let Some(withhold) = self.functions.withhold {
+            // SAFETY: as above.
+            unsafe { withhold(self.patches.as_ptr(), is_withheld) };
+        }
     }
 
     pub(super) fn silence(self) -> Duration {
