@@ -5209,12 +5209,13 @@ quorate_status quorate_cancel_set_grace(const struct quorate_cancel *cancel,
  * timeout and `cancel` still apply. Meanwhile only `quorate_cancel_ask` has a callback run, which is that of `instead`.
  *
  * Returns `QUORATE_STATUS_MISUSE`, and does nothing, unless the call is one of a session or a cursor, a ping, or is about
- * notifications.
+ * notifications. It also returns that if the call is still waiting after about `patience_ms`, for which 0 is no limit.
  *
  * Since 0.5.0.
  */
 quorate_status quorate_cancel_complete(const struct quorate_cancel *cancel,
                                        const struct quorate_cancel *instead,
+                                       uint32_t patience_ms,
                                        struct quorate_error **out_error);
 
 /**

@@ -511,7 +511,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_cancel_new_interrupt": (c_int32, [InterruptFn, c_void_p, DestroyFn, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_cancel_ask": (c_int32, [c_void_p, c_uint32, POINTER(c_void_p)]),
     "quorate_cancel_set_grace": (c_int32, [c_void_p, c_uint32, POINTER(c_void_p)]),
-    "quorate_cancel_complete": (c_int32, [c_void_p, c_void_p, POINTER(c_void_p)]),
+    "quorate_cancel_complete": (c_int32, [c_void_p, c_void_p, c_uint32, POINTER(c_void_p)]),
     "quorate_cancel_fire": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_cancel_is_fired": (c_bool, [c_void_p]),
     "quorate_cancel_free": (None, [c_void_p]),

@@ -108,7 +108,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let if_exists = match (options.replace, options.skip_existing) {
         (true, true) => {
             return usage(
-                "--replace does not go with --skip-existing: to resume, use --replace --database NAME",
+                "--replace does not go with --skip-existing: to resume a replacement, repeat its command",
             );
         }
         (true, _) => IfExists::Replace,
