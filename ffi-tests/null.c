@@ -27,6 +27,7 @@ struct valid {
     quorate_endpoints *endpoints;
     quorate_notification *notification;
     quorate_pending *pending;
+    quorate_cursor *cursor;
     quorate_value *value;
     quorate_column *column;
     quorate_value_buffer *value_buffer;
@@ -135,6 +136,20 @@ static void null_status(const char *name, const char *parameter, quorate_status 
 
 #include "null_calls.h"
 
+/* Its rows are in memory, so the connection is free. */
+static quorate_cursor *kept_cursor(const quorate_connection *connection)
+{
+    uint8_t answer[4096];
+    quorate_pickled_query query = {.size = sizeof query, .timeout_ms = -1, .max_rows = 1, .buffer = answer, .buffer_len = sizeof answer};
+    query.sql = "SELECT 1 UNION ALL SELECT 2", query.sql_len = QUORATE_NUL_TERMINATED;
+    quorate_cursor *cursor = NULL;
+    bool is_kept = false;
+    OK(quorate_session_query(connection, &query, QUORATE_BEGIN_NEVER, &cursor, &error));
+    OK(quorate_session_step(connection, QUORATE_STEP_KEEP_ROWS, QUORATE_BEGIN_NEVER, "", 0, DEFAULT, &is_kept, &error));
+    CHECK(cursor != NULL && is_kept);
+    return cursor;
+}
+
 int main(void)
 {
     static struct valid valid;
@@ -170,7 +185,9 @@ int main(void)
     OK(quorate_node_config_new(1, TEXT("127.0.0.1:1"), TEXT("/nowhere"), &valid.node_config, &error));
     OK(quorate_pool_endpoints(valid.pool, &valid.endpoints, &error));
     OK(quorate_pending_new(&valid.pending, &error));
+    valid.cursor = kept_cursor(valid.connection);
     null_calls(&valid);
+    quorate_cursor_free(valid.cursor);
     quorate_pending_free(valid.pending);
     quorate_pool_free(valid.pool);
     quorate_connection_free(valid.connection);

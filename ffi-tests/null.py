@@ -19,7 +19,7 @@ HANDLES = {
     "quorate_config", "quorate_statement", "quorate_transaction", "quorate_params", "quorate_nodes",
     "quorate_store", "quorate_cluster", "quorate_buffer", "quorate_error", "quorate_dump",
     "quorate_node_config", "quorate_node", "quorate_app_config", "quorate_app", "quorate_sharding_key",
-    "quorate_endpoints", "quorate_notification", "quorate_pending",
+    "quorate_endpoints", "quorate_notification", "quorate_pending", "quorate_cursor",
 }
 # Valid arguments that do not follow from the type alone.
 VALUES = {

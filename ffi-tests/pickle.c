@@ -221,7 +221,7 @@ static void plain(void)
 static bool step(int32_t which)
 {
     bool answer = false;
-    OK(quorate_session_step(connection, which, QUORATE_BEGIN_DEFERRED, NULL, 0, DEFAULT, &answer, &error));
+    OK(quorate_session_step(connection, which, QUORATE_BEGIN_DEFERRED, "", 0, DEFAULT, &answer, &error));
     return answer;
 }
 

@@ -4363,7 +4363,7 @@ quorate_status quorate_session_inspect(const struct quorate_connection *connecti
                                        struct quorate_error **out_error);
 
 /**
- * Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` may be NULL if `sql_len` is 0; `cancel` may be NULL.
+ * Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` is empty for a step without a text. `cancel` may be NULL.
  *
  * Since 0.5.0.
  */
@@ -4409,7 +4409,7 @@ quorate_status quorate_session_query_local(const struct quorate_connection *conn
 
 /**
  * Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
- * `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `cancel` may be NULL.
+ * `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `batch` and `cancel` may be NULL.
  *
  * With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
  * `out_applied` is false and there is no error: run them one by one.

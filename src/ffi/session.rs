@@ -180,7 +180,7 @@ pub unsafe extern "C" fn quorate_session_inspect(
     })
 }
 
-/// Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` may be NULL if `sql_len` is 0; `cancel` may be NULL.
+/// Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` is empty for a step without a text. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_session_step(
     connection: *const quorate_connection,
@@ -265,6 +265,9 @@ pub unsafe extern "C" fn quorate_session_query_local(
     boundary(out_error, Out(out_cursor, "out_cursor"), || {
         let not_local = || Error::new(ErrorKind::Unsupported, "the statement needs the server");
         let mut inside = borrow(connection, "connection")?.shared().enter_for(true)?;
+        if query.is_null() {
+            return Err(Failure::null("query"));
+        }
         if inside.has_open_cursor() || inside.is_reading() || inside.last_query != query.addr() {
             return Err(not_local().into());
         }
@@ -288,7 +291,7 @@ pub unsafe extern "C" fn quorate_session_query_local(
 }
 
 /// Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
-/// `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `cancel` may be NULL.
+/// `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `batch` and `cancel` may be NULL.
 ///
 /// With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
 /// `out_applied` is false and there is no error: run them one by one.

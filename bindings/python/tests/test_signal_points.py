@@ -75,7 +75,7 @@ print(count)
 FUNCTION = "db.create_function('same', 1, lambda value: value)"
 COLLATION = "db.create_collation('c', str.__gt__)"
 WORKS = {
-    "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone(), db.in_transaction"),
+    "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone(), db.in_transaction, db.commit()"),
     "loop": ("", "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))"),
     "large": ("", "db.execute('SELECT zeroblob(300000)').fetchall()"),
     "transaction": ("", "[db.execute(sql).fetchall() for sql in ('BEGIN', 'SELECT 1', 'UPDATE t SET i = i', 'COMMIT')]"),

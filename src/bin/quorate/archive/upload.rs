@@ -375,12 +375,15 @@ impl Uploader {
         let listing = layout::listing(files, "");
         let local = Timeline::all(&self.archive)?;
         let mut inventory = Inventory::of(listing, &self.archive, &local);
-        let taken = inventory.taken_number(&local, self.is_new).map_err(|other| {
-self.change(|state| (state.taken, state.inventory) = Default::default());
-refused(format!(
+        let taken = inventory.taken_number(&local, self.is_new);
+        let taken = taken.map_err(|other| {
+            self.change(|state| (state.taken, state.inventory) = Default::default());
+            refused(format!(
                 "another archiver has taken it over with {}; if this one is wanted, stop the other, and start this one with an \
-                 empty folder or another remote", folder_of(other).display()))
-})?;
+                 empty folder or another remote",
+                folder_of(other).display()
+            ))
+        })?;
         self.change(|state| {
             inventory.inherit(std::mem::take(&mut state.inventory), listed);
             state.inventory = inventory.clone();
