@@ -45,7 +45,7 @@ pub(super) enum Statement {
     List,
     /// `SELECT 1`, or the version of the schema.
     One,
-    /// Asks whether the server is Picodata, which it is not, or for definitions, of which none matters.
+    /// Asks whether the server is Picodata, which it is not, or for definitions or processes, of which none matters.
     Nothing,
     Receipts(receipts::Statement),
 }
@@ -70,7 +70,9 @@ impl Statement {
                 Statement::Nothing
             }
             _ if sql.contains("pg_locks") => Statement::One,
-            _ if sql.contains("CREATE VIRTUAL") => Statement::Nothing,
+            _ if sql.contains("CREATE VIRTUAL") || sql.contains("wait_event_type") => {
+                Statement::Nothing
+            }
             _ => {
                 if let Some(own) = receipts::Statement::parse(sql) {
                     return Some(Statement::Receipts(own));

@@ -56,8 +56,8 @@ const NUL_TERMINATED: &str = "/**\n * Pass this as the length of a NUL-terminate
     /**\n * Expands to two arguments: a NUL-terminated string and `QUORATE_NUL_TERMINATED`.\n */\n\
     #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED";
 
-/// A source that has names in the header but no group.
-const MACHINERY: &str = "view";
+/// The sources that have names in the header but no group.
+const MACHINERY: [&str; 2] = ["view", "session/types"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -77,7 +77,7 @@ fn header() -> String {
             .into(),
     );
     let mut builder = cbindgen::Builder::new().with_config(config);
-    for name in [MACHINERY].iter().chain(SOURCES) {
+    for name in MACHINERY.iter().chain(SOURCES) {
         builder = builder.with_src(source(name));
     }
     let mut bytes = Vec::new();

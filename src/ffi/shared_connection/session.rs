@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::connection::Connection;
 use crate::error::Result;
 use crate::ffi::cancel::Bounds;
-use crate::ffi::session::{quorate_session_state, quorate_step};
+use crate::ffi::session::types::{quorate_session_state, quorate_step};
 use crate::ffi::shared_connection::session::rows::Open;
 pub(in crate::ffi) use crate::ffi::shared_connection::session::rows::Unread;
 use crate::ffi::shared_connection::session::transactions::Transaction;

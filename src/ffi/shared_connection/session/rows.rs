@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::session::Turn;
-use crate::ffi::shared_connection::session::statement::Started;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State};
 use crate::ffi::status::{Failure, FfiResult};
 use crate::ffi::suspended::is_awaited;
@@ -35,6 +34,14 @@ pub(in crate::ffi) struct Unread {
     aside: OnceLock<Arc<SharedConnection>>,
     /// From then on, the number of all rows or -1, and the last row id.
     pub(in crate::ffi) counts: OnceLock<(i64, i64)>,
+}
+
+/// A statement that has its answer.
+#[derive(Clone, Copy, Default)]
+pub(in crate::ffi) struct Started {
+    pub(super) changes_rows: bool,
+    /// Whether it is all that the open transaction of PostgreSQL has done.
+    pub(super) is_alone: bool,
 }
 
 /// The rows that are on the connection.

@@ -2,8 +2,9 @@
 
 use crate::connection::Connection;
 use crate::error::{Error, ErrorField, ErrorKind, Outcome, Result};
-use crate::ffi::session::quorate_begin;
+use crate::ffi::session::types::quorate_begin;
 use crate::ffi::shared_connection::session::Turn;
+use crate::ffi::shared_connection::session::rows::Started;
 use crate::ffi::shared_connection::session::transactions::not_applied;
 use crate::sql::{self, TransactionMode};
 use crate::value::params::ParamsRef;
@@ -38,14 +39,6 @@ struct Kind {
     command: String,
     changes_rows: bool,
     only_reads: bool,
-}
-
-/// A statement that has its answer.
-#[derive(Clone, Copy, Default)]
-pub(in crate::ffi) struct Started {
-    pub(super) changes_rows: bool,
-    /// Whether it is all that the open transaction of PostgreSQL has done.
-    pub(super) is_alone: bool,
 }
 
 impl Turn<'_, '_> {

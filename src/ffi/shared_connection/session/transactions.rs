@@ -2,7 +2,7 @@
 
 use crate::connection::transaction;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::ffi::session::quorate_begin;
+use crate::ffi::session::types::quorate_begin;
 use crate::ffi::shared_connection::session::Turn;
 use crate::sql::TransactionMode;
 
