@@ -553,3 +553,22 @@ def test_sqlalchemy_has_savepoints_amid_a_stream(db: quorate.Connection, dqlite:
                     nested.rollback()
     engine.dispose()
     assert numbers(db.execute("SELECT n FROM log")) == [1, 101, 151]
+
+
+@pytest.mark.parametrize(
+    "script",
+    ["BEGIN; ROLLBACK", "SAVEPOINT s; INSERT INTO log VALUES (1); ROLLBACK TO s; RELEASE s", "INSERT INTO one VALUES (1), (1)"],
+)
+def test_a_scan_that_pauses_between_two_rows_outlives_its_pages(db: quorate.Connection, script: str) -> None:
+    db.executescript(
+        f"""CREATE TABLE one (n UNIQUE); CREATE TABLE sparse (k, n, PRIMARY KEY (k, n)) WITHOUT ROWID; PRAGMA cache_size = 10;
+        INSERT INTO sparse {ENDLESS} SELECT 1, n FROM c LIMIT 100000; INSERT INTO other SELECT randomblob(1000) FROM large"""
+    )
+    for _ in range(3):
+        found = 0
+        for found, _ in enumerate(db.execute("SELECT zeroblob(20000) FROM sparse WHERE k = 1 AND n % 200 = 0"), 1):
+            if found % 50 == 1:
+                with suppress(quorate.IntegrityError):
+                    db.executescript(script)
+                db.execute("SELECT max(n) FROM other").fetchall()
+        assert found == 500
