@@ -254,3 +254,19 @@ def test_a_key_that_a_batch_has_given_up_does_not_choose_the_form(db):
     db.execute("INSERT INTO t VALUES (1, '2024-02-29T00:00:00Z'), (2, '2024-03-01T00:00:00Z')")
     db.executemany("UPDATE t SET at = ? WHERE id = ?", [(DAY + timedelta(hours=1), 2), (DAY, 1)])
     assert db.execute("SELECT id FROM t ORDER BY at").fetchall() == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("test", ["(k, at) IN (VALUES (?, ?))", "(k, at) = (?, ?)", "(at, k) IS (?2, ?1)"])
+def test_a_key_that_was_read_means_its_row_beside_the_same_instant(db, test):
+    db.execute("CREATE TABLE t (k, at DATETIME, PRIMARY KEY (k, at))")
+    db.executemany("INSERT INTO t VALUES (?, ?)", [(1, SHORT[0]), (1, SHORT[1]), (1, str(DAY)), (2, SHORT[0])])
+    for row, *key in [*db.execute("SELECT rowid, k, at FROM t"), (4, 2, DAY)]:
+        assert db.execute(f"SELECT rowid FROM t WHERE {test}", key).fetchall() == [(row,)]
+
+
+def test_a_page_takes_no_form_by_guess(db):
+    db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
+    db.execute("CREATE INDEX i ON t (at)")
+    db.executemany("INSERT INTO t (at) VALUES (?)", zip([SHORT[2] + ".000000", SHORT[2]]))
+    last = db.execute("SELECT at, n FROM t WHERE n = 1").fetchone()
+    assert db.execute("SELECT n FROM t WHERE (at, n) < (?, ?)", last).fetchall() == [(2,)]

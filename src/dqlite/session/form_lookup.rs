@@ -41,6 +41,8 @@ pub(super) struct Lookup {
     pub(super) literals: Arc<[Value]>,
     /// Whether one of those is unique.
     pub(super) is_narrowed_by_key: bool,
+    /// Whether they make up a unique key together with the column, so that each form stands for one row.
+    pub(super) covers_key: bool,
     /// Whether no index serves it. It then reads the table once for all values.
     pub(super) scans: bool,
 }

@@ -285,6 +285,7 @@ fn lookups_in(
                 narrowed_by: Vec::new(),
                 literals: Arc::clone(&given.literals),
                 is_narrowed_by_key: false,
+                covers_key: false,
                 scans: false,
             };
             let narrowed = |key: i64| {
@@ -310,8 +311,13 @@ fn lookups_in(
                     through: None,
                 };
                 let width = all.iter().filter(|its| its.keys & key != 0).count();
+                let missing = all.iter().filter(|its| {
+                    its.name != column.name
+                        && others.clone().all(|(_, given)| given.name != its.name)
+                });
                 Lookup {
                     key,
+                    covers_key: missing.fold(column.keys, |keys, its| keys & !its.keys) != 0,
                     has_ties: alone.has_ties || others.clone().count() + 1 < width,
                     is_narrowed_by_key: others.clone().any(|(_, its)| its.key == Key::Whole),
                     narrowed_by: others.map(narrowing).collect(),

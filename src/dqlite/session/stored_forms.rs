@@ -204,12 +204,15 @@ impl DqliteSession {
             };
             let (sent, own) = (Value::Text(time.sent()), Value::Text(time.own()));
             let as_form = |form| time.as_form(form, &edits.name(flow));
-            // An odd time means the rows that it was read from, if the column has them.
-            let misses_some = lookup.role == Role::Equal
-                && !time.is_odd()
-                && forms.iter().any(|form| form != first);
+            let has_several = forms.iter().any(|form| form != first);
+            // A key that a row has in just this form means that row, and an odd time the rows that it was read from.
+            let is_exact = flow.path.row.is_some() && lookup.covers_key && forms.contains(&sent);
+            let misses_some =
+                lookup.role == Role::Equal && has_several && !is_exact && !time.is_odd();
             let text = match misses_some.then(|| as_other_side(&time, flow, &edits)) {
                 None if forms.contains(&sent) => continue,
+                // Nothing tells which of them a page has ended with.
+                None if has_several && lookup.role == Role::Ordered => continue,
                 None if updates && lookup.role == Role::Stored && time.chosen.is_none() => {
                     // That is how a program gives the driver's form to a row which has the instant.
                     let (Some(table), [(_, Target::Named(column))], true) = (
