@@ -156,3 +156,13 @@ def test_the_functions_of_the_node_check_their_arguments(db):
     with pytest.raises(ours.OperationalError, match="only a statement that writes"):
         db.execute("SELECT " + write.format("0, x'01', 0, x'07'"))
     db.execute("COMMIT")
+
+
+def test_a_blob_that_has_read_does_not_write_into_the_next_row_with_its_rowid(db, tmp_path):
+    db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES ('firstdoc')")
+    with db.blobopen("t", "v", 1) as blob, closing(ours.connect(tmp_path / "db")) as other:
+        blob.read(2)
+        other.executescript("DELETE FROM t; INSERT INTO t VALUES ('otherdoc')")
+        with pytest.raises(ours.OperationalError, match="aborted"):
+            blob.write(b"XX")
+    assert db.execute("SELECT v FROM t").fetchall() == [("otherdoc",)]

@@ -77,6 +77,8 @@ class Blob:
     """Whether a statement may change the table without naming it."""
     _has_written = False
     """Whether the connection may have changed the table since the last read."""
+    _has_read = False
+    """Whether what the program writes may rest on this version of the value."""
     _is_in_doubt = False
     """Whether the connection has written since the whole value was last seen."""
 
@@ -177,7 +179,7 @@ class Blob:
     def _read(self, start: int, count: int) -> bytes:
         if count <= 0:
             return b""
-        has_written, end = self._has_written, start + count
+        has_written, end, self._has_read = self._has_written, start + count, True
         if self._is_in_doubt and not has_written:
             self._reload(end)
         is_far = self._number and not has_written and end > max(len(self._value), _UNPARKED) and count <= _SUBSTRING
@@ -213,7 +215,7 @@ class Blob:
         # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
         written, checked = range(start, start + len(data)), self._last_write
         if not checked or start in checked or checked.start in written:
-            checked = written if self._is_in_doubt or self._has_written else range(0)
+            checked = written if self._is_in_doubt or self._has_written or self._has_read else range(0)
         low = checked.start
         old = bytes(self._value[low : low + min(len(checked), _CHECKED)])
         [(changes,)] = _ask(self._session, "SELECT changes()") if self._is_native else [(None,)]
