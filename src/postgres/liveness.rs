@@ -34,7 +34,8 @@ pub(crate) const CONNECT_TIME: Duration = Duration::from_secs(2);
 const FOR_STANDBY: (Duration, Duration) = (Duration::from_millis(400), Duration::from_millis(1100));
 /// How long the answer of a witness may take.
 const WITNESS_TIME: Duration = Duration::from_millis(500);
-/// The time between two searches for a new primary, while the old one is only made to greet.
+/// The time between two searches for a new primary, while the old one is only made to greet, and between two logins
+/// at a standby with a password in clear text.
 const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 /// How long a server is only made to greet, after a login was a burden to it.
 const RESPITE: Duration = Duration::from_secs(60);
@@ -227,9 +228,11 @@ impl<'a> Pulse<'a> {
             ..
         } = self.server;
         let (silence, address) = (self.silence, &**self.silence.server);
-        // PAM counts a login that is left as a failed one. So that one is finished, and made only once.
+        // PAM counts a login that is left as a failed one. So that one is finished, and repeated only where no search replaces it.
+        let is_repeated = self.server.is_standby && self.next_search.has_passed();
         let is_due = respite.lock().is_none_or(|end| end.has_passed())
-            && (*proof != Proof::Password || self.settled.has_passed() && !self.has_answered);
+            && (*proof != Proof::Password
+                || self.settled.has_passed() && (!self.has_answered || is_repeated));
         let place = (is_due && *proof != Proof::Hash)
             .then(|| silence.reserve())
             .flatten();
@@ -238,6 +241,9 @@ impl<'a> Pulse<'a> {
             || is_due && (*proof == Proof::Hash || place.is_some() || self.server.is_standby);
         self.has_only_greeted = !logs_in;
         let reply = if logs_in && *proof == Proof::Password {
+            if self.server.is_standby {
+                self.next_search = Deadline::after(SEARCH_PAUSE);
+            }
             let to = Destination {
                 dialer: Some(&options.dialer),
                 ..Destination::unasked(address)

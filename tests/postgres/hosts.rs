@@ -544,6 +544,26 @@ fn a_server_that_greets_and_hangs_is_left_by_a_full_pool_without_a_password() {
 }
 
 #[test]
+fn a_standby_that_hangs_amid_a_statement_is_left_with_a_password_in_clear_text() {
+    let options = PostgresOptions::new().user(USER, PASSWORD, Auth::Password);
+    let primary = PostgresCluster::start(&options.with_standbys());
+    let standby = primary.start_standby();
+    let proxy = Proxy::start(&standby.address());
+    let pool = open(
+        &[proxy.address(), &primary.address()],
+        "allow_cleartext_password=true",
+    );
+    let mut connection = pool.acquire().unwrap();
+    let call = std::thread::spawn(move || connection.exec("SELECT pg_sleep(25)", ()));
+    wait_for("signs of life", SOON, || {
+        (proxy.stats().connections > 7).then_some(())
+    });
+    divert(&proxy, b"N");
+    let error = call.join().unwrap().unwrap_err();
+    assert!(error.message().contains("can take its place"), "{error}");
+}
+
+#[test]
 fn a_hung_standby_is_left() {
     let pair = Pair::start();
     let pool = pair.open("");
