@@ -109,6 +109,7 @@ impl RecoveringSession {
             may_leave: is_first && timeout > GLANCE && !(may_glance && facts.marks),
             in_transaction,
             end: Deadline::NONE,
+            latest: Deadline::NONE,
         });
         // The last attempt is the node's to refuse, so that the error is the same wherever the statement has waited.
         let may_leave = own.may_leave && own.end.min(call.deadline).leaves(3 * GLANCE);
@@ -132,24 +133,25 @@ impl RecoveringSession {
         }
         let surplus = lease.surplus().filter(|_| may_be_surplus);
         self.lease = None;
+        let left = time_to_wait(Duration::MAX, call.deadline).saturating_sub(GLANCE);
+        own.latest = own.latest.min(Deadline::after(left));
+        let latest = own.latest;
         if let Some(none_free) = surplus {
             // It waits for a connection, not yet for the lock.
             let call = self.pool.for_checkout(call, Moment::recent());
-            return own
-                .contender
-                .wait(Deadline::NONE, &call)?
-                .then_some(())
-                .ok_or(none_free);
+            if !own.contender.wait(Deadline::NONE, &call)? {
+                return Err(none_free);
+            }
+        } else {
+            own.end = own.end.min(Deadline::after(timeout));
+            let closing = Some(&self.pool.closing);
+            (own.contender).wait(own.end.min(latest), &Call { closing, ..*call })?;
+            if own.contender.has_lock_moved() {
+                // It has given up its place in a queue that moves.
+                own.end = Deadline::NONE;
+            }
         }
-        own.end = own.end.min(Deadline::after(timeout));
-        let left = time_to_wait(Duration::MAX, call.deadline).saturating_sub(GLANCE);
-        let (closing, latest) = (Some(&self.pool.closing), Deadline::after(left));
-        (own.contender).wait(own.end.min(latest), &Call { closing, ..*call })?;
-        if own.contender.has_lock_moved() {
-            // It has given up its place in a queue that moves.
-            own.end = Deadline::NONE;
-        }
-        if left <= timeout {
+        if !latest.leaves(timeout) {
             // At the node it would wait almost until its deadline, on a connection that the others need for their last attempts.
             own.end = own.end.min(latest);
         }

@@ -12,6 +12,8 @@ pub(super) struct Contending {
     pub(super) in_transaction: bool,
     /// The end of its `busy_timeout`, once it has waited elsewhere than in its final place.
     pub(super) end: Deadline,
+    /// The time for its last attempt before the deadline of its call, once it has stepped aside.
+    pub(super) latest: Deadline,
 }
 
 impl Contending {

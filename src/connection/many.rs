@@ -357,6 +357,15 @@ impl Connection {
     }
 
     fn may_roll_back(&mut self, sql: &str) -> Result<bool> {
+        // The engine refuses the rows behind a rollback. After a call to learn that, the batch could not step aside (`contending`).
+        if self
+            .session
+            .lease
+            .as_mut()
+            .is_some_and(|lease| lease.wait_at_node(&Text::new(sql)).is_some())
+        {
+            return Ok(false);
+        }
         self.run(&Text::none(), |session, call| {
             match session.single_writer() {
                 Some(writer) => writer.may_roll_back(&Text::new(sql), call),

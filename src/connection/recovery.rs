@@ -269,9 +269,13 @@ impl RecoveringSession {
             let end_of_waits = retries.busy.as_ref().map(|(_, waiting)| waiting.deadline);
             let own_end = contending.as_ref().and_then(Contending::end_of_wait);
             let end_of_waits = end_of_waits.or(own_end);
-            end_waits_at(session, end_of_waits);
+            let is_last = retries.busy.is_none()
+                && contending
+                    .as_ref()
+                    .is_some_and(|own| own.end == own.latest && !own.contender.is_glancing());
+            end_waits_at(session, end_of_waits, is_last);
             let done = restored.and_then(|()| operation(session, call));
-            end_waits_at(session, end_of_waits.and(Some(Deadline::NONE)));
+            end_waits_at(session, end_of_waits.and(Some(Deadline::NONE)), false);
             let error = match done {
                 Ok(result) => {
                     lease.note_success();
@@ -516,11 +520,11 @@ impl RecoveringSession {
 }
 
 #[inline]
-fn end_waits_at(session: &mut dyn Session, end: Option<Deadline>) {
+fn end_waits_at(session: &mut dyn Session, end: Option<Deadline>, is_for_call: bool) {
     if let Some(end) = end
         && let Some(writer) = session.single_writer()
     {
-        writer.end_waits_at(end);
+        writer.end_waits_at(end, is_for_call);
     }
 }
 

@@ -111,6 +111,7 @@ pub(crate) struct DqliteSession {
     has_turns: bool,
     /// See [`SingleWriter::end_waits_at`].
     end_of_waits: Deadline,
+    end_of_later_waits: Deadline,
     /// The count of the pool, and whether a commit was added to it since the last report of a statement.
     shared_commits: Option<Arc<SharedCommits>>,
     has_shared_commit: bool,
@@ -208,6 +209,7 @@ impl DqliteSession {
             texts,
             has_turns,
             end_of_waits: Deadline::NONE,
+            end_of_later_waits: Deadline::NONE,
             shared_commits: None,
             has_shared_commit: false,
             setup: Setup::default(),

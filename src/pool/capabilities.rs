@@ -225,8 +225,9 @@ pub(crate) trait SingleWriter {
     /// Reports whether the server queues the writers and lets them share commits, so that the pool does neither.
     fn queues_writers(&mut self) -> bool;
 
-    /// Ends each later wait in that queue at `end`, if that comes before its `busy_timeout`.
-    fn end_waits_at(&mut self, end: Deadline);
+    /// Ends each later wait in that queue at `end`, if that comes before its `busy_timeout`. That applies to the later statements
+    /// of a script only with `is_for_call`, since those cannot be repeated.
+    fn end_waits_at(&mut self, end: Deadline, is_for_call: bool);
 
     /// Returns for how long a statement waits for the lock.
     fn busy_timeout(&mut self) -> std::time::Duration;

@@ -305,3 +305,47 @@ fn a_refused_batch_leaves_open_a_transaction_that_it_has_only_in_part() {
         assert_eq!(sum(db), 16);
     });
 }
+
+#[test]
+fn a_string_counts_the_rows_of_its_last_write_with_or_without_values() {
+    let db = TestDatabase::new("");
+    db.exec("CREATE TABLE t (n); INSERT INTO t VALUES (1), (2)", ())
+        .unwrap();
+    for (sql, count) in [
+        ("BEGIN; UPDATE t SET n = ?; COMMIT", 2),
+        ("SAVEPOINT s; UPDATE t SET n = ?; RELEASE s", 2),
+        (
+            "UPDATE t SET n = ?; CREATE INDEX IF NOT EXISTS i ON t (n)",
+            2,
+        ),
+        (
+            "BEGIN; UPDATE t SET n = ?; DELETE FROM t WHERE 0; COMMIT",
+            0,
+        ),
+    ] {
+        let results = [db.exec(sql, [1]), db.exec(sql.replace('?', "1"), ())];
+        assert_eq!(
+            results.map(|one| one.unwrap().rows_affected),
+            [count; 2],
+            "{sql}"
+        );
+    }
+}
+
+#[test]
+fn without_a_busy_timeout_a_write_with_a_time_is_not_refused_for_a_short_owner() {
+    on_engine(|db| {
+        let pool = db.pool_with("busy_timeout=0");
+        for _ in 0..5 {
+            let mut transaction = pool.begin(TransactionMode::Deferred).unwrap();
+            let began = std::time::Instant::now();
+            let _owner = db.begin(TransactionMode::Immediate).unwrap();
+            let error = transaction
+                .exec("UPDATE t SET n = ?", [chrono::DateTime::UNIX_EPOCH])
+                .unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::Busy, "{error}");
+            // The node waits until the owner has had the lock for 50 ms, by a coarse clock.
+            assert!(began.elapsed() >= Duration::from_millis(40));
+        }
+    });
+}

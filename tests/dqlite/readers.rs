@@ -10,9 +10,10 @@ use crate::common::database::TestDatabase;
 use crate::common::wait_for;
 
 const INSERT: &str = "INSERT INTO t VALUES (1)";
+const INSERT_IF: &str = "INSERT INTO t SELECT 1 WHERE ?";
 const WRITERS: usize = 40;
 
-const WRITES: [fn(&Pool) -> Result<()>; 9] = [
+const WRITES: [fn(&Pool) -> Result<()>; 11] = [
     |pool| one_by_one(pool, &["BEGIN", INSERT, "ROLLBACK", INSERT]),
     |pool| {
         one_by_one(
@@ -41,6 +42,17 @@ const WRITES: [fn(&Pool) -> Result<()>; 9] = [
         let mut transaction = pool.begin(TransactionMode::Immediate)?;
         transaction.exec(INSERT, ())?;
         transaction.commit()
+    },
+    |pool| {
+        let mut transaction = pool.begin(TransactionMode::Deferred)?;
+        transaction.exec_many(INSERT_IF, [[0], [1]])?;
+        transaction.commit()
+    },
+    |pool| {
+        let mut connection = pool.acquire()?;
+        connection.exec("BEGIN", ())?;
+        connection.exec_many(INSERT_IF, [[0], [1]])?;
+        connection.exec("COMMIT", ()).map(drop)
     },
 ];
 
@@ -124,6 +136,29 @@ fn a_writer_that_has_waited_in_the_pool_is_refused_by_the_node() {
     let _owner = pool.begin(TransactionMode::Immediate).unwrap();
     thread::scope(|scope| {
         for write in WRITES.repeat(2) {
+            scope.spawn(move || {
+                let error = write(pool).unwrap_err();
+                assert_eq!(
+                    (error.kind(), error.outcome()),
+                    (ErrorKind::Busy, Outcome::Rejected),
+                    "{error}"
+                );
+            });
+        }
+    });
+}
+
+#[test]
+fn timed_writers_that_wait_until_their_deadline_learn_that_nothing_was_written() {
+    let db = TestDatabase::new("busy_timeout=60s&timeout=8s&pool_max_conns=3");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    let pool: &Pool = &db;
+    pool.exec("CREATE TABLE t (n)", ()).unwrap();
+    let _owner = pool.begin(TransactionMode::Immediate).unwrap();
+    thread::scope(|scope| {
+        for write in [SCRIPTS[0], SCRIPTS[0], WRITES[4]].repeat(6) {
             scope.spawn(move || {
                 let error = write(pool).unwrap_err();
                 assert_eq!(

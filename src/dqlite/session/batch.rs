@@ -13,6 +13,7 @@ use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;
 use crate::dqlite::session::statements::{Statement, one_statement};
 use crate::dqlite::session::stop_state::Stake;
+use crate::dqlite::session::waiting::TAKE_LOCK;
 use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::request::Request;
 use crate::error::{ErrorKind, Outcome, Result};
@@ -188,7 +189,7 @@ impl DqliteSession {
     /// BEGIN IMMEDIATE takes the lock, and only then finds that a transaction is open, which keeps it (`sqlite3BeginTransaction`).
     #[cold]
     pub(super) fn take_lock(&mut self, call: &Call<'_>) -> Result<()> {
-        self.converse(&own::request("BEGIN IMMEDIATE", &[]), call)
+        self.converse(&own::request(TAKE_LOCK, &[]), call)
             .map_err(as_not_sent)?;
         if !self.channel.is_failure() {
             // The end of a transaction that a savepoint has opened is not always noticed.

@@ -7,7 +7,7 @@ use crate::dqlite::session::others::guard::may_crash_server;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::stop_state::Stake;
-use crate::dqlite::session::waiting::Terms;
+use crate::dqlite::session::waiting::{TAKE_LOCK, Terms};
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::PARAMS_SCHEMA_U8;
 use crate::dqlite::wire::request::Request;
@@ -79,7 +79,9 @@ impl DqliteSession {
                 self.queue_statement(statement, request, savepoint, terms)
             }
             None if matches!(request, Request::ExecSql { .. }) => {
-                let wait = Some(self.lock_wait(call));
+                let takes_lock = matches!(request, Request::ExecSql { sql: TAKE_LOCK, .. });
+                let wait =
+                    (!takes_lock || !self.leaves_wait_to_node(call)).then(|| self.lock_wait(call));
                 self.queue_on(
                     Terms {
                         wait,

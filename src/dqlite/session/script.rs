@@ -46,6 +46,18 @@ fn of_later(error: Error) -> Error {
     }
 }
 
+fn has_dml(sql: &str) -> bool {
+    sql::statements(sql, Dialect::Sqlite).any(|one| sql::shape(one, Dialect::Sqlite).verb.is_dml())
+}
+
+/// Returns the result of a text once its next part has run. As in SQLite, its count is that of its last INSERT, UPDATE or DELETE.
+fn joined(before: ExecResult, part: &str, mut result: ExecResult) -> ExecResult {
+    if !has_dml(part) {
+        result.rows_affected = before.rows_affected;
+    }
+    result
+}
+
 /// Reports whether a statement was not applied for a reason that is not its own.
 pub(super) fn was_turned_away(error: &Error) -> bool {
     use ErrorKind::{Busy, Cancelled, NotLeader};
@@ -93,8 +105,7 @@ impl DqliteSession {
     ) -> Result<ExecResult> {
         self.check_script(&script.sql)?;
         let mut result = self.send_split(script, call)?;
-        let mut statements = sql::statements(&script.sql, Dialect::Sqlite);
-        if !statements.any(|one| sql::shape(one, Dialect::Sqlite).verb.is_dml()) {
+        if !has_dml(&script.sql) {
             // The server's count is that of the connection's last write, which may be another caller's.
             result.rows_affected = 0;
         }
@@ -189,14 +200,15 @@ impl DqliteSession {
         }
         let mut result = ExecResult::default();
         for (index, (one, share)) in shares.into_iter().enumerate() {
-            result = self.exec_part(index, one, ParamsRef::Positional(&share), call)?;
+            let own = self.exec_part(index, one, ParamsRef::Positional(&share), call)?;
+            result = joined(result, one, own);
         }
         Ok(result)
     }
 
     /// Runs a transaction of writes in one request. The node gives each statement as many of the values as it takes.
     ///
-    /// It ends as if the statements had run one by one: with the result of its COMMIT, or in the transaction of `begin`.
+    /// It ends as if the statements had run one by one: committed, or in the transaction of `begin`.
     fn exec_whole(
         &mut self,
         script: &Statement<'_>,
@@ -220,10 +232,7 @@ impl DqliteSession {
             self.apply(begin);
             self.transaction.note_snapshot(true);
         }
-        done.map(|result| ExecResult {
-            rows_affected: 0,
-            ..result
-        })
+        done.map(|result| joined(ExecResult::default(), &script.sql, result))
     }
 
     /// Runs a text of many statements without parameters, [`SAFE_STATEMENTS`] at a time.
@@ -232,7 +241,12 @@ impl DqliteSession {
         let statements: Vec<_> = sql::statements(sql, Dialect::Sqlite).collect();
         let mut result = ExecResult::default();
         for (index, part) in statements.chunks(SAFE_STATEMENTS).enumerate() {
-            result = self.exec_part(index, &part.join(";"), NO_PARAMS, call)?;
+            let part = part.join(";");
+            result = joined(
+                result,
+                &part,
+                self.exec_part(index, &part, NO_PARAMS, call)?,
+            );
         }
         Ok(result)
     }
@@ -247,7 +261,7 @@ impl DqliteSession {
     ) -> Result<ExecResult> {
         if index > 0 {
             // That was for the first part. This one cannot be repeated, so it has the whole `busy_timeout`.
-            self.end_of_waits = Deadline::NONE;
+            self.end_of_waits = self.end_of_later_waits;
         }
         let mut backoff = Backoff::new(LOCK_PAUSE.0, LOCK_PAUSE.1);
         let waiting = call.at_most(Deadline::after(self.setup.busy_timeout()));

@@ -18,6 +18,9 @@ use crate::sql::{Effect, Span, Writes};
 /// Far more than a node lets a request without a limit wait for one owner of the lock.
 const AMPLE_TIME: Duration = Duration::from_secs(1);
 
+/// Takes the lock ahead of a write, and so waits as that would.
+pub(super) const TAKE_LOCK: &str = "BEGIN IMMEDIATE";
+
 /// What the header of a request tells a native node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Terms {
@@ -74,6 +77,13 @@ impl DqliteSession {
         time_to_wait(left.min(self.setup.busy_timeout()), call.deadline)
     }
 
+    /// Without a limit, the node lets a write wait behind short ones only. So do go-dqlite's, whose replacement has this setting.
+    #[inline]
+    pub(super) fn leaves_wait_to_node(&self, call: &Call<'_>) -> bool {
+        self.setup.busy_timeout().is_zero()
+            && (call.deadline.remaining()).is_none_or(|left| left > AMPLE_TIME)
+    }
+
     /// Returns the terms of a text that is sent by itself.
     #[inline]
     pub(super) fn terms_of(&self, kind: Kind, call: &Call<'_>) -> Terms {
@@ -82,17 +92,13 @@ impl DqliteSession {
             kind.facts.has_several() && !(self.is_sent_whole(kind) && kind.facts.locks);
         let wait = || match waits_later {
             _ if kind.is_trial => Duration::ZERO,
-            true => time_to_wait(Duration::MAX, call.deadline),
+            true => {
+                let left = self.end_of_later_waits.remaining();
+                time_to_wait(left.unwrap_or(Duration::MAX), call.deadline)
+            }
             false => self.lock_wait(call),
         };
-        // Without a limit, the node lets a write wait behind short ones only. So do go-dqlite's, whose replacement has this setting.
-        let is_up_to_node = || {
-            let has_time = call
-                .deadline
-                .remaining()
-                .is_none_or(|left| left > AMPLE_TIME);
-            !waits_later && self.setup.busy_timeout().is_zero() && has_time
-        };
+        let is_up_to_node = || !waits_later && self.leaves_wait_to_node(call);
         Terms {
             needs_transaction: self.transaction.is_open() && kind.is_inner(),
             begins_whole: false,

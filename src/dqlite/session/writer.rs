@@ -85,8 +85,9 @@ impl SingleWriter for DqliteSession {
         self.channel.is_native()
     }
 
-    fn end_waits_at(&mut self, end: Deadline) {
+    fn end_waits_at(&mut self, end: Deadline, is_for_call: bool) {
         self.end_of_waits = end;
+        self.end_of_later_waits = if is_for_call { end } else { Deadline::NONE };
     }
 
     fn busy_timeout(&mut self) -> Duration {

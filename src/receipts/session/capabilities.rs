@@ -67,9 +67,9 @@ impl SingleWriter for ReceiptSession {
         self.writer().is_ok_and(|writer| writer.queues_writers())
     }
 
-    fn end_waits_at(&mut self, end: Deadline) {
+    fn end_waits_at(&mut self, end: Deadline, is_for_call: bool) {
         if let Ok(writer) = self.writer() {
-            writer.end_waits_at(end);
+            writer.end_waits_at(end, is_for_call);
         }
     }
 
