@@ -42,6 +42,8 @@ CHANGES = [
     "DROP INDEX IF EXISTS extra",
     "VACUUM",
 ]
+# dqlite gives up a transfer if the node has not caught up within an election timeout.
+LEAVE_A_NODE_BEHIND = {"kill a node", "stop the leader", "stop a follower", "cut off the leader", "cut off a follower"}
 # The calls of each kind that a run needs, for its verdict to say something about them.
 FEWEST = {"write": 1, "write after reads": 5, "read-local": 1, "stale-local": 1, "before-write-local": 20, "large-local": 5}
 
@@ -149,7 +151,7 @@ class Campaign:
                 for name in self.chance.sample(names, len(names)):
                     time.sleep(0.7)
                     try:
-                        with causes.injected():
+                        with causes.injected("leadership transfer failed" * (name in LEAVE_A_NODE_BEHIND)):
                             self.fault(name, cluster, pool)
                         faults[name] += 1
                     except quorate.Error as error:
