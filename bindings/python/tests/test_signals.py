@@ -134,3 +134,21 @@ def test_the_session_and_its_transaction_stay(connect: str, database: str, reque
     url = request.getfixturevalue(database) if database else ":memory:"
     program = PROGRAM.format(f"db = {connect}" + textwrap.dedent(SESSION)) + "db.commit()"
     assert programs.run(program, url, SIGNALS, timeout=300 + SIGNALS) == "usable\n"
+
+
+def test_a_thread_that_a_handler_joins_does_not_wait_for_its_connection() -> None:
+    code = """
+        import signal, threading
+        from quorate import sqlite3
+        db = sqlite3.connect(":memory:", check_same_thread=False)
+        threading.excepthook = lambda failed: print(failed.exc_value)
+        def stop(*_):
+            worker = threading.Thread(target=db.execute, args=["SELECT 1"])
+            worker.start()
+            worker.join()
+        signal.signal(signal.SIGALRM, stop)
+        db.create_function("ring", 0, lambda: signal.raise_signal(signal.SIGALRM))
+
+        db.execute("SELECT ring()")
+    """
+    assert programs.run(code).startswith("deadlock")

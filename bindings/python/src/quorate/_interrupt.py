@@ -451,8 +451,13 @@ class ConnectionLock:
         if end.last_thread is not None:
             # The thread inside may never run again.
             wait_limit = _END_TIMEOUT
-        timeout = -1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)
+        timeout = 1 if wait_limit is None else min(wait_limit, threading.TIMEOUT_MAX)
         _hold.acquire(self.owners, thread, self.busy, True, timeout)
+        while wait_limit is None and thread not in self.owners:
+            if any(_joins_this_thread(sys._current_frames().get(owner)) and owner in self.owners for owner in [*self.owners]):
+                text = "deadlock: a signal handler or callback joins this thread amid a call of the connection; join it later"
+                raise OperationalError(text, kind="misuse")
+            _hold.acquire(self.owners, thread, self.busy, True, timeout)
         if thread not in self.owners:
             cure = "give each thread a connection of its own (Pool.connection)"
             text = f"timeout: another thread has used the connection for {wait_limit:g} s; {cure}"
@@ -503,6 +508,12 @@ def _is_called_by(frame: FrameType | None, caller: int) -> bool:
             return True
         frame = frame.f_back
     return False
+
+
+def _joins_this_thread(frame: FrameType | None) -> bool:
+    while frame is not None and frame.f_code is not getattr(threading.Thread.join, "__code__", None):
+        frame = frame.f_back
+    return frame is not None and [*map(frame.f_locals.get, ("self", "timeout"))] == [threading.current_thread(), None]
 
 
 _PACKAGE = os.path.join(os.path.dirname(_is_called_by.__code__.co_filename), "")
