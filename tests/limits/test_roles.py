@@ -1,4 +1,4 @@
-"""A certificate with a role can do what docs/roles.md says, and nothing else."""
+"""A certificate with a role can do what docs/logins.md says, and nothing else."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-//! The role of a client's certificate, which limits what it may ask of a node: docs/roles.md.
+//! The role of a client's certificate, which limits what it may ask of a node: docs/logins.md.
 //!
 //! Such a certificate has our identifier as its only extended key usage. So each verifier that does not know roles refuses it, for want of
 //! `clientAuth`. An extension with the same identifier has the role and its databases as a `UTF8String`, such as `read,shop,tenant_*`.
