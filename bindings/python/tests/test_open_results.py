@@ -572,3 +572,43 @@ def test_a_scan_that_pauses_between_two_rows_outlives_its_pages(db: quorate.Conn
                     db.executescript(script)
                 db.execute("SELECT max(n) FROM other").fetchall()
         assert found == 500
+
+
+@pytest.mark.parametrize("sql", ["INSERT INTO log VALUES (?)", "SELECT ? FROM log"])
+def test_a_statement_whose_table_is_gone_ends_its_transaction(db: quorate.Connection, dqlite: str, sql: str) -> None:
+    with closing(ours.connect(dqlite, isolation_level=None)) as one:
+        for _ in range(4):
+            one.execute(sql, [1]).fetchall()
+        rows = one.execute(f"{ENDLESS} SELECT zeroblob(4000) FROM c LIMIT 6000")
+        rows.fetchone()
+        one.execute("SELECT 1").fetchall()
+        db.execute("DROP TABLE log")
+        with pytest.raises(ours.Error, match="no such table"):
+            one.execute(sql, [1])
+        db.execute("INSERT INTO other VALUES (1)")
+        assert numbers(one.execute("SELECT n FROM other")) == [1]
+
+
+def test_a_row_has_one_time_across_a_pause(db: quorate.Connection) -> None:
+    now = "unixepoch(substr('subsec', 1 + 0 * a.n))"
+    sql = f"SELECT {now}, (SELECT count(*) FROM large b, large c WHERE b.n + c.n > a.n), {now}, zeroblob(50000) FROM large a"
+    for first, _, second, _ in db.execute(sql):
+        assert first == second
+        db.execute("SELECT count(*) FROM large b, large c WHERE b.n + c.n").fetchall()
+
+
+def test_a_tokenizer_is_dropped_beside_its_result(db: quorate.Connection) -> None:
+    db.execute("CREATE VIRTUAL TABLE words USING fts3tokenize(simple)")
+    rows = db.execute(f"{LARGE}, words WHERE input = '' || n")
+    db.execute("DROP TABLE words")
+    assert len(numbers(rows)) == ROWS
+
+
+def test_a_result_ends_when_another_connection_chooses_the_encoding(dqlite: str) -> None:
+    with quorate.connect(dqlite, autocommit=True) as db, quorate.connect(dqlite, autocommit=True) as other:
+        rows = db.execute(f"{ENDLESS} SELECT n, 'abc' || n, zeroblob(100000) FROM c LIMIT {ROWS}")
+        db.execute("SELECT 1").fetchall()
+        other.executescript("PRAGMA encoding = 'UTF-16le'; CREATE TABLE t (n)")
+        db.execute("SELECT n FROM t").fetchall()
+        with pytest.raises(quorate.Error, match="text encoding"):
+            assert all(text == f"abc{n}" for n, text, _ in rows)

@@ -17,9 +17,9 @@
 /* Without one, all other pragmas of surface.h only read. */
 #define ACTIVE_PRAGMAS "delete_database incremental_vacuum optimize"
 /* These virtual tables read only their arguments. */
-#define PURE_MODULES "fts3tokenize json_each json_tree jsonb_each jsonb_tree"
+#define PURE_MODULES "json_each json_tree jsonb_each jsonb_tree"
 /* These read only their shadow tables, and a table of content. */
-#define STORED_MODULES "fts3 fts4 fts5 rtree rtree_i32"
+#define STORED_MODULES "fts3 fts3tokenize fts4 fts5 rtree rtree_i32"
 /* No write of rows changes these. */
 #define SCHEMA_MODULES                                                                                                                     \
 	"pragma_compile_options pragma_foreign_key_list pragma_index_info pragma_index_list pragma_index_xinfo "                           \
@@ -274,6 +274,7 @@ sqlite3_stmt *quorate_copy_query(struct client *client, sqlite3_stmt *query, str
 	survey.is_opaque |= survey.has_module && (sources->trees.count > MOST_TREES || overlap(&pending, &sources->trees));
 	/* The program of EXPLAIN points into the schema. */
 	sources->is_opaque = survey.is_opaque || sqlite3_stmt_isexplain(query);
+	sources->encoding = quorate_encoding(db);
 	sources->has_module = survey.has_module;
 	sources->lists_schema = survey.lists_schema;
 	sources->savepoints = client->transaction.savepoints;

@@ -31,6 +31,7 @@ struct sources {
 	bool is_uncommitted;
 	/* At most so many of the savepoints are older than that change. */
 	unsigned savepoints;
+	int encoding;
 	bool is_recursive;
 };
 
@@ -117,6 +118,7 @@ void quorate_list_trees(sqlite3_stmt *statement, bool written, struct trees *tre
 bool quorate_uses_database(sqlite3_stmt *statement);
 bool quorate_has_changed_schema(sqlite3 *db);
 void quorate_clear_interrupt(sqlite3 *db);
+int quorate_encoding(sqlite3 *db);
 bool quorate_has_fixed_encoding(sqlite3 *db);
 /* Lists the shadow tables of the virtual tables that the open transaction has written. */
 void quorate_list_pending_trees(sqlite3 *db, struct trees *trees);

@@ -73,6 +73,10 @@ static bool step(struct client *client, struct parked *result, struct buffer *bu
 				   "the rows have ended with an error that has rolled back their transaction");
 		return false;
 	}
+	if (result->sources.encoding != quorate_encoding(client->db)) {
+		quorate_end_result(client, result, SQLITE_ABORT, "another connection has chosen the text encoding; run the query again");
+		return false;
+	}
 	quorate_clear_interrupt(client->db);
 	quorate_forget_expiry(result->statement);
 	sqlite3_stmt *current = client->statement;
