@@ -166,3 +166,18 @@ def test_a_blob_that_has_read_does_not_write_into_the_next_row_with_its_rowid(db
         with pytest.raises(ours.OperationalError, match="aborted"):
             blob.write(b"XX")
     assert db.execute("SELECT v FROM t").fetchall() == [("otherdoc",)]
+
+
+@pytest.mark.parametrize("check", ["", "CHECK (1)"])
+@pytest.mark.parametrize("has_written", [False, True])
+def test_a_blob_that_has_read_loses_no_update_of_another(db, tmp_path, check, has_written):
+    db.executescript(f"CREATE TABLE t (v {check}); INSERT INTO t VALUES (zeroblob(100000))")
+    with db.blobopen("t", "v", 1) as blob, closing(ours.connect(tmp_path / "db")) as other:
+        blob.write(b"a" * has_written)
+        rest = blob[1:]
+        with other.blobopen("t", "v", 1) as its:
+            its[-1] = 7
+        with pytest.raises(ours.OperationalError, match="aborted"):
+            blob[1:] = rest
+        blob[5] = 1
+    assert db.execute("SELECT substr(v, 6, 1), substr(v, -1) FROM t").fetchall() == [(b"\1", b"\7")]

@@ -215,13 +215,13 @@ class Blob:
         # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
         written, checked = range(start, start + len(data)), self._last_write
         if not checked or start in checked or checked.start in written:
-            checked = written if self._is_in_doubt or self._has_written or self._has_read else range(0)
-        low = checked.start
-        old = bytes(self._value[low : low + min(len(checked), _CHECKED)])
+            checked = written if self._is_in_doubt or self._has_written else range(0)
+        parts = checked[:_CHECKED], written if self._has_read else range(0)
+        old = [one for part in parts for one in (part.start, bytes(self._value[part.start : part.stop]))]
         [(changes,)] = _ask(self._session, "SELECT changes()") if self._is_native else [(None,)]
-        is_in_place = self._is_native and self._writes_in_place and self._overwrite(low, old, start, data)
+        is_in_place = self._is_native and self._writes_in_place and self._overwrite(*old, start, data)
         if not is_in_place:
-            self._update(low, old, start, data)
+            self._update(old, start, data)
         self._last_write = written
         for blob in blobs:
             blob._value[start : start + len(data)], blob._hashes = data, {}
@@ -234,8 +234,8 @@ class Blob:
 
     def _overwrite(self, *arguments: object) -> bool:
         """Return false if SQLite does not open the value."""
-        # The function returns NULL, so the UPDATE finds no row. It is there for its lock and its commit.
-        call = "SELECT quorate_blob_write(?, ?, ?, ?, ?, ?, ?, ?, ?)"
+        # The function returns NULL, so the UPDATE finds no row. It is there for its lock and its commit. The first call compares.
+        call = "SELECT ifnull({0}, ?6, ?7, 0, x''), {0}, ?8, ?9, ?10, ?11))".format("quorate_blob_write(?1, ?2, ?3, ?4, ?5")
         sql = f"UPDATE {self._table} SET {self._column} = {self._column} WHERE _rowid_ = ({call})"
         try:
             _run(self._session, sql, *self._names, self._length, *arguments)
@@ -247,14 +247,15 @@ class Blob:
             return False
         return True
 
-    def _update(self, low: int, old: bytes, start: int, data: bytes) -> None:
+    def _update(self, old: Iterable[object], start: int, data: bytes) -> None:
         if self._obstacle:
             raise NotSupportedError(self._obstacle)
         whole = f"CAST({self._column} AS BLOB)"
-        value = f"CAST(substr({whole}, 1, ?) || ? || substr({whole}, ?) AS {self._type})"
+        value = f"CAST(substr({whole}, 1, ?1) || ?2 || substr({whole}, ?3) AS {self._type})"
         # ABORT overrides a conflict clause of the table, which could delete other rows.
-        sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()} AND substr({whole}, ?, ?) = ?"
-        if not _run(self._session, sql, start, data, start + len(data) + 1, low + 1, len(old), old).rowcount:
+        is_old = f"substr({whole}, ?4 + 1, length(?5)) = ?5 AND substr({whole}, ?6 + 1, length(?7)) = ?7"
+        sql = f"UPDATE OR ABORT {self._table} SET {self._column} = {value} {self._where()} AND {is_old}"
+        if not _run(self._session, sql, start, data, start + len(data) + 1, *old).rowcount:
             raise _failure("query aborted", _ABORT)
         self._session._uncounted_changes += 1
 
