@@ -83,10 +83,14 @@ class Many:
             # One statement is a transaction by itself.
             statement, outer, own = read(self.operation, connection.pool._is_dqlite), connection._would_tear, False
             wants = statement.wants_transaction if connection.pool._is_dqlite else not statement.rules_transaction
+            wants = wants and len(current[0]) > 1 and connection._autocommit and connection.pool.has_transactions
+            # A signal handler may raise right after BEGIN, or before COMMIT.
+            may_own, is_written = wants and not connection._state().in_transaction, False
             try:
-                if len(current[0]) > 1 and connection._autocommit and connection.pool.has_transactions and wants:
+                if wants:
                     own = self._all.rolls_back = connection._do(c.STEP_BEGIN_UNLESS_OPEN, begin=connection._mode)
-                    self._begin = connection._mode if own else self._begin
+                if own:
+                    self._begin, self._begun_in = connection._mode, connection._state().transaction
                 connection._would_tear = partial(self._would_tear, rest) if own or outer is None else outer
                 while current is not None:
                     if current[0]:
@@ -96,13 +100,13 @@ class Many:
                     if own or (was_open and not connection._state().in_transaction):
                         # As in sqlite3, a generator that ends the transaction gets no other.
                         self._begin = c.BEGIN_NEVER
-            except BaseException as error:
-                connection._note_failure(error)
-                self._failed(error, own)
-                raise
-            else:
-                if own:
+                if is_written := own:
                     connection._do(c.STEP_COMMIT)
+            except BaseException as error:
+                if not (is_written and isinstance(error, Error)):
+                    connection._note_failure(error)
+                    self._failed(error, own or (may_own and not isinstance(error, Error)))
+                raise
             finally:
                 connection._would_tear, connection._written = outer, not own and (connection._written or self.rows > 0)
 

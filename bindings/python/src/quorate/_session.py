@@ -48,6 +48,8 @@ def number_of(mode: str) -> int:
 class Session(Owner):
     """The base of Connection. Its names with an underscore are for the whole package, and hidden from programs."""
 
+    _handle: ConnectionHandle | None = None
+
     def __init__(
         self,
         pool: Source,
@@ -60,7 +62,6 @@ class Session(Owner):
     ) -> None:
         # `acquire` checks out the library's connection, within the given number of milliseconds. By default the pool
         # does so.
-        self._handle: ConnectionHandle | None = None
         # Whether something was applied since the last commit; see `take_written`.
         self._written = False
         # Whether a statement may call a function of the program, which must not happen twice.
@@ -127,7 +128,17 @@ class Session(Owner):
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
         self._clear_way()
-        self._do(c.STEP_BEGIN, begin=number_of(mode) if mode else self._mode)
+        before = self._state().transaction
+        try:
+            self._do(c.STEP_BEGIN, begin=number_of(mode) if mode else self._mode)
+        except errors.Error:
+            raise
+        except BaseException:
+            # A signal handler has raised once BEGIN had run. In autocommit, its own writes have to stay.
+            with suppress(errors.Error):
+                if (now := self._state()).transaction not in (0, before) and not now.is_implicit:
+                    self._do(c.STEP_COMMIT if self._autocommit else c.STEP_ROLL_BACK)
+            raise
 
     def commit(self) -> None:
         """Commit the transaction. Do nothing if none is open.
@@ -175,25 +186,27 @@ class Session(Owner):
         except BaseException:
             self._blocks -= 1
             raise
+        is_ending = False
         try:
             try:
                 yield
             finally:
                 self._blocks -= 1
-        except BaseException:
-            try:
+            is_ending = True
+            if force_rollback:
                 self._undo(savepoint)
+            else:
+                self._do(c.STEP_EXEC, f"RELEASE {savepoint}") if savepoint else self.commit()
+        except BaseException as first:
+            try:
+                # A signal handler may raise before the commit is sent.
+                if not is_ending or not (savepoint or isinstance(first, errors.Error)):
+                    self._undo(savepoint)
             except errors.Error as error:
                 # The original exception is raised, unless the writes of the block could still be committed.
                 if savepoint and error.kind not in ("closed", "database", "disconnected"):
                     raise
             raise
-        if force_rollback:
-            self._undo(savepoint)
-        elif savepoint:
-            self._do(c.STEP_EXEC, f"RELEASE {savepoint}")
-        else:
-            self.commit()
 
     def _undo(self, savepoint: str | None) -> None:
         if savepoint:
