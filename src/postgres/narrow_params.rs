@@ -95,10 +95,10 @@ impl NarrowParams {
     }
 }
 
-/// Reports whether it is a type for codes and keys, whose spelling counts once their column has become a text.
+/// Reports whether it or its element is a type for codes and keys, whose spelling counts once their column has become a text.
 fn is_identifier(kind: &Type) -> bool {
     matches!(
-        *kind,
+        *element_of(kind).map_or(kind, base),
         Type::INT2 | Type::INT4 | Type::INT8 | Type::NUMERIC | Type::UUID
     )
 }
@@ -130,6 +130,14 @@ fn narrows(value: ValueRef<'_>, kind: &Type, settings: &Settings) -> bool {
     let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
     // An offset, or the name of a zone.
     let has_zone = |text: &str| text.contains(|c: char| !c.is_ascii_digit() && !" :.T".contains(c));
+    if let Some(element) = element_of(kind).map(base) {
+        let changes = |text: &str| !text.is_empty() && text != "NULL" && !keeps_text(text, element);
+        return match value {
+            ValueRef::Json(list) => list.split('"').skip(1).step_by(2).any(changes),
+            ValueRef::Text(list) => list.split(['{', '}', ',', '"']).any(changes),
+            _ => false,
+        };
+    }
     match (value, kind) {
         (ValueRef::Null | ValueRef::Date(_), _) => false,
         // A list. Python and Go write its doubles with no more digits than they have.

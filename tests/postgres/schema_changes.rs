@@ -318,6 +318,32 @@ fn a_string_is_not_read_as_the_type_of_another_tenant() {
 }
 
 #[test]
+fn the_strings_of_an_array_keep_their_spelling_once_it_has_become_one_of_texts() {
+    let (_cluster, pool) = start();
+    let (mut connection, mut other) = (pool.acquire().unwrap(), pool.acquire().unwrap());
+    for (table, list) in [
+        ("a", quorate::Value::Json("[\"007\"]".into())),
+        ("b", "{007}".into()),
+    ] {
+        let insert = format!("INSERT INTO {table} VALUES ($1) RETURNING codes[1]::text");
+        other
+            .exec(format!("CREATE TABLE {table} (codes int[])"), ())
+            .unwrap();
+        assert_eq!(
+            connection.query_row::<String>(&insert, ["{1}"]).unwrap(),
+            "1"
+        );
+        other
+            .exec(format!("ALTER TABLE {table} ALTER codes TYPE text[]"), ())
+            .unwrap();
+        assert_eq!(
+            connection.query_row::<String>(&insert, [list]).unwrap(),
+            "007"
+        );
+    }
+}
+
+#[test]
 fn an_error_in_the_check_frees_the_locks_of_its_transaction() {
     let (_cluster, pool) = start();
     let (mut connection, mut other) = (pool.acquire().unwrap(), pool.acquire().unwrap());
