@@ -138,7 +138,7 @@ class Writer:
         environment = dict(
             os.environ,
             QUORATE_LIBRARY=str(build.folder / "libquorate.so"),
-            PYTHONPATH=f"{build.python}:{ROOT}/tests/faults",
+            PYTHONPATH=f"{build.python}:{ROOT}/tests/faults:{ROOT}/bindings/testing",
             QUORATE_FAULTS_TIMEOUT=str(TIMEOUT),
         )
         command = [sys.executable, str(Path(__file__).with_name("writer.py")), url, name, str(self.journal)]
