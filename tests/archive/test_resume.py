@@ -1,5 +1,6 @@
 """A restore that is killed and continued loads all databases at one moment, although its source has gone on."""
 
+import re
 import shutil
 import subprocess
 import time
@@ -67,10 +68,28 @@ def test_an_interrupted_replacement_is_not_taken_for_complete(node, archive, tmp
     Past(archive, int(time.time()), NAMES)
     run("sql", node.url("b"), "CREATE TABLE old (n)")
     interrupt(archive, node.url(""), "--replace")
+    assert "has yet to load" in subprocess.run([PROGRAM, "check", node.url("a")], capture_output=True, text=True).stdout
     with pytest.raises(Refused, match="again with --replace"):
         run("restore", archive, node.url(""), "--skip-existing")
     assert run("restore", archive, node.url(""), "--replace").count("1 rows") == 3
     assert "each database was skipped" in run("restore", archive, node.url(""), "--skip-existing")
+
+
+@pytest.mark.parametrize("choice", [0, 1])
+def test_a_replacement_is_not_repeated_at_a_time_that_has_moved(node, archive, tmp_path, monkeypatch, choice):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    past = Past(archive, int(time.time()) - 3000, NAMES)
+    start = past.time
+    past.add(2800, 100)
+    interrupt(archive, node.url(""), "--replace", "--at", "40m ago")
+    first = int(run("sql", node.url("a"), "SELECT n FROM t", "--format", "csv").split()[-1])
+    for name in ("b", ""):
+        with pytest.raises(Refused, match="continue it with --at") as refusal:
+            run("restore", archive, node.url(name), "--replace", "--at", "20m ago")
+    run("restore", archive, node.url(""), "--replace", "--at", re.findall(r"--at (\S+Z)", str(refusal.value))[choice])
+    [value] = {int(run("sql", node.url(name), "SELECT n FROM t", "--format", "csv").split()[-1]) for name in NAMES}
+    assert value == first if choice == 0 else value >= start + 1800
+    run("restore", archive, node.url(""), "--replace", "--at", "20m ago")
 
 
 def test_a_time_without_a_year_needs_an_archive_of_less_than_one(archive):

@@ -9,7 +9,7 @@ import pytest
 import quorate
 from cases import SCHEMA, Generator
 from client import Client
-from dqlite_testing import ROOT, Node, wire
+from dqlite_testing import ROOT, Node, default_program, wire
 from dqlite_testing.wire import Failure, text, word
 from support import PATIENCE, Certificates, cli, host, until
 
@@ -138,6 +138,16 @@ def test_programs_work_within_their_roles(site, tmp_path):
     assert "not authorized" in cli("sql", site.url("write"), ".sessions", status=1)
     cli("backup", site.url("backup", ""), tmp_path / "backup")
     assert list((tmp_path / "backup").rglob("secrets*"))
+
+
+def test_a_backup_names_the_role_that_it_needs(site, tmp_path):
+    said = cli("backup", site.url("read", ""), tmp_path / "backup", "--database", "shop", status=1)
+    assert said.count("needs a certificate with the role backup") == 1 and "~backup" not in said
+
+
+def test_a_check_names_the_certificate_that_it_needs(site):
+    said = subprocess.run([default_program(), "check", site.url("read")], capture_output=True, text=True).stdout
+    assert "without a role" in said and "check again" not in said
 
 
 def test_the_shell_of_go_dqlite_works_with_a_role(site):

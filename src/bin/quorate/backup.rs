@@ -4,7 +4,7 @@ pub(crate) mod folder;
 pub(crate) mod manifest;
 pub(crate) mod place;
 pub(crate) mod restore;
-mod unfinished;
+pub(crate) mod unfinished;
 
 use std::ffi::OsString;
 use std::fs;
@@ -17,7 +17,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::{self, Copies};
 use quorate::dqlite::node::copy::{self, Activity};
-use quorate::{Config, ErrorKind};
+use quorate::{Config, Error, ErrorKind};
 
 use crate::archive::{self, rclone::Remote};
 use crate::common::{Stop, say, tell};
@@ -117,6 +117,14 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             Ok(names) => break (partial, names),
             Err(Stop::Failure(error)) if error.kind() == ErrorKind::Busy && attempts < ATTEMPTS => {
                 attempts += 1;
+            }
+            Err(Stop::Failure(error))
+                if error.kind() == ErrorKind::Authentication
+                    && error.message().contains(place::UNNAMED) =>
+            {
+                let message = "not authorized: a backup of the cluster needs a certificate with the role backup; make one with \
+                    quorate certificates --role backup";
+                return Err(Error::new(error.kind(), message).into());
             }
             Err(stop) => return Err(stop),
         }

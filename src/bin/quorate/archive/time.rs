@@ -63,14 +63,20 @@ pub(crate) struct Typed {
     pub(crate) time: Time,
     /// Whether it is only the latest of its meanings.
     pub(crate) lacks_year: bool,
+    /// Whether the same text is another time on a later day.
+    pub(crate) is_relative: bool,
 }
 
 impl Typed {
     /// A time without an offset is local.
     pub(crate) fn parse(text: &str) -> Result<Typed, String> {
+        let read = |now| parse(text, now, TimeZone::try_system().ok());
+        let now = Timestamp::now();
+        let time = read(now)?;
         Ok(Typed {
-            time: Time::of(parse(text, Timestamp::now(), TimeZone::try_system().ok())?),
+            time: Time::of(time),
             lacks_year: Printed::read(text).is_some_and(|printed| printed.lacks_year()),
+            is_relative: read(now + Duration::from_secs(2 * 86400)) != Ok(time),
         })
     }
 }
@@ -279,6 +285,21 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_time_is_relative_if_it_moves_with_the_clock() {
+        let is_relative = |text| Typed::parse(text).unwrap().is_relative;
+        assert!(
+            "now|6s ago|-1h|today 0:00 UTC|yesterday 9:30 UTC"
+                .split('|')
+                .all(is_relative)
+        );
+        assert!(
+            !"@1772353800|2026-03-01T08:30:00Z"
+                .split('|')
+                .any(is_relative)
+        );
     }
 
     #[test]

@@ -122,6 +122,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let only = target.has_name.then(|| target.config.name()).or(database);
     let mut note = Unfinished::new(&target.config, only, if_exists);
     if !store.timelines.is_empty() {
+        if let Some(at) = options.at.filter(|at| at.is_relative && options.replace) {
+            note.check_relative(at.time, &store)?;
+        }
         let moment = note.moment(moment, &store)?;
         return restore_archive(store, moment, database, &target, if_exists, &note);
     }

@@ -23,6 +23,27 @@ use crate::common::{RESTORE_DATABASE, Stop, tell};
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS pending (name TEXT PRIMARY KEY, origin TEXT, has_begun INTEGER, replaces INTEGER)";
 const TABLES: &str = "SELECT count(*) FROM sqlite_master";
 
+/// The columns of [`TABLE`].
+type Row = (String, String, i64, i64);
+
+/// Returns what a restore has yet to load, if anything, and how it is continued.
+pub(crate) fn describe(config: &Config) -> Result<Option<(String, String)>, Stop> {
+    let rows = Unfinished::new(config, None, IfExists::Skip).rows()?;
+    let names: Vec<_> = rows.iter().map(|(name, ..)| name.as_str()).collect();
+    Ok(rows.first().map(|(_, origin, _, replaces)| {
+        let origin = Origin::decode(origin).map_or_else(|| origin.clone(), |one| one.to_string());
+        let flag = if *replaces == 0 {
+            "--skip-existing"
+        } else {
+            "--replace"
+        };
+        (
+            format!("a restore has yet to load {}", names.join(", ")),
+            format!("unless it is still running, restore again from {origin} with {flag}"),
+        )
+    }))
+}
+
 pub(super) enum Origin {
     Archive(Entry),
     /// The checksum of its manifest, and its folder.
@@ -110,14 +131,10 @@ impl Unfinished {
         }
     }
 
-    fn read(&mut self) -> Result<(), Stop> {
-        let is_new = self
-            .config
-            .directory()
-            .is_some_and(|path| check_directory(path).is_err());
-        // Any other run loads all its databases, or none.
-        if is_new || self.only.is_none() && self.if_exists != IfExists::Skip {
-            return Ok(());
+    fn rows(&self) -> Result<Vec<Row>, Stop> {
+        let directory = self.config.directory();
+        if directory.is_some_and(|path| check_directory(path).is_err()) {
+            return Ok(Vec::new());
         }
         let rows = self.with(|pool| match pool.query_row(TABLES, ())? {
             (0_i64,) => Ok(Vec::new()),
@@ -126,8 +143,36 @@ impl Unfinished {
                 .typed()
                 .collect(),
         })?;
-        let (rows, mut begun): (Vec<(String, String, i64, i64)>, _) =
-            (rows.unwrap_or_default(), Vec::new());
+        Ok(rows.unwrap_or_default())
+    }
+
+    /// Refuses a replacement at a time such as "10m ago" while another is unfinished: its command now means a later moment.
+    pub(super) fn check_relative(&self, time: Time, store: &Store) -> Result<(), Stop> {
+        for (name, origin, ..) in self.rows()? {
+            if let Some(Origin::Archive(entry)) = Origin::decode(&origin)
+                && self.only.as_ref().is_none_or(|only| *only == name)
+                && store.timelines.iter().any(|one| one.has_id(entry.timeline))
+            {
+                return Err(refused(format!(
+                    "nothing is restored: an interrupted restore has yet to load {name}, and a relative time moves with the \
+                     clock; continue it with --at {}, or choose another moment, such as --at {time}",
+                    entry.time
+                )));
+            }
+        }
+        // There is no note of a single database, nor before the files are rebuilt.
+        tell(&format!(
+            "if this is interrupted, repeat it with --at {time}"
+        ));
+        Ok(())
+    }
+
+    fn read(&mut self) -> Result<(), Stop> {
+        // Any other run loads all its databases, or none.
+        if self.only.is_none() && self.if_exists != IfExists::Skip {
+            return Ok(());
+        }
+        let (rows, mut begun) = (self.rows()?, Vec::new());
         self.has_rows.set(!rows.is_empty());
         for (name, origin, has_begun, replaces) in &rows {
             if *replaces != 0

@@ -69,14 +69,7 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
                 .filter(has_copy)
                 .map(|node| &*node.address)
                 .collect();
-            copies::check(
-                &client,
-                config.name(),
-                &leader.address,
-                &others,
-                options,
-                report,
-            );
+            copies::check(&client, config, &leader.address, &others, options, report);
             report_roles(&client, &leader.address, time_limit, report);
             writes::check(&client, config, &leader.address, options, report);
         }
@@ -118,7 +111,7 @@ fn check_mapped(
         report.skipped("members", text);
     }
     if report_leader(config, leader, report) {
-        copies::check(client, config.name(), address, &[], options, report);
+        copies::check(client, config, address, &[], options, report);
         report_roles(client, address, time_limit, report);
         writes::check(client, config, address, options, report);
     }

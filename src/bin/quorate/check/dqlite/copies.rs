@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use quorate::Result;
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::{Comparison, Copies};
 use quorate::dqlite::node::copy::are_of_two_histories;
+use quorate::{Config, Result};
 
 use super::nodes::SETTLE;
+use crate::backup::unfinished;
 use crate::check::{Options, Report, metrics};
+use crate::common::{RESTORE_DATABASE, Stop, with_time_limit};
 
 /// The least time for which a node may send nothing. One that sends its copy to another client does nothing else.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -16,15 +18,16 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const ADVICE: &str = "check its log messages and its free disk space, and check that it is a member and can reach the \
     leader; if a restart does not help, let it join again from an empty directory";
 
-/// `name` is the database of the connection string, and `others` are the nodes that have copies besides the leader.
+/// `others` are the nodes that have copies besides the leader.
 pub(super) fn check(
     client: &ClusterClient,
-    name: &str,
+    config: &Config,
     leader: &str,
     others: &[&str],
     options: &Options,
     report: &mut Report,
 ) {
+    let name = config.name();
     let copies = Copies::new(client.only(leader), PATIENCE.max(options.timeout));
     let settle = SETTLE.max(options.timeout);
     let found = applies_log(&copies, leader, settle, report).and_then(|applies| {
@@ -48,6 +51,9 @@ pub(super) fn check(
             "only {name} is checked: {leader} does not list its other databases, because quorate does not run it"
         );
         report.skipped("databases", text);
+    }
+    if names.iter().any(|name| name == RESTORE_DATABASE) {
+        report_restore(config, leader, options.timeout, report);
     }
     for node in others {
         let mut check = || {
@@ -81,6 +87,19 @@ pub(super) fn check(
         if let Err(error) = check() {
             let text = format!("its replicas are not compared: {}", error.message());
             report.warning("not-compared", node, text, "");
+        }
+    }
+}
+
+fn report_restore(config: &Config, leader: &str, time_limit: Duration, report: &mut Report) {
+    let config = with_time_limit(&config.with_host(leader), time_limit).map_err(Stop::from);
+    match config.and_then(|config| unfinished::describe(&config)) {
+        Ok(None) => {}
+        Ok(Some((text, advice))) => report.warning("unfinished-restore", leader, text, advice),
+        Err(_) => {
+            let text =
+                format!("a restore has left a note in {RESTORE_DATABASE}, which cannot be read");
+            report.warning("unfinished-restore", leader, text, "check again");
         }
     }
 }

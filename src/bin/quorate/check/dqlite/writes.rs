@@ -11,6 +11,8 @@ use crate::check::{Options, Report, metrics, now};
 use crate::common::{CHECK_DATABASE, ask_all, with_time_limit};
 use crate::locks;
 
+const SQLITE_AUTH: i32 = 23;
+
 pub(super) fn check(
     client: &ClusterClient,
     config: &Config,
@@ -45,6 +47,15 @@ pub(super) fn check(
         }
         Err(error) if error.kind() == ErrorKind::Unsupported => {
             report.skipped("locks", error.message());
+        }
+        Err(error) if error.code() == Some(SQLITE_AUTH) => {
+            let text = "its sessions cannot be listed with a certificate that has a role";
+            report.warning(
+                "failure",
+                leader,
+                text,
+                "check with a certificate without a role",
+            );
         }
         Err(error) => {
             let text = format!("its sessions cannot be listed: {}", error.message());
