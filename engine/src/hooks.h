@@ -66,6 +66,11 @@ int quorate_receive_request(struct gateway *gateway, struct handle *request, int
 			    void (*answer)(struct handle *, int, uint8_t, uint8_t));
 void quorate_before_close(struct gateway *gateway);
 
+/* The bytes that crowd.c counts for one holder. */
+struct share {
+	int64_t held, cached;
+};
+
 /* What is known of the other end of a connection. */
 #define PROBE_OPTIONS 5
 struct origin {
@@ -76,7 +81,11 @@ struct origin {
 	/* refusals.c: why its request is being skipped. */
 	const char *refusal;
 	/* descriptors.c */
-	bool is_guest;
+	bool is_guest, lacks_memory;
+	/* crowd.c. The last is the size of a request that has not arrived in full. */
+	bool is_counted;
+	struct share buffers;
+	int64_t awaited;
 	/* silence.c: since when it is probed, or 0, and the options that its socket had before. */
 	uint64_t probed_since;
 	int usual[PROBE_OPTIONS];
@@ -152,10 +161,10 @@ bool quorate_prepare(struct exec *request, void (*resume)(struct exec *));
 /* Reports whether what follows the statement that was prepared last, which may be NULL, has only blanks, comments and semicolons. */
 bool quorate_is_blank(struct sqlite3 *connection, const char *tail);
 
-/* refusals.c. The first returns false unless it takes over the request whose header has arrived. The second frees most of a large
- * buffer, whose content is no longer needed. */
+/* refusals.c. Returns false unless it takes over the request whose header has arrived. */
 bool quorate_skip_large_request(struct conn *connection);
-void quorate_shrink(struct buffer *buffer);
+/* crowd.c, between two requests. */
+void quorate_shrink_buffers(struct conn *connection);
 
 /* writes.c. Whether the statement on this thread may begin a write transaction. */
 bool quorate_may_write(void);
@@ -191,7 +200,7 @@ bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const str
  * pages. */
 bool quorate_may_commit(unsigned count, unsigned page_size);
 /* For the last frame of a commit, with which the database has so many pages. */
-bool quorate_may_end_commit(uint32_t pages);
+bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes);
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
 /* Undoes a commit that dqlite has not replicated. */

@@ -1,4 +1,5 @@
 import os
+import re
 import sys
 from pathlib import Path
 
@@ -16,3 +17,29 @@ def pytest_addoption(parser):
 @pytest.fixture
 def is_long(request):
     return request.config.getoption("--long")
+
+
+def pytest_generate_tests(metafunc):
+    if "limit" in metafunc.fixturenames:
+        kinds = ["as", "data", "cgroup"] if metafunc.config.getoption("--long") else ["as"]
+        metafunc.parametrize("limit", kinds, indirect=True)
+
+
+@pytest.fixture
+def limit(request):
+    """Gives the beginning of a command that runs with so many bytes."""
+    groups = []
+
+    def in_group(size):
+        own = re.search(r":memory:(.*)", Path("/proc/self/cgroup").read_text())
+        if own is None:
+            # Version 2 gives the children of a group with processes no controller.
+            return ["systemd-run", "--quiet", "--scope", f"--property=MemoryMax={size}", "--property=MemorySwapMax=0"]
+        groups.append(Path(f"/sys/fs/cgroup/memory{own[1]}/quorate-{os.getpid()}-{len(groups)}"))
+        groups[-1].mkdir()
+        (groups[-1] / "memory.limit_in_bytes").write_text(str(size))
+        return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', groups[-1]]
+
+    yield in_group if request.param == "cgroup" else lambda size: ["prlimit", f"--{request.param}={size}"]
+    for group in groups:
+        group.rmdir()

@@ -5,7 +5,7 @@ import socket
 import ssl
 import subprocess
 
-from dqlite_testing import default_program
+from dqlite_testing import DqliteNodes, default_program
 from processes import wait_for
 
 PATIENCE = 30
@@ -55,3 +55,26 @@ class Certificates:
         context.load_verify_locations(self.folder / "ca.crt")
         context.load_cert_chain(self.folder / f"{name}.crt", self.folder / f"{name}.key")
         return context
+
+
+class Nodes(DqliteNodes):
+    """`limits` has the beginning of each node's command."""
+
+    def __init__(self, folder, quotas, limits=None):
+        super().__init__(folder, host().rpartition(".")[0], len(quotas))
+        self.quotas, self.limits = quotas, limits
+
+    def host_of(self, index):
+        return f"{self.host}.{index + 1}"
+
+    def options(self, index):
+        return ["--monitor", f"{self.host_of(index)}:9101", *["--quota", self.quotas[index]] * bool(self.quotas[index])]
+
+    def prefix(self, index):
+        return self.limits[index] if self.limits else []
+
+    def metric(self, name):
+        return metric(self.host_of(self.leader()), f"quorate_data_{name}_bytes")
+
+    def check(self):
+        assert [node.output()[-2000:] for node in self.processes if node.poll() is not None] == []

@@ -1,67 +1,15 @@
 """Neither data nor one statement makes a node run out of memory."""
 
-import os
-import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 import quorate
-from dqlite_testing import DqliteNodes, wire
-from support import PATIENCE, cli, host, metric, until
+from dqlite_testing import wire
+from support import PATIENCE, Nodes, cli, until
 
 FULL, MIB = 13, 1 << 20
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
-
-
-class Nodes(DqliteNodes):
-    """`limits` has the beginning of each node's command."""
-
-    def __init__(self, folder, quotas, limits=None):
-        super().__init__(folder, host().rpartition(".")[0], len(quotas))
-        self.quotas, self.limits = quotas, limits
-
-    def host_of(self, index):
-        return f"{self.host}.{index + 1}"
-
-    def options(self, index):
-        return ["--monitor", f"{self.host_of(index)}:9101", *["--quota", self.quotas[index]] * bool(self.quotas[index])]
-
-    def prefix(self, index):
-        return self.limits[index] if self.limits else []
-
-    def metric(self, name):
-        return metric(self.host_of(self.leader()), f"quorate_data_{name}_bytes")
-
-    def check(self):
-        assert [node.output()[-2000:] for node in self.processes if node.poll() is not None] == []
-
-
-def pytest_generate_tests(metafunc):
-    if "limit" in metafunc.fixturenames:
-        kinds = ["as", "data", "cgroup"] if metafunc.config.getoption("--long") else ["as"]
-        metafunc.parametrize("limit", kinds, indirect=True)
-
-
-@pytest.fixture
-def limit(request):
-    """Gives the beginning of a command that runs with so many bytes."""
-    groups = []
-
-    def in_group(size):
-        own = re.search(r":memory:(.*)", Path("/proc/self/cgroup").read_text())
-        if own is None:
-            # Version 2 gives the children of a group with processes no controller.
-            return ["systemd-run", "--quiet", "--scope", f"--property=MemoryMax={size}", "--property=MemorySwapMax=0"]
-        groups.append(Path(f"/sys/fs/cgroup/memory{own[1]}/quorate-{os.getpid()}-{len(groups)}"))
-        groups[-1].mkdir()
-        (groups[-1] / "memory.limit_in_bytes").write_text(str(size))
-        return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', groups[-1]]
-
-    yield in_group if request.param == "cgroup" else lambda size: ["prlimit", f"--{request.param}={size}"]
-    for group in groups:
-        group.rmdir()
 
 
 def value(pool, sql):

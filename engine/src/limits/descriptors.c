@@ -1,7 +1,8 @@
 /* Keeps the connections of clients from taking the last descriptors.
  *
  * Those are for the log, for calls to other nodes, for the monitor, and for a few guests: connections that open no database, as those of
- * other nodes and of an operator. The kernel gives out the lowest number that is free, so a number tells that all below it are taken. */
+ * other nodes and of an operator. The kernel gives out the lowest number that is free, so a number tells that all below it are taken.
+ * A connection for which crowd.c has no memory is a guest too. */
 #include "limits/limits.h"
 #include "node.h"
 #include "requests/requests.h"
@@ -52,6 +53,19 @@ static void dismiss_guest(struct patches *patches)
 	}
 }
 
+static void warn(struct patches *patches, bool lacks_memory, char message[REFUSAL_SIZE])
+{
+	if (lacks_memory) {
+		snprintf(message, REFUSAL_SIZE, "too many connections: " CROWDED);
+	} else {
+		snprintf(message, REFUSAL_SIZE, TOO_MANY, quorate_most_descriptors(0));
+	}
+	if (quorate_now() >= patches->limits.next_crowd_warning) {
+		patches->limits.next_crowd_warning = quorate_now() + WARNING_PAUSE;
+		quorate_tell("%s", message);
+	}
+}
+
 void quorate_review_descriptors(struct conn *connection)
 {
 	struct patches *patches = connection->gateway.raft->patches;
@@ -59,27 +73,28 @@ void quorate_review_descriptors(struct conn *connection)
 	uint64_t number = (uint64_t)(own > outer ? own : outer), limit = quorate_most_descriptors(number + RESERVED_DESCRIPTORS);
 	uint64_t reserve = limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
 	/* The programs of the node's own directory are never turned away. */
-	if (outer < 0 || number + reserve < limit || connection->origin.is_guest) {
+	bool has_descriptor = number + reserve < limit;
+	if (outer < 0 || connection->origin.is_guest || (has_descriptor && !quorate_crowd_is_full())) {
 		return;
 	}
+	connection->origin.lacks_memory = has_descriptor;
 	if (patches->limits.guests >= reserve / FOR_GUESTS / (outer == own ? 1 : RELAYED_DESCRIPTORS)) {
 		dismiss_guest(patches);
 	}
 	connection->origin.is_guest = true;
 	patches->limits.guests++;
-	if (quorate_now() >= patches->limits.next_crowd_warning) {
-		patches->limits.next_crowd_warning = quorate_now() + WARNING_PAUSE;
-		quorate_tell(TOO_MANY, limit);
-	}
+	char message[REFUSAL_SIZE];
+	warn(patches, has_descriptor, message);
 }
 
 bool quorate_descriptors_refuse(const struct request_call *call)
 {
-	if (call->type != DQLITE_REQUEST_OPEN || !CONTAINER_OF(call->gateway, struct conn, gateway)->origin.is_guest) {
+	const struct origin *origin = &CONTAINER_OF(call->gateway, struct conn, gateway)->origin;
+	if (call->type != DQLITE_REQUEST_OPEN || !(origin->is_guest || quorate_crowd_is_full())) {
 		return false;
 	}
 	char message[REFUSAL_SIZE];
-	snprintf(message, sizeof message, TOO_MANY, quorate_most_descriptors(0));
+	warn(call->gateway->raft->patches, !origin->is_guest || origin->lacks_memory, message);
 	quorate_answer_failure(call, CONNECT_AGAIN, message);
 	return true;
 }

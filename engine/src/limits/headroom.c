@@ -9,6 +9,7 @@
 
 #include <ctype.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +32,8 @@
 #define TEXT_SIZE 4096
 
 struct amounts {
-	int64_t size, room;
+	/* The last is without the reserve. */
+	int64_t size, left, room;
 };
 
 static const struct hierarchy {
@@ -41,13 +43,8 @@ static const struct hierarchy {
 	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes" },
 };
 
-static _Atomic int64_t claimed, credit, kept_addresses;
+static _Atomic int64_t claimed, credit, kept_addresses, room_for_data;
 static _Atomic uint64_t credit_until;
-
-static int64_t least(int64_t one, int64_t other)
-{
-	return one < other ? one : other;
-}
 
 /* Each line of the text follows a line feed. */
 static const char *read_text(const char *folder, const char *name, char text[TEXT_SIZE])
@@ -66,13 +63,14 @@ static int64_t number_after(const char *text, const char *label, int64_t otherwi
 {
 	const char *found = strstr(text, label), *rest = found == NULL ? "" : found + strlen(label);
 	rest += strspn(rest, " \t");
-	return isdigit((unsigned char)*rest) ? least(strtoll(rest, NULL, 10), UNLIMITED) : otherwise;
+	return isdigit((unsigned char)*rest) ? quorate_least(strtoll(rest, NULL, 10), UNLIMITED) : otherwise;
 }
 
 static void narrow(struct amounts *amounts, int64_t size, int64_t left)
 {
-	amounts->size = least(amounts->size, size);
-	amounts->room = least(amounts->room, left - (kept_addresses > 0 ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE));
+	amounts->size = quorate_least(amounts->size, size);
+	amounts->left = quorate_least(amounts->left, left);
+	amounts->room = quorate_least(amounts->room, left - (kept_addresses > 0 ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE));
 }
 
 static void narrow_by_group(struct amounts *amounts, const struct hierarchy *kind, const char *folder, int64_t swap)
@@ -89,14 +87,14 @@ static void narrow_by_group(struct amounts *amounts, const struct hierarchy *kin
 		/* Version 1 has one limit for memory and swap. */
 		int64_t taken = kind == hierarchies ? number_after(read_text(folder, "memory.swap.current", text), "\n", 0)
 						    : limit + number_after(text, "\ntotal_swap ", 0);
-		swap = least(swap, number_after(read_text(folder, kind->swap_limit, text), "\n", UNLIMITED) - taken);
+		swap = quorate_least(swap, number_after(read_text(folder, kind->swap_limit, text), "\n", UNLIMITED) - taken);
 	}
 	narrow(amounts, limit, limit - used + swap - FOR_CODE - limit / TABLE_FRACTION);
 }
 
 static struct amounts measure_pages(void)
 {
-	struct amounts amounts = { UNLIMITED, UNLIMITED };
+	struct amounts amounts = { UNLIMITED, UNLIMITED, UNLIMITED };
 	char text[TEXT_SIZE], folder[TEXT_SIZE];
 	read_text("/proc", "meminfo", text);
 	int64_t swap = KIB * number_after(text, "\nSwapFree:", 0), total = KIB * number_after(text, "\nMemTotal:", UNLIMITED / KIB);
@@ -122,7 +120,7 @@ static struct amounts measure_pages(void)
 
 static struct amounts measure_addresses(void)
 {
-	struct amounts amounts = { UNLIMITED, UNLIMITED };
+	struct amounts amounts = { UNLIMITED, UNLIMITED, UNLIMITED };
 	char text[TEXT_SIZE];
 	for (int is_data = 0; is_data <= 1; is_data++) {
 		struct rlimit limit;
@@ -147,6 +145,12 @@ uint64_t quorate_address_size(void)
 void quorate_keep_addresses(uint64_t bytes)
 {
 	kept_addresses = (int64_t)bytes;
+	room_for_data = RESERVE + quorate_least(kept_addresses, quorate_least(measure_pages().size, measure_addresses().size) / 4);
+}
+
+int64_t quorate_room_for_data(void)
+{
+	return room_for_data;
 }
 
 static int do_nothing(struct raft_io_async_work *work)
@@ -209,6 +213,47 @@ static int64_t room_for(int64_t wanted)
 	return measure_pages().room;
 }
 
+/* What the heap has freed and still has the addresses of. Half of it is taken to be in pieces that are too small. */
+static int64_t reusable(void)
+{
+#ifndef __GLIBC__
+	return 0;
+#elif __GLIBC_PREREQ(2, 33)
+	return (int64_t)(mallinfo2().fordblks / 2);
+#else
+	return (unsigned)mallinfo().fordblks / 2;
+#endif
+}
+
+static void *trim_heap(void *nothing)
+{
+	quorate_trim_heap();
+	return nothing;
+}
+
+int64_t quorate_memory_left(int64_t wanted, int64_t block, int64_t for_kernel)
+{
+	static _Atomic uint64_t next_trim;
+	int64_t pages = measure_pages().left - for_kernel;
+	if (pages < wanted && quorate_running != NULL && !quorate_is_on_loop(quorate_running)) {
+		quorate_trim_heap();
+		pages = measure_pages().left - for_kernel;
+	} else if (pages < wanted && quorate_now() >= next_trim && quorate_start_thread(NULL, trim_heap, NULL)) {
+		next_trim = quorate_now() + CREDIT_TIME;
+	}
+	struct amounts addresses = measure_addresses();
+	addresses.room = addresses.left - LEAST_RESERVE;
+	bool needs_heap = addresses.left < wanted + LARGE_WORK && block > 0;
+	return quorate_least(pages, addresses.left + (needs_heap && fits_addresses(addresses, block) ? reusable() : 0));
+}
+
+/* With less than a stack, the C library can only give that of a thread which has ended. */
+bool quorate_has_room_for_stack(int64_t beside)
+{
+	int64_t left = measure_addresses().left;
+	return left < STACK_SIZE || left >= STACK_SIZE + LEAST_RESERVE + beside;
+}
+
 bool quorate_has_pages(uint64_t bytes)
 {
 	return bytes <= 2 * LARGE_WORK || (int64_t)bytes <= measure_pages().room;
@@ -223,8 +268,8 @@ bool quorate_claim_memory(int64_t bytes)
 	}
 	int64_t room = room_for(wanted);
 	struct amounts addresses = measure_addresses();
-	addresses.room -= least(kept_addresses, addresses.size / 4);
-	credit = (least(room, addresses.room) - wanted) / CREDIT_FRACTION;
+	addresses.room -= quorate_least(kept_addresses, addresses.size / 4);
+	credit = (quorate_least(room, addresses.room) - wanted) / CREDIT_FRACTION;
 	credit_until = quorate_now() + CREDIT_TIME;
 	bool fits = wanted <= room && fits_addresses(addresses, bytes);
 	if (!fits) {

@@ -18,6 +18,11 @@ struct limits {
 	uint64_t next_crowd_warning, next_role_warning, untold_refusals;
 };
 
+static inline int64_t quorate_least(int64_t one, int64_t other)
+{
+	return one < other ? one : other;
+}
+
 /* origins.c. The first leaves `name` empty for a client that has gone. */
 #define CLIENT_NAME_SIZE sizeof(struct sockaddr_un)
 void quorate_name_client(struct conn *connection, char name[CLIENT_NAME_SIZE]);
@@ -60,7 +65,30 @@ bool quorate_has_addresses(uint64_t bytes);
 bool quorate_has_pages(uint64_t bytes);
 /* For a shared mapping that stays. */
 bool quorate_may_map(uint64_t bytes);
+/* Reports whether the stack of a new thread leaves so many addresses. */
+bool quorate_has_room_for_stack(int64_t beside);
+/* Returns the bytes that are left, with no reserve. It tries harder below `wanted`, of which `block` is needed in one piece. */
+int64_t quorate_memory_left(int64_t wanted, int64_t block, int64_t for_kernel);
+/* Returns what the data of a quota and their log may need, or 0. */
+int64_t quorate_room_for_data(void);
 #define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"
+
+/* crowd.c, for any thread. A later demand is refused earlier. The second may use the room that is kept for the data. */
+enum demand { LIGHT_WORK, WORK_ON_DATA, OTHER_WORK, NEW_CONNECTION };
+#define CROWD_STEP (64 << 10)
+#define CROWDED "the node is close to its memory limit; close connections (see .sessions), split large work, or give the node more memory"
+bool quorate_crowd_admits(enum demand demand, int64_t bytes);
+bool quorate_crowd_is_full(void);
+/* For the owner of a share. These set what it holds, and how much of that it could free; it does so if the second returns false. */
+void quorate_crowd_count(struct share *share, int64_t bytes);
+bool quorate_crowd_may_cache(struct share *share, int64_t bytes);
+void quorate_crowd_forget(struct share *share);
+/* Reports whether one of its buffers may grow to `size`. Above LARGE_WORK, headroom.c decides. */
+bool quorate_crowd_may_buffer(struct conn *connection, const struct buffer *buffer, int64_t size);
+/* For the loop: a connection is accepted, has the whole of a request, or ends. */
+void quorate_crowd_join(struct conn *connection);
+void quorate_crowd_has_received(struct conn *connection);
+void quorate_crowd_leave(struct conn *connection);
 
 /* The state of quota.c. Sizes are bytes. */
 struct quota {

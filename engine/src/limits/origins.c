@@ -73,6 +73,7 @@ int quorate_outer_socket(struct conn *connection)
 void quorate_welcome(struct conn *connection)
 {
 	if (connection->gateway.raft->patches != NULL) {
+		quorate_crowd_join(connection);
 		quorate_start_pool(connection->gateway.raft->patches);
 		quorate_review_descriptors(connection);
 	}
@@ -115,5 +116,6 @@ void quorate_forget_origin(struct conn *connection)
 	if (connection->origin.is_guest) {
 		connection->gateway.raft->patches->limits.guests--;
 	}
+	quorate_crowd_leave(connection);
 	free(connection->origin.certificate);
 }

@@ -37,6 +37,9 @@ struct memory {
 	int64_t peak;
 	/* Up to how much it may hold without asking headroom.c, and its claim there. */
 	int64_t cleared, claim;
+	/* The same for crowd.c; and the least that it has held since its page cache was last emptied. */
+	int64_t admitted, uncached;
+	struct share share;
 	/* Where the statement's part of the stack begins. */
 	uintptr_t stack;
 };

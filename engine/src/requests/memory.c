@@ -27,6 +27,8 @@
 #define SMALL_STATEMENT (4 * MIB)
 /* A connection that holds more than a small statement claims memory of the process in such steps. */
 #define CLAIM_STEP MIB
+/* A connection that holds no more beside its page cache is the last to be refused. */
+#define LIGHT_CONNECTION (MIB / 2)
 /* Less is likely to be used again by the next statement. */
 #define WORTH_GIVING_BACK (32 * MIB)
 
@@ -72,6 +74,24 @@ static bool has_room(struct memory *memory, int64_t held, int64_t more)
 	return true;
 }
 
+static bool fits_beside_others(struct client *client, int64_t held, int64_t more)
+{
+	struct memory *memory = &client->memory;
+	if (held <= memory->admitted) {
+		return true;
+	}
+	enum demand demand = held - memory->share.cached <= LIGHT_CONNECTION	     ? LIGHT_WORK
+			     : held > SMALL_STATEMENT || client->transaction.deletes ? WORK_ON_DATA
+										     : OTHER_WORK;
+	/* has_room knows better whether a large block fits. */
+	if (!quorate_crowd_admits(demand, quorate_least(more, SMALL_STATEMENT) + CROWD_STEP)) {
+		return false;
+	}
+	quorate_crowd_count(&memory->share, held);
+	memory->admitted = held + CROWD_STEP;
+	return true;
+}
+
 static bool may_take(struct client *client, int size, int old_size)
 {
 	int64_t more = size - old_size;
@@ -102,6 +122,9 @@ static bool may_take(struct client *client, int size, int old_size)
 	if (held > FOR_CONNECTION + for_data + (taken <= SMALL_STATEMENT ? RESERVE : 0)) {
 		return deny(client, "a connection may hold 4 GiB plus four times the size of its database; commit more often, "
 				    "or free its temporary tables, attached databases and prepared statements");
+	}
+	if (!fits_beside_others(client, held, more)) {
+		return deny(client, CROWDED);
 	}
 	return has_room(memory, held, more) || deny(client, LACKS_MEMORY);
 }
@@ -186,6 +209,20 @@ bool quorate_has_room_for_row(struct client *client, uint64_t size)
 	return quorate_has_room(size > LARGE_WORK ? size : LARGE_WORK + 1);
 }
 
+/* Whatever the connection has gained counts as its page cache, until emptying that shows otherwise. */
+static void review_cache(struct client *client)
+{
+	struct memory *memory = &client->memory;
+	int64_t held = quorate_memory_held(client);
+	memory->uncached = quorate_least(memory->uncached, held);
+	if (!quorate_crowd_may_cache(&memory->share, held - memory->uncached)) {
+		sqlite3_db_release_memory(client->db);
+		memory->uncached = held = quorate_memory_held(client);
+	}
+	memory->admitted = held;
+	quorate_crowd_count(&memory->share, held);
+}
+
 void quorate_memory_give_back(struct client *client)
 {
 	int64_t held = quorate_memory_held(client);
@@ -197,6 +234,7 @@ void quorate_memory_give_back(struct client *client)
 		sqlite3_db_release_memory(client->db);
 		quorate_trim_heap();
 	}
+	review_cache(client);
 }
 
 bool quorate_memory_begin(struct client *client)
@@ -209,5 +247,6 @@ bool quorate_memory_begin(struct client *client)
 void quorate_memory_end(struct client *client)
 {
 	end_claim(&client->memory);
+	quorate_crowd_forget(&client->memory.share);
 	charge(client->memory.account, -1);
 }

@@ -2,14 +2,9 @@
 #include "limits/limits.h"
 #include "requests/requests.h"
 
-#include <stdlib.h>
-#include <string.h>
-
 #include "src/protocol.h"
 #include "src/request.h"
 
-/* The bytes that a buffer keeps between requests. */
-#define KEPT_BUFFER (16 << 20)
 /* The words of a refused request that are read at once. */
 #define SKIPPED_WORDS 8192
 /* More than a host name with a port, or a path. */
@@ -49,22 +44,13 @@ bool quorate_skip_large_request(struct conn *connection)
 		connection->origin.refusal = "a request may have 1 GiB, with its SQL and its parameters; split this one";
 	} else if (!quorate_has_room(size) || !quorate_has_addresses(rounded)) {
 		connection->origin.refusal = "out of memory: " LACKS_MEMORY;
+	} else if (!quorate_crowd_may_buffer(connection, &connection->read, (int64_t)size)) {
+		connection->origin.refusal = "out of memory: " CROWDED;
 	} else {
 		return false;
 	}
 	skip(&connection->transport, 0);
 	return true;
-}
-
-void quorate_shrink(struct buffer *buffer)
-{
-	void *data = buffer->n_pages * buffer->page_size > KEPT_BUFFER ? malloc(buffer->page_size) : NULL;
-	if (data != NULL) {
-		memcpy(data, buffer->data, buffer->page_size);
-		quorate_free(buffer->data);
-		buffer->data = data;
-		buffer->n_pages = 1;
-	}
 }
 
 static const char *fault_of(const struct request_call *call)

@@ -4,6 +4,7 @@
  * statements would stop replication, and every other client. Here a node has `pool_threads` threads of its own, and one
  * more for each statement that is slow. */
 #include "requests/threads.h"
+#include "limits/limits.h"
 #include "node.h"
 #include "requests/requests.h"
 
@@ -15,6 +16,11 @@
 #define SLOW 10
 /* For each of `pool_threads`, so many more may wait for the next request of their client (pipeline.c). */
 #define LINGERING 8
+/* Their stacks get this fraction of a ulimit. */
+#define LINGERING_FRACTION 8
+/* Another stack leaves so many addresses for the statement of each thread, up to that number. A statement waits, and does not fail. */
+#define FOR_STATEMENT (3 << 20)
+#define COUNTED_THREADS 8
 
 void quorate_push(struct clients *list, struct client *client)
 {
@@ -167,7 +173,7 @@ bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argum
 {
 	pthread_attr_t attributes;
 	pthread_t detached;
-	if (pthread_attr_init(&attributes) != 0) {
+	if (!quorate_has_room_for_stack(0) || pthread_attr_init(&attributes) != 0) {
 		return false;
 	}
 	pthread_attr_setstacksize(&attributes, STACK_SIZE);
@@ -192,7 +198,8 @@ static bool grow(struct patches *patches)
 	if (threads->waiting_count <= threads->idle || threads->count - threads->slow >= patches->node->config.pool_thread_count) {
 		return false;
 	}
-	bool is_started = quorate_start_thread(NULL, serve, patches);
+	int64_t beside = FOR_STATEMENT * quorate_least(threads->count, COUNTED_THREADS) + quorate_room_for_data() / 2;
+	bool is_started = quorate_has_room_for_stack(beside) && quorate_start_thread(NULL, serve, patches);
 	threads->count += is_started;
 	threads->idle += is_started;
 	return is_started;
@@ -225,7 +232,8 @@ bool quorate_threads_linger(struct client *client)
 	struct patches *patches = client->patches;
 	struct threads *threads = &patches->threads;
 	pthread_mutex_lock(&threads->lock);
-	if (client->job.slow_from != 0 && threads->slow < LINGERING * patches->node->config.pool_thread_count) {
+	if (client->job.slow_from != 0 && threads->slow < LINGERING * patches->node->config.pool_thread_count &&
+	    threads->slow < threads->most_lingering) {
 		client->job.slow_from = 0;
 		threads->slow++;
 		grow(patches);
@@ -301,6 +309,7 @@ bool quorate_threads_expect(struct patches *patches)
 void quorate_threads_begin(struct patches *patches, const struct job_steps *steps)
 {
 	patches->threads.steps = steps;
+	patches->threads.most_lingering = quorate_address_size() / LINGERING_FRACTION / STACK_SIZE;
 	pthread_mutex_init(&patches->threads.lock, NULL);
 	pthread_cond_init(&patches->threads.has_work, NULL);
 	pthread_cond_init(&patches->threads.has_ended, NULL);

@@ -32,6 +32,8 @@ struct threads {
 	unsigned waiting_count;
 	/* All threads, those without a statement, and those whose statement has run for long. */
 	unsigned count, idle, slow;
+	/* How many may wait for their clients, by the addresses of their stacks. */
+	uint64_t most_lingering;
 	bool is_ending;
 	/* The rest belongs to the node's loop. */
 	uv_async_t wake;

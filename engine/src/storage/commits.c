@@ -26,8 +26,13 @@ bool quorate_may_commit(unsigned count, unsigned page_size)
 	return fits;
 }
 
-bool quorate_may_end_commit(uint32_t pages)
+bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes)
 {
+	/* For the entry, and raft's copy of it. A larger one asks when it is made. */
+	if (quorate_running != NULL && changed_bytes <= LARGE_WORK && !quorate_crowd_admits(LIGHT_WORK, 2 * changed_bytes)) {
+		quorate_explain(quorate_running, OVER_LIMIT, OVER_LIMIT, "out of memory: " CROWDED);
+		return false;
+	}
 	return quorate_running == NULL || quorate_quota_admits(quorate_running, pages);
 }
 

@@ -1,0 +1,108 @@
+"""Many connections that each hold a little do not make a node run out of memory."""
+
+import resource
+import socket
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+
+import pytest
+import quorate
+from dqlite_testing import Node, wire
+from support import PATIENCE, Certificates, Nodes, cli, host, until
+
+MIB = 1 << 20
+ROWS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) SELECT i, zeroblob(900) AS v FROM n"
+
+
+class Crowd:
+    def __init__(self, node, tls, stack):
+        self.node, self.context, self.stack = node, tls and tls.context(), stack
+        self.url = f"dqlite://{node.address}/test" + (f"?{tls.options()}" if tls else "")
+
+    def connect(self):
+        return self.stack.enter_context(closing(quorate.connect(self.url, autocommit=True)))
+
+    def plain(self):
+        return self.stack.enter_context(closing(wire.Client(self.node.address, PATIENCE, self.context))).open("test")
+
+
+@pytest.fixture(params=["no quota", "quota and TLS"])
+def crowd(request, tmp_path, limit):
+    """At the end, the node commits beside the connections, and takes new ones once they are closed."""
+    resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
+    tls = Certificates(tmp_path / "tls") if "TLS" in request.param else None
+    arguments = ["--quota", "auto", *tls.of_node] if tls else []
+    # A cgroup is charged for neither the code nor the stacks.
+    prefix = limit((128 if request.node.callspec.params["limit"] == "cgroup" else 280) * MIB)
+    with Node(f"{host()}:9001", tmp_path / "data", tmp_path / "log", node_id=1, arguments=arguments, prefix=prefix) as node:
+        node.wait_until_ready(PATIENCE)
+        with ExitStack() as stack:
+            crowd = Crowd(node, tls, stack)
+            writer = crowd.plain()
+            writer.exec(f"CREATE TABLE t AS {ROWS}; CREATE TABLE beats (a)")
+            yield crowd
+            for _ in range(20):
+                writer.exec("INSERT INTO beats VALUES (1)")
+        cli("sql", crowd.url, "DELETE FROM t WHERE i > 0")
+        assert node.poll() is None, node.output()
+
+
+def is_refused(work, *arguments):
+    try:
+        work(*arguments)
+    except (wire.Failure, quorate.Error) as error:
+        if "give the node more memory" not in str(error):
+            raise
+        return True
+    return False
+
+
+def test_caches_and_buffers_make_room(crowd):
+    for _ in range(120):
+        connection = crowd.connect()
+        assert connection.execute("SELECT max(i) FROM t").fetchall() == [(3000,)]
+        assert connection.execute("SELECT ?", [bytes(MIB)]).fetchall() == [(bytes(MIB),)]
+
+
+def test_connections_are_refused_before_their_statements(crowd):
+    clients = []
+    while not is_refused(lambda: clients.append(crowd.plain())):
+        clients[-1].exec("CREATE TEMP TABLE x AS SELECT * FROM t LIMIT 300")
+    assert len(clients) > 50
+    clients[0].query("SELECT max(i) FROM t")
+    until("the warning", lambda: "too many connections" in crowd.node.output())
+    cli("sql", crowd.url, ".sessions")
+
+
+def test_temporary_tables_are_refused(crowd):
+    clients = [crowd.plain() for _ in range(100)]
+    assert 5 < sum(is_refused(client.exec, f"CREATE TEMP TABLE x AS {ROWS}") for client in clients) < 90
+
+
+@pytest.mark.parametrize("size", [0, 3 * MIB])
+def test_all_work_at_once(crowd, size):
+    def work(connection):
+        sql = "SELECT sum(a.i * b.i), ? FROM (SELECT i FROM t LIMIT 30) AS a CROSS JOIN t AS b"
+        connection.execute(sql, [bytes(size)]).fetchall()
+
+    connections = [crowd.connect() for _ in range(80)]
+    with ThreadPoolExecutor(len(connections)) as threads:
+        list(threads.map(lambda connection: is_refused(work, connection), connections))
+    work(connections[0])
+
+
+# The stream, the connection, and its two buffers.
+@pytest.mark.parametrize("allocation", [1, 2, 3, 4])
+def test_a_connection_without_memory_is_closed(tmp_path, allocation):
+    fails, library = tmp_path / "fails", tmp_path / "malloc.so"
+    source = Path(__file__).with_name("failing_malloc.c")
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DFAILS="{fails}"', "-o", library, source], check=True)
+    with Nodes(tmp_path, [None], [["env", f"LD_PRELOAD={library}"]]) as nodes:
+        fails.write_bytes(bytes(allocation))
+        with socket.create_connection(tuple(nodes.address(0).split(":")), PATIENCE) as link, suppress(ConnectionResetError):
+            assert link.recv(1) == b""
+        fails.unlink()
+        cli("sql", nodes.url(), "CREATE TABLE t (a)")
+        nodes.check()
