@@ -311,8 +311,8 @@ class Pool(Source, Closing):
             pool.run_transaction(lambda connection: connection.execute("UPDATE account SET …"))
 
         If the database was busy, the connection broke or the leader was lost before the commit, nothing was applied.
-        The whole transaction is then retried, including `body`, until `timeout` has passed, even across a server
-        restart. So `body` must be safe to run more than once. Any other error rolls back and is raised; if its outcome
+        The whole transaction is then retried, including `body`, until `timeout` has passed, if it can connect
+        again. So `body` must be safe to run more than once. Any other error rolls back and is raised; if its outcome
         is UNKNOWN, the transaction was either committed completely or not at all.
         """
 
