@@ -59,6 +59,8 @@ def test_a_factory_can_build_on_row(module):
             self.cursor = cursor
 
     with closing(module.connect(":memory:")) as db:
+        db.row_factory = module.Row
+        assert repr(db.execute("SELECT 1").fetchone()).startswith("<sqlite3.Row object")
         db.row_factory = lambda cursor, values: dict(module.Row(cursor, values))
         assert db.execute("SELECT 1 AS a").fetchall() == [{"a": 1}]
         db.row_factory = Own

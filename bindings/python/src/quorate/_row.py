@@ -29,5 +29,8 @@ class Row(sqlite3.Row, metaclass=_RowType):
             cursor = _sqlite_cursor(tuple(column[0] for column in cursor.description or ()))
         return super().__new__(cls, cursor, values)
 
+    def __repr__(self) -> str:
+        return super().__repr__().replace(f"<{__name__}.Row ", "<sqlite3.Row ", 1)
+
     # A row factory skips this step unless a subclass has added to it.
     _quorate_new = __new__
