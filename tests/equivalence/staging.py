@@ -17,7 +17,7 @@ import quorate.pool
 from calls import Answer, answer
 from databases import wait_until
 from features import RECEIPTS, Features, value_of
-from quorate._interrupt import _plain_handle
+from quorate._interrupt import _new_handle
 from quorate._library import library
 from scenes import HELD, READS, SLOW, Caller, Scene, may_join_group, may_join_round
 
@@ -224,7 +224,7 @@ class Stage:
         return futures
 
     def _act(self, caller: Caller) -> Answer:
-        handle = _plain_handle()
+        handle = _new_handle()
         ACTING.set(caller)
         HANDLE.set(handle if caller.ends_by == "cancel" else None)
         # A slow statement must outlast those that leave before the others begin.
