@@ -17,8 +17,11 @@ import quorate.pool
 from calls import Answer, answer
 from databases import wait_until
 from features import RECEIPTS, Features, value_of
+from quorate._decode import Buffer
 from quorate._interrupt import _new_handle
 from quorate._library import library
+from quorate._owner import RowsHandle
+from quorate._rows import Reader
 from scenes import HELD, READS, SLOW, Caller, Scene, may_join_group, may_join_round
 
 # In seconds: the time of a caller that gives up, and that of the others, who wait for it.
@@ -90,7 +93,8 @@ class Stage:
 
     def _unread(self, sql: str, *values: int) -> quorate.Rows:
         """Return rows as Rust, C and Go get them. Python's `query` reads ahead."""
-        return quorate.Rows(self.pool._read(library.quorate_pool_query, sql, values, None), None)
+        rows = self.pool._send(library.quorate_pool_query, sql, values, None, RowsHandle())
+        return quorate.Rows(Reader(rows, Buffer()), None)
 
     def insert(self, key: int, timeout: float | None) -> object:
         return self.pool.exec("INSERT INTO own VALUES (?, ?)", (100 * key + 50, key), timeout=timeout).rows_affected

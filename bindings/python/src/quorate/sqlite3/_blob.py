@@ -234,7 +234,8 @@ class Blob:
 
     def _overwrite(self, *arguments: object) -> bool:
         """Return false if SQLite does not open the value."""
-        # The function returns NULL, so the UPDATE finds no row. It is there for its lock and its commit. The first call compares.
+        # The function returns NULL, so the UPDATE finds no row. It is there for its lock and its commit.
+        # The first call only compares.
         call = "SELECT ifnull({0}, ?6, ?7, 0, x''), {0}, ?8, ?9, ?10, ?11))".format("quorate_blob_write(?1, ?2, ?3, ?4, ?5")
         sql = f"UPDATE {self._table} SET {self._column} = {self._column} WHERE _rowid_ = ({call})"
         try:
