@@ -21,8 +21,8 @@ class Crowd:
         self.node, self.context, self.stack = node, tls and tls.context(), stack
         self.url = f"dqlite://{node.address}/test" + (f"?{tls.options()}" if tls else "")
 
-    def connect(self):
-        return self.stack.enter_context(closing(quorate.connect(self.url, autocommit=True)))
+    def connect(self, name="test"):
+        return self.stack.enter_context(closing(quorate.connect(self.url.replace("/test", f"/{name}", 1), autocommit=True)))
 
     def plain(self):
         return self.stack.enter_context(closing(wire.Client(self.node.address, PATIENCE, self.context))).open("test")
@@ -79,6 +79,22 @@ def test_connections_are_refused_before_their_statements(crowd):
 def test_temporary_tables_are_refused(crowd):
     clients = [crowd.plain() for _ in range(100)]
     assert 5 < sum(is_refused(client.exec, f"CREATE TEMP TABLE x AS {ROWS}") for client in clients) < 90
+
+
+def test_what_frees_memory_is_not_refused(crowd):
+    own, clients = crowd.connect("own"), [crowd.plain() for _ in range(100)]
+    own.execute("CREATE TABLE t (i, v)")
+    # Kept statements use up the memory that SQLite has at hand for small ones.
+    for number in [*range(60)] * 3:
+        own.execute(f"SELECT i + {number}, v FROM t WHERE rowid = ?", [1]).fetchall()
+    own.executescript(f"BEGIN; INSERT INTO t {ROWS} LIMIT 700; SAVEPOINT s; INSERT INTO t VALUES (-1, 0)")
+    for rows in (3000, 300, 60, 30):
+        refused = [is_refused(one.exec, f"CREATE TEMP TABLE x{rows} AS {ROWS} LIMIT {rows}") for one in clients]
+        assert any(refused)
+    for sql in ("ROLLBACK TO s", "RELEASE s", "ROLLBACK"):
+        own.execute(sql)
+    for one in clients:
+        one.close()
 
 
 @pytest.mark.parametrize("size", [0, 3 * MIB])

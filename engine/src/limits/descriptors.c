@@ -72,7 +72,7 @@ void quorate_review_descriptors(struct conn *connection)
 	int own = quorate_socket_of(&connection->gateway), outer = quorate_outer_socket(connection);
 	uint64_t number = (uint64_t)(own > outer ? own : outer), limit = quorate_most_descriptors(number + RESERVED_DESCRIPTORS);
 	uint64_t reserve = limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
-	/* The programs of the node's own directory are never turned away. */
+	/* The programs of the node's own directory are turned away only for lack of memory, when they open a database. */
 	bool has_descriptor = number + reserve < limit;
 	if (outer < 0 || connection->origin.is_guest || (has_descriptor && !quorate_crowd_is_full())) {
 		return;

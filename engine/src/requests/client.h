@@ -40,6 +40,8 @@ struct memory {
 	/* The same for crowd.c; and the least that it has held since its page cache was last emptied. */
 	int64_t admitted, uncached;
 	struct share share;
+	/* Whether the statement is one that frees memory. Refusing it would keep that, and the write lock. */
+	bool frees;
 	/* Where the statement's part of the stack begins. */
 	uintptr_t stack;
 };

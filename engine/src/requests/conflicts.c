@@ -376,14 +376,8 @@ void quorate_restart_without_snapshot(struct client *client)
 
 static bool may_use_snapshot(const char *sql)
 {
-	static const char *const verbs[] = { "COMMIT", "END", "RELEASE", "ROLLBACK", "SAVEPOINT" };
 	sql = quorate_skip_blanks(sql);
-	for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
-		if (sqlite3_strnicmp(sql, verbs[i], (int)strlen(verbs[i])) == 0) {
-			return false;
-		}
-	}
-	return *sql != '\0' && strcmp(sql, READ_OPEN_BLOB) != 0;
+	return *sql != '\0' && strcmp(sql, READ_OPEN_BLOB) != 0 && !quorate_begins_with(sql, "COMMIT END RELEASE ROLLBACK SAVEPOINT");
 }
 
 bool quorate_renew_snapshot(struct client *client, const char *sql)

@@ -127,7 +127,7 @@ static bool plan(struct client *client, struct exec *exec)
 		exec->leader->db->active_leader = NULL;
 	}
 	if (begins) {
-		client->memory.before_statement = quorate_memory_held(client);
+		quorate_memory_expect(client, statement == NULL ? exec->sql : sqlite3_sql(statement));
 		client->memory.database_size = (int64_t)VfsDatabaseSize(client->db, 0);
 	}
 	/* Spooling may take long, and nobody should wait for that. */

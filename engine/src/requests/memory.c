@@ -80,9 +80,12 @@ static bool fits_beside_others(struct client *client, int64_t held, int64_t more
 	if (held <= memory->admitted) {
 		return true;
 	}
-	enum demand demand = held - memory->share.cached <= LIGHT_CONNECTION	     ? LIGHT_WORK
-			     : held > SMALL_STATEMENT || client->transaction.deletes ? WORK_ON_DATA
-										     : OTHER_WORK;
+	if (memory->frees && held - memory->before_statement <= CROWD_STEP) {
+		return true;
+	}
+	enum demand demand = memory->frees || held - memory->share.cached <= LIGHT_CONNECTION ? LIGHT_WORK
+			     : held > SMALL_STATEMENT || client->transaction.deletes	      ? WORK_ON_DATA
+											      : OTHER_WORK;
 	/* has_room knows better whether a large block fits. */
 	if (!quorate_crowd_admits(demand, quorate_least(more, SMALL_STATEMENT) + CROWD_STEP)) {
 		return false;
@@ -200,6 +203,12 @@ __attribute__((constructor)) static void install(void)
 int64_t quorate_memory_held(const struct client *client)
 {
 	return atomic_load_explicit(&client->memory.account->bytes, memory_order_relaxed);
+}
+
+void quorate_memory_expect(struct client *client, const char *sql)
+{
+	client->memory.before_statement = quorate_memory_held(client);
+	client->memory.frees = quorate_begins_with(sql, "COMMIT DROP END RELEASE ROLLBACK");
 }
 
 /* SQLite has filled the blocks of the row's values, so these count as used. */

@@ -86,7 +86,7 @@ static bool prepare(struct run *run, const char *sql, sqlite3_stmt **statement, 
 {
 	struct client *client = run->client;
 	client->statement = NULL;
-	client->memory.before_statement = quorate_memory_held(client);
+	quorate_memory_expect(client, sql);
 	quorate_watch_progress(client);
 	return sqlite3_prepare_v2(client->db, sql, -1, statement, tail) == SQLITE_OK && *statement != NULL;
 }
@@ -314,7 +314,7 @@ int quorate_run_pipeline(struct raft_io_async_work *work)
 			break;
 		}
 		if (!sqlite3_stmt_busy(run.exec->stmt)) {
-			client->memory.before_statement = quorate_memory_held(client);
+			quorate_memory_expect(client, sqlite3_sql(run.exec->stmt));
 		}
 		quorate_watch_progress(client);
 		code = quorate_step(client, work);

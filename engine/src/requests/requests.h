@@ -6,6 +6,8 @@
 
 /* text.c. Returns the text from its first token on. NULL is an empty text. */
 const char *quorate_skip_blanks(const char *sql);
+/* Blanks separate the verbs. */
+bool quorate_begins_with(const char *sql, const char *verbs);
 /* Reports whether `names`, with a blank between two, has a name in any case. */
 bool quorate_lists(const char *names, const char *name);
 
@@ -129,6 +131,8 @@ int quorate_restrict(struct client *client, sqlite3 *db);
 /* memory.c. The first returns false if there is no memory. */
 bool quorate_memory_begin(struct client *client);
 int64_t quorate_memory_held(const struct client *client);
+/* Before a statement is prepared or begins to run. */
+void quorate_memory_expect(struct client *client, const char *sql);
 /* For the thread of a statement. Returns to the system what a large one has freed. */
 void quorate_memory_give_back(struct client *client);
 /* For `size` more bytes of an answer that is large. */

@@ -21,6 +21,17 @@ const char *quorate_skip_blanks(const char *sql)
 	return "";
 }
 
+bool quorate_begins_with(const char *sql, const char *verbs)
+{
+	sql = quorate_skip_blanks(sql);
+	for (size_t length; (length = strcspn(verbs, " ")) > 0; verbs += length + (verbs[length] == ' ')) {
+		if (sqlite3_strnicmp(sql, verbs, (int)length) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
 bool quorate_lists(const char *names, const char *name)
 {
 	for (size_t length; (length = strcspn(names, " ")) > 0; names += length + (names[length] == ' ')) {
