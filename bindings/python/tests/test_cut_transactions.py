@@ -28,13 +28,26 @@ def block(db, **options):
         db.execute(INSERT, [-1])
 
 
+def failed_block(db):
+    with suppress(KeyError), db.transaction():
+        db.execute(INSERT, [1])
+        raise KeyError
+
+
+def undone_inner_block(db):
+    with db.transaction(), suppress(Stop), db.transaction(force_rollback=True):
+        db.execute(INSERT, [1])
+
+
 def is_cut(call, db, place):
     """Raise where the package enters a function, as a handler may."""
     places, package = itertools.count(), os.path.dirname(quorate.__file__)
 
     def trace(frame, *_):
         is_ours = frame.f_code.co_filename.startswith(package) and frame.f_code.co_name not in ("__del__", "<genexpr>")
-        if is_ours and next(places) == place:
+        # Python runs no handler where it throws an exception into a generator, and would skip its `except` for this one.
+        is_thrown = frame.f_code.co_name == "transaction" and sys.exc_info()[0] is KeyError
+        if is_ours and not is_thrown and next(places) == place:
             raise Stop
 
     before = sys.gettrace()
@@ -48,6 +61,8 @@ def is_cut(call, db, place):
 CALLS = {
     "block": block,
     "undone block": lambda db: block(db, force_rollback=True),
+    "failed block": failed_block,
+    "undone inner block": undone_inner_block,
     "executemany": lambda db: db.executemany(INSERT, [(1,), (-1,)]),
 }
 

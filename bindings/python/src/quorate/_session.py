@@ -32,6 +32,7 @@ MODES = {"deferred": c.BEGIN_DEFERRED, "immediate": c.BEGIN_IMMEDIATE, "exclusiv
 _GRACE = 0.1
 # Released programs rely on the refusal of a signal handler during a long statement of PostgreSQL or Picodata.
 _PATIENCE_MS = 5000
+_NO_MEMORY = (7, 13)  # SQLITE_NOMEM, SQLITE_FULL
 # PostgreSQL's code for statements after an error in their transaction.
 _FAILED_TRANSACTION = "25P02"
 attempting: set[Session] = set()
@@ -192,28 +193,34 @@ class Session(Owner):
                 yield
             finally:
                 self._blocks -= 1
-            is_ending = True
             if force_rollback:
                 self._undo(savepoint)
-            else:
-                self._do(c.STEP_EXEC, f"RELEASE {savepoint}") if savepoint else self.commit()
+            is_ending = True
+            if savepoint:
+                self._do(c.STEP_EXEC, f"RELEASE {savepoint}")
+            elif not force_rollback:
+                self.commit()
         except BaseException as first:
+            # A signal handler may raise before the commit is sent, or the rollback.
+            if is_ending and (savepoint or isinstance(first, errors.Error)):
+                raise
             try:
-                # A signal handler may raise before the commit is sent.
-                if not is_ending or not (savepoint or isinstance(first, errors.Error)):
+                try:
                     self._undo(savepoint)
+                except BaseException as second:
+                    if not isinstance(second, errors.Error):
+                        self._undo(savepoint)
+                    raise
+                if savepoint:
+                    self._do(c.STEP_EXEC, f"RELEASE {savepoint}")
             except errors.Error as error:
                 # The original exception is raised, unless the writes of the block could still be committed.
-                if savepoint and error.kind not in ("closed", "database", "disconnected"):
+                if savepoint and (error.kind not in ("closed", "database", "disconnected") or error.code in _NO_MEMORY):
                     raise
             raise
 
     def _undo(self, savepoint: str | None) -> None:
-        if savepoint:
-            self._do(c.STEP_EXEC, f"ROLLBACK TO {savepoint}")
-            self._do(c.STEP_EXEC, f"RELEASE {savepoint}")
-        else:
-            self.rollback()
+        self._do(c.STEP_EXEC, f"ROLLBACK TO {savepoint}") if savepoint else self.rollback()
 
     def _roll_back_after(self, error: errors.Error) -> None:
         """Roll back the transaction that `begin` has begun, and give an error the outcome of all of it."""

@@ -79,7 +79,8 @@ func WithRolesAdjustmentFrequency(frequency time.Duration) Option {
 	return set("frequency", core.WithRolesAdjustmentFrequency(frequency))
 }
 
-// WithRolesAdjustmentHook sets a function that receives the leader and the nodes after each role check.
+// WithRolesAdjustmentHook sets a function that receives the leader and the nodes after each role check. It must not
+// close the app.
 func WithRolesAdjustmentHook(hook func(leader client.NodeInfo, cluster []client.NodeInfo) error) Option {
 	return set("hook", core.WithRolesAdjustmentHook(func(leader coreclient.NodeInfo, cluster []coreclient.NodeInfo) error {
 		return hook(adapt.Node(leader), adapt.Nodes(cluster))
