@@ -36,7 +36,6 @@ struct dial {
 static void run_dial(struct chore *chore)
 {
 	struct dial *dial = (struct dial *)chore;
-	/* Without a thread, the attempt fails. */
 	if (!pthread_equal(pthread_self(), dial->loop)) {
 		dial->run(dial->work);
 	}
@@ -45,7 +44,10 @@ static void run_dial(struct chore *chore)
 static void end_dial(struct chore *chore)
 {
 	struct dial *dial = (struct dial *)chore;
-	dial->done(dial->work, 0);
+	/* Near a ulimit there may be no room for a stack. The threads of the log then dial, as in dqlite. */
+	if (chore->has_thread || uv_queue_work(chore->wake.loop, dial->work, dial->run, dial->done) != 0) {
+		dial->done(dial->work, 0);
+	}
 	free(dial);
 }
 
