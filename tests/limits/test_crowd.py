@@ -66,6 +66,7 @@ def test_caches_and_buffers_make_room(crowd):
         assert connection.execute("SELECT ?", [bytes(MIB)]).fetchall() == [(bytes(MIB),)]
 
 
+@pytest.mark.parametrize("crowd", ["quota and TLS"], indirect=True)
 def test_connections_are_refused_before_their_statements(crowd):
     clients = []
     while not is_refused(lambda: clients.append(crowd.plain())):
@@ -109,13 +110,26 @@ def test_all_work_at_once(crowd, size):
     work(connections[0])
 
 
+def preloading(name, fails):
+    source, library = Path(__file__).with_name(name), fails.with_suffix(".so")
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DFAILS="{fails}"', "-o", library, source, "-ldl"], check=True)
+    return ["env", f"LD_PRELOAD={library}"]
+
+
+def test_nodes_without_room_for_a_stack_elect_a_leader(tmp_path):
+    fails = tmp_path / "fails"
+    with Nodes(tmp_path, [None] * 3, [preloading("failing_stacks.c", fails)] * 3) as nodes:
+        fails.touch()
+        first = nodes.leader()
+        nodes.kill(first)
+        assert nodes.leader() != first
+
+
 # The stream, the connection, and its two buffers.
 @pytest.mark.parametrize("allocation", [1, 2, 3, 4])
 def test_a_connection_without_memory_is_closed(tmp_path, allocation):
-    fails, library = tmp_path / "fails", tmp_path / "malloc.so"
-    source = Path(__file__).with_name("failing_malloc.c")
-    subprocess.run(["cc", "-shared", "-fPIC", f'-DFAILS="{fails}"', "-o", library, source], check=True)
-    with Nodes(tmp_path, [None], [["env", f"LD_PRELOAD={library}"]]) as nodes:
+    fails = tmp_path / "fails"
+    with Nodes(tmp_path, [None], [preloading("failing_malloc.c", fails)]) as nodes:
         fails.write_bytes(bytes(allocation))
         with socket.create_connection(tuple(nodes.address(0).split(":")), PATIENCE) as link, suppress(ConnectionResetError):
             assert link.recv(1) == b""
