@@ -21,6 +21,8 @@
 /* With a quota, this stays for the log, for small statements and for the kernel: so many bytes, and a fraction of the limit. */
 #define RESERVE (24 * KIB * KIB)
 #define RESERVE_FRACTION 64
+/* What the commit that deletes all data needs beside its entry: the padding of its copy, and the stacks of threads that start meanwhile. */
+#define BESIDE_COMMIT (LARGE_WORK + INT64_C(3) * STACK_SIZE)
 /* Without one, work is refused only where it would end the process. A cgroup is also charged for the code that runs, and for the page
  * tables of the heap and of the shared pages. */
 #define LEAST_RESERVE (KIB * KIB)
@@ -268,7 +270,7 @@ bool quorate_claim_memory(int64_t bytes)
 	}
 	int64_t room = room_for(wanted);
 	struct amounts addresses = measure_addresses();
-	addresses.room -= quorate_least(kept_addresses, addresses.size / 4);
+	addresses.room -= kept_addresses == 0 ? 0 : quorate_least(kept_addresses + BESIDE_COMMIT, addresses.size / 4);
 	credit = (quorate_least(room, addresses.room) - wanted) / CREDIT_FRACTION;
 	credit_until = quorate_now() + CREDIT_TIME;
 	bool fits = wanted <= room && fits_addresses(addresses, bytes);
