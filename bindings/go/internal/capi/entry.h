@@ -6,19 +6,19 @@
 #include "shim.h"
 
 typedef enum {
-    QG_BALANCE,
-    QG_CLOSE_SOCKET,
-    QG_CREDENTIALS,
-    QG_DIAL,
-    QG_EVENT,
-    QG_FORGET,
-    QG_LOG,
-    QG_NOTICE,
-    QG_REPORT,
-    QG_ROLES,
-    QG_STORE_GET,
-    QG_STORE_SET,
-    QG_VERIFY,
+	QG_BALANCE,
+	QG_CLOSE_SOCKET,
+	QG_CREDENTIALS,
+	QG_DIAL,
+	QG_EVENT,
+	QG_FORGET,
+	QG_LOG,
+	QG_NOTICE,
+	QG_REPORT,
+	QG_ROLES,
+	QG_STORE_GET,
+	QG_STORE_SET,
+	QG_VERIFY,
 } qg_function;
 
 // Calls an exported function with those of the arguments that it takes.
