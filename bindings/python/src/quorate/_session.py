@@ -129,15 +129,17 @@ class Session(Owner):
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
         self._clear_way()
-        before = self._state().transaction
+        before = None
         try:
-            self._do(c.STEP_BEGIN, begin=number_of(mode) if mode else self._mode)
+            with self._turn:
+                before = self._state().transaction
+                self._do(c.STEP_BEGIN, begin=number_of(mode) if mode else self._mode)
         except errors.Error:
             raise
         except BaseException:
             # A signal handler has raised once BEGIN had run. In autocommit, its own writes have to stay.
             with suppress(errors.Error):
-                if (now := self._state()).transaction not in (0, before) and not now.is_implicit:
+                if before is not None and (now := self._state()).transaction not in (0, before) and not now.is_implicit:
                     self._do(c.STEP_COMMIT if self._autocommit else c.STEP_ROLL_BACK)
             raise
 
