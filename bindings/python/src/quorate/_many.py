@@ -103,9 +103,10 @@ class Many:
                 if is_written := own:
                     connection._do(c.STEP_COMMIT)
             except BaseException as error:
-                if not (is_written and isinstance(error, Error)):
+                is_open = may_own and not connection.closed and connection._state().in_transaction
+                if is_open or not (is_written and isinstance(error, Error)):
                     connection._note_failure(error)
-                    self._failed(error, own or (may_own and not isinstance(error, Error)))
+                    self._failed(error, own or is_open)
                 raise
             finally:
                 connection._would_tear, connection._written = outer, not own and (connection._written or self.rows > 0)

@@ -129,19 +129,31 @@ class Session(Owner):
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
         self._clear_way()
-        before = None
+        before = begun = 0
+        # A signal handler may raise any error once BEGIN has run, also while the turn is given up.
         try:
             with self._turn:
                 before = self._state().transaction
-                self._do(c.STEP_BEGIN, begin=number_of(mode) if mode else self._mode)
-        except errors.Error:
-            raise
+                try:
+                    self._do(c.STEP_BEGIN, begin=number_of(mode) if mode else self._mode)
+                    begun = self._state().transaction
+                except BaseException:
+                    self._take_back(lambda number: number != before)
+                    raise
         except BaseException:
-            # A signal handler has raised once BEGIN had run. In autocommit, its own writes have to stay.
-            with suppress(errors.Error):
-                if before is not None and (now := self._state()).transaction not in (0, before) and not now.is_implicit:
-                    self._do(c.STEP_COMMIT if self._autocommit else c.STEP_ROLL_BACK)
+            if begun not in (0, before):
+                self._take_back(lambda number: number == begun)
             raise
+
+    def _take_back(self, is_own: Callable[[int], bool]) -> None:
+        """End the transaction of a `begin` that raises. In autocommit, the writes of a signal handler have to stay."""
+        with suppress(errors.Error), self._turn:
+            now = self._state()
+            if now.transaction and is_own(now.transaction) and not now.is_implicit:
+                self._do(c.STEP_COMMIT if self._autocommit else c.STEP_ROLL_BACK)
+
+    def _has_open(self, transaction: int) -> bool:
+        return not self.closed and not self.inherited and self._state().transaction == transaction != 0
 
     def commit(self) -> None:
         """Commit the transaction. Do nothing if none is open.
@@ -189,9 +201,10 @@ class Session(Owner):
         except BaseException:
             self._blocks -= 1
             raise
-        is_ending = False
+        is_ending, number = False, 0
         try:
             try:
+                number = self._state().transaction
                 yield
             finally:
                 self._blocks -= 1
@@ -202,15 +215,15 @@ class Session(Owner):
                 self._do(c.STEP_EXEC, f"RELEASE {savepoint}")
             elif not force_rollback:
                 self.commit()
-        except BaseException as first:
+        except BaseException:
             # A signal handler may raise before the commit is sent, or the rollback.
-            if is_ending and (savepoint or isinstance(first, errors.Error)):
+            if is_ending and (savepoint or not self._has_open(number)):
                 raise
             try:
                 try:
                     self._undo(savepoint)
                 except BaseException as second:
-                    if not isinstance(second, errors.Error):
+                    if not isinstance(second, errors.Error) or self._has_open(number):
                         self._undo(savepoint)
                     raise
                 if savepoint:
