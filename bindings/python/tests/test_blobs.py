@@ -181,3 +181,38 @@ def test_a_blob_that_has_read_loses_no_update_of_another(db, tmp_path, check, ha
             blob[1:] = rest
         blob[5] = 1
     assert db.execute("SELECT substr(v, 6, 1), substr(v, -1) FROM t").fetchall() == [(b"\1", b"\7")]
+
+
+BEGINNINGS = ["BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT s", "INSERT INTO log VALUES (1)"]
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+@pytest.mark.parametrize("begin", BEGINNINGS)
+@pytest.mark.parametrize("seen", [0, 1, 2])
+def test_a_transaction_reads_no_old_version(db, tmp_path, is_native, begin, seen, monkeypatch):
+    monkeypatch.setattr(ours.Blob, "_is_native", is_native)
+    db.executescript("CREATE TABLE log (n); CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(2))")
+    with closing(ours.connect(tmp_path / "db")) as own, own, own.blobopen("t", "v", 1) as blob:
+        blob.read(seen)
+        db.execute("UPDATE t SET v = x'0707'")
+        own.execute(begin)
+        # The second byte is of the old version.
+        with pytest.raises(ours.OperationalError, match="aborted") if seen == 2 else nullcontext():
+            blob[0] += 1
+    assert db.execute("SELECT v FROM t").fetchall() == [(bytes([7 + (seen < 2), 7]),)]
+
+
+@pytest.mark.parametrize("is_native", [True, False])
+@pytest.mark.parametrize("undo", ["ROLLBACK", "ROLLBACK TO s; COMMIT", "UPDATE t SET v = zeroblob(2); COMMIT"])
+@pytest.mark.parametrize("reads", [False, True])
+def test_a_blob_follows_its_own_connection_where_that_mixes_nothing(db, is_native, undo, reads, monkeypatch):
+    monkeypatch.setattr(ours.Blob, "_is_native", is_native)
+    db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(2)); BEGIN; SAVEPOINT s")
+    with db.blobopen("t", "v", 1) as blob:
+        blob[0] = 5
+        for statement in undo.split(";"):
+            db.execute(statement)
+        blob[0] = blob[0] + 7 if reads else 7
+        assert blob[:] == b"\7\0"
+        db.execute("UPDATE t SET v = x'0102'")
+        assert blob[:] == b"\1\2"

@@ -14,13 +14,15 @@ import os
 import re
 import sys
 import weakref
-from collections.abc import Iterable
-from typing import Any, NoReturn, SupportsIndex, overload
+from collections.abc import Callable, Iterable
+from typing import Any, NoReturn, SupportsIndex, TypeVar, overload
 
 from quorate._errors import Error, mark_unknown
 from quorate._statements import quoted, read
 from quorate.sqlite3._exceptions import NotSupportedError, OperationalError, ProgrammingError, translated
 from quorate.sqlite3._session import Session
+
+T = TypeVar("T")
 
 # SQLite's codes, and the largest offset, which is a C int.
 _ERROR, _ABORT, _READONLY = 1, 4, 8
@@ -46,7 +48,8 @@ def _bytes_of(data: Any) -> bytes:
 class Blob:
     """A BLOB or TEXT value of one row, as a file of fixed length and as a sequence of bytes. `Connection.blobopen` opens it.
 
-    It has the value that was there when it was opened. An access that finds it changed raises OperationalError.
+    It has the value that was there when it was opened, until its connection changes that or begins a transaction. An access
+    that would mix two versions raises OperationalError.
     """
 
     _session: Session
@@ -81,6 +84,10 @@ class Blob:
     """Whether what the program writes may rest on this version of the value."""
     _is_in_doubt = False
     """Whether the connection has written since the whole value was last seen."""
+    _may_be_behind = False
+    """Whether a transaction may have begun since this version was read."""
+    _used = range(0)
+    """Includes all bytes that the program has read or written."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -176,9 +183,37 @@ class Blob:
             self._window = low, window
         return window[start - low : end - low]
 
+    def _access(self, access: Callable[[], T], places: range, replaces: bool) -> T:
+        """Read or write, on the stored version if this one has expired. That must have all bytes that were used so far, apart
+        from these `places` if the access `replaces` what the program knows of them."""
+        if self._may_be_behind and self._session._open().in_transaction:
+            self._has_written, self._may_be_behind = True, False
+        used, may_follow = self._used, self._has_written or self._is_in_doubt
+        try:
+            result = access()
+        except Error as error:
+            rest = [(used.start, min(used.stop, places.start)), (max(used.start, places.stop), used.stop)]
+            if not (error.code == _ABORT and may_follow and self._follow(rest if replaces else [(used.start, used.stop)])):
+                raise
+            result = access()
+        self._used = range(min((used or places).start, places.start), max(used.stop, places.stop))
+        return result
+
+    def _follow(self, kept: list[tuple[int, int]]) -> bool:
+        """Take the stored version if it has the same bytes in these ranges."""
+        self._is_in_doubt = True
+        kind, length, value = self._select()
+        is_whole = (kind, length) == (self._type, self._length) and self._receive(value, length)
+        self._rest, self._number = None, 0
+        if not is_whole or any(value[start:end] != self._value[start:end] for start, end in kept):
+            return False
+        self._value, self._hashes, self._has_written, self._is_in_doubt = value, {}, False, False
+        return True
+
     def _read(self, start: int, count: int) -> bytes:
-        if count <= 0:
-            return b""
+        return self._access(lambda: self._read_version(start, count), range(start, start + count), True) if count > 0 else b""
+
+    def _read_version(self, start: int, count: int) -> bytes:
         has_written, end, self._has_read = self._has_written, start + count, True
         if self._is_in_doubt and not has_written:
             self._reload(end)
@@ -207,8 +242,10 @@ class Blob:
     def _write(self, start: int, data: bytes) -> None:
         if self._is_read_only:
             raise _failure("attempt to write a readonly database", _READONLY)
-        if not data:
-            return
+        if data:
+            self._access(lambda: self._write_version(start, data), range(start, start + len(data)), not self._has_read)
+
+    def _write_version(self, start: int, data: bytes) -> None:
         blobs = [blob for one in self._session._blobs.copy() if (blob := one()) is not None and blob._place() == self._place()]
         for blob in blobs:
             blob._load(self._length)
@@ -390,7 +427,7 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         raise _failure(f"cannot open value of type {kind}")
     if blob._obstacle and not (blob._is_native and blob._writes_in_place):
         raise NotSupportedError(blob._obstacle)
-    blob._type = kind
+    blob._type, blob._may_be_behind = kind, not session._open().in_transaction
     blob._load(0 if blob._is_native else blob._length)
     session._blobs.add(weakref.ref(blob, session._blobs.discard))
     return blob

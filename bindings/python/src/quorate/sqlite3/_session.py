@@ -110,8 +110,7 @@ class Session:
     def _end(self, word: str) -> None:
         native, was_promised, self._owes_begin, self._is_promised = self._open(), self._is_promised, False, False
         if native.in_transaction:
-            if word == "ROLLBACK":
-                self._warn_blobs(word)
+            self._warn_blobs(word, word == "ROLLBACK")
             self._tell(word)
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
@@ -192,8 +191,8 @@ class Session:
 
     def _send(self, execute: Execute, text: Statement, parameters: object) -> None:
         sql = text.sql
-        if self._blobs and text.may_change:
-            self._warn_blobs(sql)
+        if self._blobs:
+            self._warn_blobs(sql, text.may_change, text.rules_transaction or not self._open().in_transaction)
         if self._owes_begin or self._is_promised:
             self._begin_owed(sql)
         if self._progress is not None:
@@ -208,10 +207,12 @@ class Session:
             self._follow_rollback(error, sql)
             raise
 
-    def _warn_blobs(self, sql: str) -> None:
+    def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> None:
         for reference in self._blobs.copy():
             if (blob := reference()) is not None:
-                blob._note(sql)
+                blob._may_be_behind |= is_between_transactions
+                if may_change:
+                    blob._note(sql)
 
     def _receive(self, sql: str, fetch: Callable[..., T], *arguments: object) -> T:
         """Make a call that may wait for the rows of a statement."""
