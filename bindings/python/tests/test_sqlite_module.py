@@ -194,3 +194,10 @@ def test_the_target_of_a_backup_may_belong_to_another_thread(dqlite: str) -> Non
         with ThreadPoolExecutor(1) as threads:
             threads.submit(source.backup, target).result()
         assert target.execute("SELECT * FROM t").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("count", [True, False, -1])
+def test_any_integer_is_a_number_of_cached_statements(count):
+    for module in (sqlite3, ours):
+        with closing(module.connect(":memory:", cached_statements=count)) as db:
+            assert db.execute("SELECT ?", [7]).fetchall() == [(7,)]
