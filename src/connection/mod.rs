@@ -40,7 +40,7 @@ mod parked;
 mod pool_call;
 mod recovery;
 mod reporter;
-mod resting;
+pub(crate) mod resting;
 mod restoring;
 pub(crate) mod retry;
 pub(crate) mod rows;

@@ -6,6 +6,10 @@ use crate::connection::recovery::RecoveringSession;
 use crate::net::call::Call;
 use crate::pool::driver::ExecResult;
 
+/// How the driver begins a query for the counters that it needs only until its call ends.
+pub(crate) const OWN_COUNTERS: &str =
+    "select last_insert_rowid() as quorate_row, total_changes() as quorate_total";
+
 impl RecoveringSession {
     /// Gives up a session whose seat was taken away, and keeps SQLite's counters for the next one.
     #[inline]
@@ -18,8 +22,8 @@ impl RecoveringSession {
             sql.to_ascii_lowercase(),
             std::mem::replace(&mut self.resting.has_called, true),
         );
-        self.resting.has_history |=
-            sql.contains("data_version") || is_later && sql.contains("total_changes");
+        self.resting.has_history |= sql.contains("data_version")
+            || is_later && sql.contains("total_changes") && !sql.starts_with(OWN_COUNTERS);
         let is_kept = match self.resting.is_patient {
             true => seat.wake(),
             false => seat.wake_for(call),

@@ -117,6 +117,7 @@ def test_no_call_fails(old, url, options):
         held, idle = quorate.connect(url, autocommit=True), quorate.sqlite3.connect(url, isolation_level=None)
         held.execute("PRAGMA cache_size = 77")
         idle.execute("CREATE TABLE other (n)")
+        idle.executemany("INSERT INTO other VALUES (?)", [(1,), (2,), (3,)])
         idle.execute("INSERT INTO other (rowid) VALUES (41), (42)")
         assert is_reported(url)
 

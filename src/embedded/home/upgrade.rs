@@ -140,7 +140,8 @@ impl Home {
             let obstacle = if !can_start {
                 "this release's engine or its program `quorate` is missing"
             } else if !is_ready || seats.has_hurried() {
-                "a connection keeps a transaction, a result, functions or a temporary table, or calls have short timeouts"
+                "a connection keeps a transaction, a result, functions or a temporary table, or has read total_changes() or \
+                 data_version, or calls have short timeouts"
             } else if is_due && users_of(state.upgrade.host).iter().all(is_other_ready) {
                 self.leave_and_return(&mut state, seats, marks);
                 drop(state);

@@ -3,6 +3,7 @@
 //! All of that is one call, so it undoes no write of another thread or of a signal handler.
 
 use crate::connection::Connection;
+use crate::connection::resting::OWN_COUNTERS;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::ffi::shared_connection::session::Turn;
 use crate::ffi::shared_connection::session::statement::is_of_statement;
@@ -33,8 +34,7 @@ impl Turn<'_, '_> {
         obstacle: &str,
         write: impl FnOnce(&mut Connection) -> Result<()>,
     ) -> Result<bool> {
-        let question =
-            format!("SELECT last_insert_rowid() AS a, total_changes() AS b, {obstacle} AS c");
+        let question = format!("{OWN_COUNTERS}, {obstacle} AS c");
         let (rowid, changes, hindered): (i64, i64, i64) = self.next()?.query_row(question, ())?;
         match (hindered, self.connection().in_transaction()) {
             (0, true) => self.attempt_within((rowid, changes), write),
