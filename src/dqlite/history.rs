@@ -5,7 +5,7 @@
 //! 1. The pool of a node with a replica goes by that node.
 //! 2. While most voters of the pool's cluster answer, they can elect a leader, and the pool stays.
 //! 3. It moves at once if no node of its cluster answers, and the other has taken its place: at the address through which the pool has
-//!    found its cluster or, with a later history, at that of any member.
+//!    found its cluster or, with a later history, at that of any member. So it does once the node store names the other instead.
 //! 4. Otherwise it waits. A later history is likely a restore or a recovery. An earlier one may be the lost cluster, which lacks the
 //!    pool's writes.
 
@@ -94,10 +94,11 @@ impl Allegiance {
     }
 
     /// Decides about a leader that was refused, after a lookup at `addresses` has found no other. Returns the address that leads to it, if
-    /// the pool moves there.
+    /// the pool moves there. `given` is empty, unless the store has got these addresses in place of its first ones.
     pub(super) fn reconsider(
         &self,
         addresses: &[&str],
+        given: &[String],
         members: &Members,
         ask: Ask<'_>,
     ) -> Option<String> {
@@ -130,7 +131,9 @@ impl Allegiance {
             } else {
                 FOR_EARLIER
             };
-            is_replaced && of_own.is_empty()
+            let is_own = |address: &String| *address == own.through || members.has(address);
+            let is_chosen = !given.is_empty() && !given.iter().any(is_own);
+            (is_replaced || is_chosen) && of_own.is_empty()
                 || since.is_some_and(|since| now.since(since) >= patience)
         };
         moves.then(|| self.state.lock().own.insert(stranger).through.clone())

@@ -7,7 +7,7 @@
 //! first round, and twice as long in each further round.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::config::LookupConfig;
@@ -36,6 +36,8 @@ pub(crate) struct Lookup {
     hosts: Vec<String>,
     /// The nodes of the cluster, if the store could not be written or is only read.
     unsaved: Mutex<Vec<NodeInfo>>,
+    /// The hosts and the addresses of the store, as they were first read.
+    first_given: OnceLock<Vec<String>>,
     config: LookupConfig,
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.
     failure: Mutex<Option<Error>>,
@@ -55,6 +57,7 @@ impl Lookup {
             store,
             hosts,
             unsaved: Mutex::default(),
+            first_given: OnceLock::new(),
             config,
             failure: Mutex::default(),
             lookout,
@@ -172,7 +175,7 @@ impl Lookup {
                 Ok(leader) => return Ok(leader),
                 Err(error) if call.check().is_err() => {
                     let mut causes = vec![cause(hint, error)];
-                    let others = self.nodes(call.deadline).unwrap_or_default();
+                    let (others, _) = self.nodes(call.deadline).unwrap_or_default();
                     causes.extend(others.iter().filter(|node| *node != hint).map(|node| {
                         let text = "the call ended before it was asked";
                         cause(node, Error::new(ErrorKind::Connect, text))
@@ -183,7 +186,7 @@ impl Lookup {
                 Err(error) => self.prober.logger().debug(format_args!("{hint}: {error}")),
             }
         }
-        let nodes = self
+        let (nodes, given) = self
             .nodes(call.deadline)
             .map_err(|error| vec![cause("store", error)])?;
         let found = match nodes.as_slice() {
@@ -200,7 +203,7 @@ impl Lookup {
         found.or_else(|causes| {
             let asked: Vec<_> = causes.iter().map(|cause| cause.node.as_str()).collect();
             self.prober
-                .move_on(&asked, answer_timeout, call)
+                .move_on(&asked, &given, answer_timeout, call)
                 .ok_or(causes)
         })
     }
@@ -213,11 +216,25 @@ impl Lookup {
         is_new
     }
 
-    /// Returns the addresses to ask, voters first.
-    fn nodes(&self, deadline: Deadline) -> Result<Vec<String>> {
+    /// Returns the addresses to ask, voters first, and those that the program gives, if it has replaced all of its first ones.
+    fn nodes(&self, deadline: Deadline) -> Result<(Vec<String>, Vec<String>)> {
+        let mut given = Vec::new();
         let mut nodes = self.unsaved.lock().clone();
         match self.store.get_within(deadline) {
-            Ok(stored) => nodes.extend(stored),
+            Ok(stored) => {
+                given.extend(
+                    stored
+                        .iter()
+                        .map(|node| &node.address)
+                        .chain(&self.hosts)
+                        .cloned(),
+                );
+                let first = self.first_given.get_or_init(|| given.clone());
+                if first.is_empty() || first.iter().any(|address| given.contains(address)) {
+                    given.clear();
+                }
+                nodes.extend(stored);
+            }
             Err(error) if nodes.is_empty() && self.hosts.is_empty() => return Err(error),
             Err(error) => self.prober.logger().debug(format_args!("{error}")),
         }
@@ -231,7 +248,7 @@ impl Lookup {
         if addresses.len() > 1 {
             self.lookout.turn_on();
         }
-        Ok(addresses)
+        Ok((addresses, given))
     }
 
     /// Asks several nodes at once, on threads of their own, until one answer leads to the leader.

@@ -277,11 +277,14 @@ impl Prober {
     pub(super) fn move_on(
         &self,
         addresses: &[&str],
+        given: &[String],
         answer_timeout: Duration,
         call: &Call<'_>,
     ) -> Option<Leader> {
         let ask = |node: &str| self.identify(node, answer_timeout, call);
-        let through = self.allegiance.reconsider(addresses, &self.members, &ask)?;
+        let through = self
+            .allegiance
+            .reconsider(addresses, given, &self.members, &ask)?;
         self.logger.warn_anyway(&format!(
             "this client's cluster is gone, and it now uses another one at {through}, which may lack its earlier writes"
         ));

@@ -166,6 +166,24 @@ def test_an_open_pool_moves_to_a_restored_cluster_and_not_back(site):
         assert [tuple(row) for row in pool.query(SIDES)] == [("a", 1)]
 
 
+@pytest.mark.parametrize("refresh", ["on", "off"])
+@pytest.mark.parametrize("sides", ["ab", "ba"])
+def test_an_open_pool_follows_a_store_that_names_only_another_cluster(site, sides, refresh):
+    numbers, store, nodes = {"a": 1, "b": 2}, site.folder / "store.yaml", {}
+    for side, number in numbers.items():
+        site.restore(f"{side}{number}")
+        nodes[side] = site.start(side, number)
+        run(site.url(number), f"INSERT INTO t VALUES ('{side}')")
+    first, second = sides
+    store.write_text(f"- Address: {site.at(numbers[first])}\n")
+    with quorate.Pool(f"dqlite:///shop?store={store}&refresh={refresh}") as pool:
+        assert pool.query_row(SIDES) == (first, 1)
+        until("the store is written", lambda: refresh == "off" or "ID" in store.read_text())
+        kill(nodes[first])
+        store.write_text(f"- Address: {site.at(numbers[second])}\n")
+        assert pool.query_row(SIDES, timeout=4) == (second, 1)
+
+
 def test_an_open_pool_waits_for_the_election_of_its_own_cluster(site):
     site.restore("a1")
     site.restore("b4")
