@@ -349,3 +349,19 @@ fn without_a_busy_timeout_a_write_with_a_time_is_not_refused_for_a_short_owner()
         }
     });
 }
+
+#[test]
+fn a_string_has_the_row_id_of_its_insert_whatever_follows() {
+    on_engine(|db| {
+        db.exec("CREATE TABLE ids (n)", ()).unwrap();
+        for (id, last) in (1..).zip([
+            "SELECT 1",
+            "SELECT 1 WHERE 0",
+            "PRAGMA user_version",
+            "DELETE FROM ids WHERE 0 RETURNING n",
+        ]) {
+            let result = db.exec(format!("INSERT INTO ids VALUES (?); {last}"), [7]);
+            assert_eq!(result.unwrap().last_insert_id, id, "{last}");
+        }
+    });
+}

@@ -24,8 +24,7 @@ use crate::sql::{self, Dialect, Effect, Facts, Keyword, Text, Work};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
 
-pub(super) const SOME_APPLIED: &str =
-    "one of several statements failed, and those before it were applied";
+pub(super) const SOME_APPLIED: &str = "one of several statements failed, and those before it were applied unless their transaction is rolled back";
 
 /// Does nothing, in a transaction or outside of one, and makes the statement behind it a later one.
 const LEAD: &str = "SAVEPOINT quorate_lead;RELEASE quorate_lead;";
@@ -54,6 +53,10 @@ fn has_dml(sql: &str) -> bool {
 fn joined(before: ExecResult, part: &str, mut result: ExecResult) -> ExecResult {
     if !has_dml(part) {
         result.rows_affected = before.rows_affected;
+        // The response to a query has none.
+        if result.last_insert_id == 0 {
+            result.last_insert_id = before.last_insert_id;
+        }
     }
     result
 }
