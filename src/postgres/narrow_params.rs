@@ -125,6 +125,11 @@ pub(crate) fn keeps_text(text: &str, kind: &Type) -> bool {
     }
 }
 
+/// The strings of a JSON list or an array literal, if it has no backslash.
+fn quoted(list: &str) -> impl Iterator<Item = &str> {
+    list.split('"').skip(1).step_by(2)
+}
+
 fn narrows(value: ValueRef<'_>, kind: &Type, settings: &Settings) -> bool {
     let is_single = |number: f64| f64::from(number as f32) == number || number.is_nan();
     let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
@@ -133,15 +138,21 @@ fn narrows(value: ValueRef<'_>, kind: &Type, settings: &Settings) -> bool {
     if let Some(element) = element_of(kind).map(base) {
         let changes = |text: &str| !text.is_empty() && text != "NULL" && !keeps_text(text, element);
         return match value {
-            ValueRef::Json(list) => list.split('"').skip(1).step_by(2).any(changes),
-            ValueRef::Text(list) => list.split(['{', '}', ',', '"']).any(changes),
+            ValueRef::Json(list) => quoted(list).any(changes),
+            ValueRef::Text(list) => {
+                quoted(list).any(changes) || list.split(['{', '}', ',', '"']).any(changes)
+            }
             _ => false,
         };
     }
     match (value, kind) {
         (ValueRef::Null | ValueRef::Date(_), _) => false,
         // A list. Python and Go write its doubles with no more digits than they have.
-        (ValueRef::Json(_), kind) => matches!(*kind, Type::FLOAT4 | Type::TIMESTAMP),
+        (ValueRef::Json(list), kind) => {
+            matches!(*kind, Type::FLOAT4 | Type::TIMESTAMP)
+                || list.contains('\\')
+                || quoted(list).any(|one| narrows(ValueRef::Text(one), kind, settings))
+        }
         (ValueRef::Int(number), &Type::FLOAT4) => !is_single(number as f64),
         (ValueRef::Float(number), &Type::FLOAT4) => !is_single(number),
         (ValueRef::Text(text) | ValueRef::Decimal(text), &Type::FLOAT4) => {
@@ -157,7 +168,7 @@ fn narrows(value: ValueRef<'_>, kind: &Type, settings: &Settings) -> bool {
         (ValueRef::Text(text), &Type::TIMESTAMP) => text.get(DATE_LENGTH..).is_some_and(has_zone),
         (ValueRef::Text(text), &Type::TIME) => has_zone(text),
         (ValueRef::Text(text), &Type::DATE) => text.len() > DATE_LENGTH,
-        (ValueRef::Text(text), &Type::BPCHAR) => text.ends_with(' '),
+        (ValueRef::Text(text), &Type::BPCHAR) => text.ends_with(' ') || text.contains(" \""),
         (ValueRef::Text(text), kind) => is_identifier(kind) && !keeps_text(text, kind),
         _ => false,
     }

@@ -318,28 +318,38 @@ fn a_string_is_not_read_as_the_type_of_another_tenant() {
 }
 
 #[test]
-fn the_strings_of_an_array_keep_their_spelling_once_it_has_become_one_of_texts() {
+fn the_strings_of_an_array_stay_whole_once_its_type_is_wider() {
     let (_cluster, pool) = start();
     let (mut connection, mut other) = (pool.acquire().unwrap(), pool.acquire().unwrap());
-    for (table, list) in [
-        ("a", quorate::Value::Json("[\"007\"]".into())),
-        ("b", "{007}".into()),
+    let mut tables = (0..).map(|number| format!("t{number}"));
+    for (old, new, text) in [
+        ("int", "text", "007"),
+        ("float8", "numeric", "0.12345678901234567890123"),
+        ("char(3)", "text", "a "),
+        ("uuid", "text", "{a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11}"),
     ] {
-        let insert = format!("INSERT INTO {table} VALUES ($1) RETURNING codes[1]::text");
-        other
-            .exec(format!("CREATE TABLE {table} (codes int[])"), ())
-            .unwrap();
-        assert_eq!(
-            connection.query_row::<String>(&insert, ["{1}"]).unwrap(),
-            "1"
-        );
-        other
-            .exec(format!("ALTER TABLE {table} ALTER codes TYPE text[]"), ())
-            .unwrap();
-        assert_eq!(
-            connection.query_row::<String>(&insert, [list]).unwrap(),
-            "007"
-        );
+        let mut lists = vec![
+            quorate::Value::Json(format!("[\"{text}\"]")),
+            format!("{{\"{text}\"}}").into(),
+        ];
+        lists.extend(text.starts_with('0').then(|| format!("{{{text}}}").into()));
+        for (list, table) in lists.into_iter().zip(&mut tables) {
+            let insert = format!("INSERT INTO {table} VALUES ($1) RETURNING codes[1]::text");
+            other
+                .exec(format!("CREATE TABLE {table} (codes {old}[])"), ())
+                .unwrap();
+            connection
+                .query_row::<Option<String>>(&insert, ["{}"])
+                .unwrap();
+            other
+                .exec(format!("ALTER TABLE {table} ALTER codes TYPE {new}[]"), ())
+                .unwrap();
+            assert_eq!(
+                connection.query_row::<String>(&insert, [list]).unwrap(),
+                text,
+                "{table}"
+            );
+        }
     }
 }
 
