@@ -281,7 +281,7 @@ impl ClusterClient {
                 Ok(None)
             )
         };
-        Ok(self.on_leader(term)?.2.is_some() && !self.nodes()?.iter().any(is_other))
+        Ok(self.on_leader_soon(term)?.2.is_some() && !self.nodes()?.iter().any(is_other))
     }
 
     /// Returns the first list of nodes that one of the nodes in `asked` has.
@@ -430,6 +430,24 @@ impl ClusterClient {
         &self,
         first: impl Fn(&mut Channel, &Call<'_>) -> Result<R>,
     ) -> Result<(String, Channel, R)> {
+        self.on_leader_within(|| Deadline::NONE, first)
+    }
+
+    /// Like [`on_leader`](Self::on_leader), for long work that must not begin at any later time: each lookup of the leader
+    /// has the configured timeout.
+    #[cfg(feature = "sqlite-store")]
+    pub(super) fn on_leader_soon<R>(
+        &self,
+        first: impl Fn(&mut Channel, &Call<'_>) -> Result<R>,
+    ) -> Result<(String, Channel, R)> {
+        self.on_leader_within(|| self.config.deadline(), first)
+    }
+
+    fn on_leader_within<R>(
+        &self,
+        lookup: impl Fn() -> Deadline,
+        first: impl Fn(&mut Channel, &Call<'_>) -> Result<R>,
+    ) -> Result<(String, Channel, R)> {
         let run = |address: &str, mut channel, call: &Call<'_>| match first(&mut channel, call) {
             Ok(result) => Ok((address.to_owned(), channel, result)),
             Err(error) => Err(as_not_sent(error).with_node(address)),
@@ -438,7 +456,7 @@ impl ClusterClient {
             return run(&node.address, self.dial(&node.address)?, &self.call());
         }
         self.retry(|backend, call| {
-            let (leader, channel) = backend.leader_channel(NO_POOL, call)?;
+            let (leader, channel) = backend.leader_channel(NO_POOL, &call.at_most(lookup()))?;
             run(&leader, channel, call)
         })
     }

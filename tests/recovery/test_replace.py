@@ -228,3 +228,18 @@ def test_pages_that_are_staged_in_part_or_without_the_lock_are_never_committed(s
     copy(COPY_LOAD, THE_STAGED)
     client.exec("COMMIT")
     assert era_of(ask(site.url(1), ERA)) == 2
+
+
+def test_a_copy_of_a_member_is_no_way_into_its_cluster(site):
+    site.restore("a1")
+    nodes = site.cluster("a", 1, 2, 3)
+    run(site.url(1), "INSERT INTO t VALUES ('live')")
+    kill(nodes[3])
+    subprocess.run(["cp", "-a", site.folder / "a3", site.folder / "drill"], check=True)
+    for target in (site.folder / "drill", site.embedded("drill")):
+        assert "belongs to a cluster" in cli("restore", site.backup(), target, "--replace", status=1)
+    assert ask(site.url(1, 2), "SELECT side FROM t") == [("live",)]
+
+
+def test_a_replacement_waits_for_a_leader_no_longer_than_its_timeout(site):
+    assert "no leader" in cli("restore", site.backup(), f"dqlite://{site.at(1)}?timeout=1s", "--replace", status=1)

@@ -101,6 +101,12 @@ impl Pages {
             .file
             .read_exact_at(&mut page, u64::from(number - 1) * PAGE_SIZE as u64);
         read.map(|()| page)
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::UnexpectedEof => io::Error::other(format!(
+                    "the file ends within page {number}: use a complete copy"
+                )),
+                _ => error,
+            })
             .map_err(|error| failed(&self.path, error))
     }
 }

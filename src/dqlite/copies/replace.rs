@@ -77,7 +77,7 @@ impl Replacement<'_> {
                 self.switch(Versions { old, new }, &in_doubt, channel, call)
             })
         };
-        match self.client.on_leader(attempt) {
+        match self.client.on_leader_soon(attempt) {
             Ok(_) => Ok(()),
             Err(error) if in_doubt.get().is_some() => Err(error.with_outcome(Outcome::Unknown)),
             Err(error) => Err(error.with_outcome(Outcome::Rejected)),

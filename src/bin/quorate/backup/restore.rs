@@ -7,6 +7,8 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::Restoring;
+use quorate::dqlite::node::copy::{self, Activity};
+use quorate::dqlite::node::{check_directory, inspect};
 use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
@@ -118,6 +120,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let [from, url] = two_arguments(options.places)?;
     let from = Path::new(&from);
     let target = Place::parse(&url, ONLY_DQLITE)?;
+    if let Some(directory) = target.config.directory().filter(|_| options.replace) {
+        check_stands_alone(directory)?;
+    }
     let store = archive_in(from, moment.is_some(), options.at)?;
     let only = target.has_name.then(|| target.config.name()).or(database);
     let mut note = Unfinished::new(&target.config, only, if_exists);
@@ -160,6 +165,25 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     match if_exists == IfExists::Skip && !target.client.can_restore(&name)? {
         true => say(&format!("{name}: skipped")),
         false => target.load(&path, &name).and_then(|()| note.strike(&name)),
+    }
+}
+
+/// Refuses the closed directory of a member. Its node would join the others, also from a copy that was made for a rehearsal.
+fn check_stands_alone(directory: &Path) -> Result<(), Stop> {
+    if check_directory(directory).is_err() || copy::activity(directory)? != Activity::Closed {
+        return Ok(());
+    }
+    let found = inspect(directory)?;
+    let is_own = |address: &str| found.members.len() == 1 && found.members[0].address == address;
+    match &found.node {
+        Some(node) if !node.address.starts_with('@') && !is_own(&node.address) => {
+            Err(refused(format!(
+                "nothing is restored: {} belongs to a cluster, whose data would be replaced on all nodes; for that, give \
+             dqlite://host:port, and otherwise a new directory",
+                directory.display()
+            )))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -96,9 +96,15 @@ fn report_restore(config: &Config, leader: &str, time_limit: Duration, report: &
     match config.and_then(|config| unfinished::describe(&config)) {
         Ok(None) => {}
         Ok(Some((text, advice))) => report.warning("unfinished-restore", leader, text, advice),
-        Err(_) => {
-            let text =
-                format!("a restore has left a note in {RESTORE_DATABASE}, which cannot be read");
+        Err(stop) => {
+            let cause = match &stop {
+                Stop::Failure(error) => error.message(),
+                Stop::Text(text) | Stop::Usage(text) => text,
+                Stop::Reported => "see above",
+            };
+            let text = format!(
+                "a restore has left a note in {RESTORE_DATABASE}, which cannot be read: {cause}"
+            );
             report.warning("unfinished-restore", leader, text, "check again");
         }
     }
