@@ -200,7 +200,8 @@ def test_no_password_is_sent_that_psql_keeps(server: Server, tmp_path: Path, mon
     monkeypatch.setenv("HOME", str(tmp_path))
     counts: Counter[str] = Counter()
     hosts = [str(tmp_path / "absent"), *server.hosts, str(server.data)]
-    for seed in SEEDS:
+    # The last has a socket's directory as the name of an address, and a line for it in capitals.
+    for seed in [*SEEDS, 829300039]:
         rng = random.Random(seed)
         for name in (".pgpass", "passfile"):
             (tmp_path / name).write_bytes(generate_passfile(rng, hosts).encode())
@@ -232,5 +233,5 @@ def test_no_password_is_sent_that_psql_keeps(server: Server, tmp_path: Path, mon
         if ours != theirs:
             files = [(tmp_path / name).read_bytes() for name in (".pgpass", "passfile")]
             print(f"seed {seed}: psql sends {theirs}, the driver {ours}: {settings} {files}")
-    print(f"{len(SEEDS)} passfiles: {dict(counts)}")
+    print(f"{sum(counts.values())} passfiles: {dict(counts)}")
     assert set(counts) == {"both send the right one", "both send a wrong one", "both send none"}

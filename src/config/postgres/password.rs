@@ -114,6 +114,8 @@ impl Passwords {
         let host = named.map_or(host, |(_, name)| name);
         let is_host = |wanted: &str| match socket {
             Some(_) => wanted == host || wanted == "localhost" && DEFAULT_SOCKETS.contains(&host),
+            // Beside `hostaddr`, the name may be a path.
+            None if host.starts_with(['/', '@']) => wanted == host,
             None => wanted.eq_ignore_ascii_case(bare(host)),
         };
         let line = self.lines.iter().find(|line| {
