@@ -282,6 +282,21 @@ def test_a_progress_handler_for_each_instruction_stops_short_statements(module: 
         assert db.execute("SELECT * FROM sqlite_master").fetchall() == []
 
 
+@pytest.mark.parametrize("module", [sqlite3, ours])
+@pytest.mark.parametrize("rows", [1, 600])
+def test_a_progress_handler_ends_a_query_after_rows_of_a_function(module: Any, rows: int) -> None:
+    calls, is_late = [], threading.Event()
+    with closing(module.connect(":memory:")) as db:
+        db.create_function("mine", 0, lambda: calls.append(1) or "x" * 5000)
+        db.set_progress_handler(lambda: len(calls) == rows, 1000)
+        last_resort = threading.Timer(20, lambda: is_late.set() or db.interrupt())
+        last_resort.start()
+        with pytest.raises(module.OperationalError, match="interrupted"):
+            list(db.execute(f"WITH c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) SELECT mine() FROM c WHERE n <= {rows}"))
+        last_resort.cancel()
+    assert not is_late.is_set()
+
+
 def test_a_connection_that_its_function_refers_to_is_collected(monkeypatch: pytest.MonkeyPatch) -> None:
     collected, send = threading.Event(), socket.socket.sendall
 

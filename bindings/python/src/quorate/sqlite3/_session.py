@@ -195,14 +195,13 @@ class Session:
             self._warn_blobs(sql, text.may_change, text.rules_transaction or not self._open().in_transaction)
         if self._owes_begin or self._is_promised:
             self._begin_owed(sql)
+        assert self._native is not None
+        if self._callbacks.are_defined or text.changes_session:
+            execute = partial(self._callbacks.run, self._native, sql, execute)
         if self._progress is not None:
             execute = partial(self._progress.during, execute)
-        assert self._native is not None
         try:
-            if self._callbacks.are_defined or text.changes_session:
-                self._callbacks.run(self._native, sql, execute, sql, parameters)
-            else:
-                execute(sql, parameters)
+            execute(sql, parameters)
         except errors.Error as error:
             self._follow_rollback(error, sql)
             raise
