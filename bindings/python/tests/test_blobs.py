@@ -216,3 +216,42 @@ def test_a_blob_follows_its_own_connection_where_that_mixes_nothing(db, is_nativ
         assert blob[:] == b"\7\0"
         db.execute("UPDATE t SET v = x'0102'")
         assert blob[:] == b"\1\2"
+
+
+@pytest.fixture
+def record(db, tmp_path):
+    """A blob of three zeros, and a function with which another connection replaces them."""
+    db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(3))")
+    with db.blobopen("t", "v", 1) as blob, closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
+        yield blob, lambda *value: other.execute("UPDATE t SET v = ?", [bytes(value)])
+
+
+def test_each_transaction_updates_the_current_fields(db, record):
+    blob, replace = record
+    for number in (3, 7):
+        replace(*[number] * 3)
+        db.execute("BEGIN IMMEDIATE")
+        blob[0] += 1
+        blob[1] += 1
+        db.execute("COMMIT")
+    assert db.execute("SELECT hex(v) FROM t").fetchall() == [("080807",)]
+
+
+def test_only_the_bytes_that_were_read_bind_a_blob(db, record):
+    blob, replace = record
+    assert (blob[0], blob[2]) == (0, 0)
+    replace(0, 7, 0)
+    db.execute("BEGIN")
+    assert (blob[0], blob[1]) == (0, 7)
+    db.execute("COMMIT")
+    replace(7, 7, 7)
+    db.execute("BEGIN")
+    with pytest.raises(ours.OperationalError, match="aborted"):
+        blob[::2] = b"\1\1"
+    db.execute("ROLLBACK")
+
+
+def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record):
+    db.execute("DELETE FROM t").execute("INSERT INTO t VALUES (x'010203')")
+    with pytest.raises(ours.OperationalError, match="aborted"):
+        record[0].write(b"ann")

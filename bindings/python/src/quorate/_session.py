@@ -223,7 +223,7 @@ class Session(Owner):
                 try:
                     self._undo(savepoint)
                 except BaseException as second:
-                    if not isinstance(second, errors.Error) or self._has_open(number):
+                    if not isinstance(second, errors.Error) or (second.kind != "timeout" and self._has_open(number)):
                         self._undo(savepoint)
                     raise
                 if savepoint:

@@ -86,8 +86,10 @@ class Blob:
     """Whether the connection has written since the whole value was last seen."""
     _may_be_behind = False
     """Whether a transaction may have begun since this version was read."""
-    _used = range(0)
-    """Includes all bytes that the program has read or written."""
+    _used: dict[int, int]
+    """The start of each range that the program has read or written, by its end."""
+    _may_be_deleted = False
+    """Whether the connection may have freed the rowid for another row."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -102,6 +104,7 @@ class Blob:
         self._is_linked = self._is_linked or not read(sql, True).writes
         if self._is_linked or re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
             self._has_written = True
+            self._may_be_deleted |= bool(re.search(r"\bdelete\b", sql, re.IGNORECASE))
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
@@ -186,17 +189,21 @@ class Blob:
     def _access(self, access: Callable[[], T], places: range, replaces: bool) -> T:
         """Read or write, on the stored version if this one has expired. That must have all bytes that were used so far, apart
         from these `places` if the access `replaces` what the program knows of them."""
-        if self._may_be_behind and self._session._open().in_transaction:
-            self._has_written, self._may_be_behind = True, False
-        used, may_follow = self._used, self._has_written or self._is_in_doubt
+        if self._may_be_behind and (self._session._is_promised or self._session._open().in_transaction):
+            self._is_in_doubt, self._may_be_behind = True, False
+            if replaces and self._has_read and self._last_write and not self._position:
+                # It is no stream but a record, which each transaction reads before it writes.
+                self._used.clear()
+        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._may_be_deleted
         try:
             result = access()
         except Error as error:
-            rest = [(used.start, min(used.stop, places.start)), (max(used.start, places.stop), used.stop)]
-            if not (error.code == _ABORT and may_follow and self._follow(rest if replaces else [(used.start, used.stop)])):
+            free = places if replaces else range(0)
+            kept = [one for end, start in used.items() for one in ((start, min(end, free.start)), (max(start, free.stop), end))]
+            if not (error.code == _ABORT and may_follow and self._follow(kept)):
                 raise
             result = access()
-        self._used = range(min((used or places).start, places.start), max(used.stop, places.stop))
+        used[places.stop] = min(used.pop(places.start, places.start), used.get(places.stop, places.start))
         return result
 
     def _follow(self, kept: list[tuple[int, int]]) -> bool:
@@ -210,8 +217,9 @@ class Blob:
         self._value, self._hashes, self._has_written, self._is_in_doubt = value, {}, False, False
         return True
 
-    def _read(self, start: int, count: int) -> bytes:
-        return self._access(lambda: self._read_version(start, count), range(start, start + count), True) if count > 0 else b""
+    def _read(self, start: int, count: int, replaces: bool = True) -> bytes:
+        places = range(start, start + count)
+        return self._access(lambda: self._read_version(start, count), places, replaces) if places else b""
 
     def _read_version(self, start: int, count: int) -> bytes:
         has_written, end, self._has_read = self._has_written, start + count, True
@@ -362,10 +370,10 @@ class Blob:
             raise IndexError("Blob index out of range")
         return range(index % self._length, index % self._length + 1)
 
-    def _span(self, places: range) -> tuple[int, bytes]:
+    def _span(self, places: range, replaces: bool = True) -> tuple[int, bytes]:
         """Return the lowest of the places, and the bytes from there to the highest."""
         low, high = sorted((places[0], places[-1]))
-        return low, self._read(low, high + 1 - low)
+        return low, self._read(low, high + 1 - low, replaces)
 
     @overload
     def __getitem__(self, key: SupportsIndex) -> int: ...
@@ -384,7 +392,8 @@ class Blob:
         if places.step == 1:
             self._write(places.start, data)
         elif places:
-            start, old = self._span(places)
+            # The program does not see these bytes.
+            start, old = self._span(places, not self._has_read)
             changed = bytearray(old)
             changed[:: places.step] = data
             self._write(start, bytes(changed))
@@ -427,7 +436,7 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         raise _failure(f"cannot open value of type {kind}")
     if blob._obstacle and not (blob._is_native and blob._writes_in_place):
         raise NotSupportedError(blob._obstacle)
-    blob._type, blob._may_be_behind = kind, not session._open().in_transaction
+    blob._type, blob._used, blob._may_be_behind = kind, {}, not session._open().in_transaction
     blob._load(0 if blob._is_native else blob._length)
     session._blobs.add(weakref.ref(blob, session._blobs.discard))
     return blob
