@@ -236,7 +236,7 @@ def test_a_copy_of_a_member_is_no_way_into_its_cluster(site):
     run(site.url(1), "INSERT INTO t VALUES ('live')")
     kill(nodes[3])
     subprocess.run(["cp", "-a", site.folder / "a3", site.folder / "drill"], check=True)
-    for target in (site.folder / "drill", site.embedded("drill")):
+    for target in (site.folder / "drill", site.embedded("drill"), site.folder / "a2"):
         assert "belongs to a cluster" in cli("restore", site.backup(), target, "--replace", status=1)
     assert ask(site.url(1, 2), "SELECT side FROM t") == [("live",)]
 

@@ -7,8 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::Restoring;
-use quorate::dqlite::node::copy::{self, Activity};
-use quorate::dqlite::node::{check_directory, inspect};
+use quorate::dqlite::node::copy::network_address;
 use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
@@ -120,7 +119,11 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let [from, url] = two_arguments(options.places)?;
     let from = Path::new(&from);
     let target = Place::parse(&url, ONLY_DQLITE)?;
-    if let Some(directory) = target.config.directory().filter(|_| options.replace) {
+    if let Some(directory) = target
+        .config
+        .directory()
+        .filter(|path| options.replace && path.is_dir())
+    {
         check_stands_alone(directory)?;
     }
     let store = archive_in(from, moment.is_some(), options.at)?;
@@ -168,23 +171,13 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     }
 }
 
-/// Refuses the closed directory of a member. Its node would join the others, also from a copy that was made for a rehearsal.
+/// Refuses a directory with an address. Its node may join others, also from a copy that was made for a rehearsal.
 fn check_stands_alone(directory: &Path) -> Result<(), Stop> {
-    if check_directory(directory).is_err() || copy::activity(directory)? != Activity::Closed {
-        return Ok(());
-    }
-    let found = inspect(directory)?;
-    let is_own = |address: &str| found.members.len() == 1 && found.members[0].address == address;
-    match &found.node {
-        Some(node) if !node.address.starts_with('@') && !is_own(&node.address) => {
-            Err(refused(format!(
-                "nothing is restored: {} belongs to a cluster, whose data would be replaced on all nodes; for that, give \
-             dqlite://host:port, and otherwise a new directory",
-                directory.display()
-            )))
-        }
-        _ => Ok(()),
-    }
+    network_address(directory)?.map_or(Ok(()), |address| Err(refused(format!(
+            "nothing is restored: {} belongs to a cluster, whose data would be replaced on all nodes; for that, give \
+             dqlite://{address}, and otherwise a new directory",
+            directory.display()
+        ))))
 }
 
 /// Returns the archive in `from`, which may be empty. `is_meant` says that an option has asked for one.

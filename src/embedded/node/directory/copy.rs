@@ -46,8 +46,8 @@ pub fn activity(directory: &Path) -> Result<Activity> {
 }
 
 /// Returns the address of the node of a directory, unless that is an embedded database without one.
-fn network_address(directory: &Path) -> Result<Option<String>> {
-    let address = identity::recorded(directory)?.map(|node| node.address);
+pub fn network_address(directory: &Path) -> Result<Option<String>> {
+    let address = identity::recorded_by_any(directory)?.map(|node| node.address);
     Ok(address.filter(|address| !address.starts_with('@')))
 }
 

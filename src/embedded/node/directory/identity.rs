@@ -115,6 +115,14 @@ pub(crate) fn recorded(directory: &Path) -> Result<Option<NodeInfo>> {
     Ok(recorded.into_iter().next())
 }
 
+/// Like [`recorded`], but also for a directory that only go-dqlite has used.
+pub(super) fn recorded_by_any(directory: &Path) -> Result<Option<NodeInfo>> {
+    match recorded(directory)? {
+        None if directory.join(GO_DQLITE).exists() => read_record(directory, GO_DQLITE),
+        own => Ok(own),
+    }
+}
+
 /// Returns the node whose data is in the directory, if that can be determined.
 fn owner(directory: &Path, id: u64) -> Result<Option<NodeInfo>> {
     if let Some(node) = recorded(directory)? {
