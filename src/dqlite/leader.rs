@@ -7,7 +7,7 @@
 //! first round, and twice as long in each further round.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::LookupConfig;
@@ -36,8 +36,8 @@ pub(crate) struct Lookup {
     hosts: Vec<String>,
     /// The nodes of the cluster, if the store could not be written or is only read.
     unsaved: Mutex<Vec<NodeInfo>>,
-    /// The hosts and the addresses of the store, as they were first read.
-    first_given: OnceLock<Vec<String>>,
+    /// The hosts and the addresses of the store, as they were first read for the present cluster.
+    first_given: Mutex<Vec<String>>,
     config: LookupConfig,
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.
     failure: Mutex<Option<Error>>,
@@ -57,7 +57,7 @@ impl Lookup {
             store,
             hosts,
             unsaved: Mutex::default(),
-            first_given: OnceLock::new(),
+            first_given: Mutex::default(),
             config,
             failure: Mutex::default(),
             lookout,
@@ -204,6 +204,7 @@ impl Lookup {
             let asked: Vec<_> = causes.iter().map(|cause| cause.node.as_str()).collect();
             self.prober
                 .move_on(&asked, &given, answer_timeout, call)
+                .inspect(|_| *self.first_given.lock() = given)
                 .ok_or(causes)
         })
     }
@@ -229,8 +230,11 @@ impl Lookup {
                         .chain(&self.hosts)
                         .cloned(),
                 );
-                let first = self.first_given.get_or_init(|| given.clone());
-                if first.is_empty() || first.iter().any(|address| given.contains(address)) {
+                let mut first = self.first_given.lock();
+                if first.is_empty() {
+                    first.clone_from(&given);
+                }
+                if first.iter().any(|address| given.contains(address)) {
                     given.clear();
                 }
                 nodes.extend(stored);

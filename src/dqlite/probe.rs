@@ -286,7 +286,7 @@ impl Prober {
             .allegiance
             .reconsider(addresses, given, &self.members, &ask)?;
         self.logger.warn_anyway(&format!(
-            "this client's cluster is gone, and it now uses another one at {through}, which may lack its earlier writes"
+            "this client's cluster is gone from its addresses, and it now uses another one at {through}, which may lack its earlier writes"
         ));
         // After a failure, the next round asks again.
         self.probe(&through, answer_timeout, call).ok()

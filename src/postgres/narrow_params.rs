@@ -168,7 +168,9 @@ fn narrows(value: ValueRef<'_>, kind: &Type, settings: &Settings) -> bool {
         (ValueRef::Text(text), &Type::TIMESTAMP) => text.get(DATE_LENGTH..).is_some_and(has_zone),
         (ValueRef::Text(text), &Type::TIME) => has_zone(text),
         (ValueRef::Text(text), &Type::DATE) => text.len() > DATE_LENGTH,
-        (ValueRef::Text(text), &Type::BPCHAR) => text.ends_with(' ') || text.contains(" \""),
+        (ValueRef::Text(text), &Type::BPCHAR) => {
+            text.ends_with(' ') || text.contains(" \"") || text.contains("\\ ")
+        }
         (ValueRef::Text(text), kind) => is_identifier(kind) && !keeps_text(text, kind),
         _ => false,
     }

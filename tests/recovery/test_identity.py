@@ -182,6 +182,11 @@ def test_an_open_pool_follows_a_store_that_names_only_another_cluster(site, side
         kill(nodes[first])
         store.write_text(f"- Address: {site.at(numbers[second])}\n")
         assert pool.query_row(SIDES, timeout=4) == (second, 1)
+        if refresh == "off":
+            site.start(first, numbers[first])
+            kill(nodes[second])
+            store.write_text(f"- Address: {site.at(numbers[first])}\n")
+            assert pool.query_row(SIDES, timeout=4) == (first, 1)
 
 
 def test_an_open_pool_waits_for_the_election_of_its_own_cluster(site):

@@ -53,10 +53,16 @@ fn has_dml(sql: &str) -> bool {
 fn joined(before: ExecResult, part: &str, mut result: ExecResult) -> ExecResult {
     if !has_dml(part) {
         result.rows_affected = before.rows_affected;
-        // The response to a query has none.
-        if result.last_insert_id == 0 {
-            result.last_insert_id = before.last_insert_id;
-        }
+    }
+    let inserts = |one| {
+        matches!(
+            sql::shape(one, Dialect::Sqlite).verb,
+            Keyword::Insert | Keyword::Replace
+        )
+    };
+    // A response with rows has no row id.
+    if result.last_insert_id == 0 && !sql::statements(part, Dialect::Sqlite).any(inserts) {
+        result.last_insert_id = before.last_insert_id;
     }
     result
 }
