@@ -17,6 +17,8 @@ sh "$here/compile.sh" library "$cache/objects"
 tar -C dqlite --strip-components 1 --no-same-owner -xf package/* --wildcards --no-wildcards-match-slash '*/test'
 # The runner takes a name for a prefix. With the NUL compared too, it runs one test.
 sed -i 's/strlen(\*test_name + pre_l)/& + 1/' dqlite/test/lib/munit.c
+# Some tests declare a connection, which has a member of the engine.
+[ ! -e quorate ] || sed -i '1i #include "../../quorate/hooks.h"' dqlite/src/conn.h
 sums_in dqlite/test >>dqlite.included
 
 # Prints the words of a variable of dqlite's Makefile.
