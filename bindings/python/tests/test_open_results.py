@@ -612,3 +612,16 @@ def test_a_result_ends_when_another_connection_chooses_the_encoding(dqlite: str)
         db.execute("SELECT n FROM t").fetchall()
         with pytest.raises(quorate.Error, match="text encoding"):
             assert all(text == f"abc{n}" for n, text, _ in rows)
+
+
+@pytest.mark.parametrize("key", ["UNIQUE", "INTEGER PRIMARY KEY AUTOINCREMENT"])
+@pytest.mark.parametrize("conflict", ["FAIL", "ABORT", "ROLLBACK"])
+def test_a_write_that_fails_leaves_a_result_whole(db: quorate.Connection, key: str, conflict: str) -> None:
+    db.executescript(f"CREATE TABLE keys (n {key}); INSERT INTO keys VALUES (1), (2)")
+    writes = ["INTO keys VALUES (1)", "INTO keys VALUES (1) RETURNING n", "INTO keys VALUES (3), (1)"]
+    rows = db.execute(LARGE)
+    for sql in [*(f"INSERT OR {conflict} {one}" for one in writes), f"UPDATE OR {conflict} keys SET n = 2"]:
+        with pytest.raises(quorate.IntegrityError):
+            db.execute(sql).fetchall()
+    assert numbers(rows) == list(range(1, ROWS + 1))
+    assert numbers(db.execute("SELECT n FROM keys ORDER BY n")) == [1, 2, *[3] * (conflict == "FAIL")]

@@ -120,6 +120,8 @@ static int step(struct client *client, struct raft_io_async_work *work)
 		return code;
 	}
 	if (!has_written && quorate_count_writes(db) == writes) {
+		/* OR FAIL commits also at its first row. That commit is empty, so none is lost. */
+		request->has_committed &= (sqlite3_errcode(db) & 0xff) != SQLITE_CONSTRAINT;
 		return code;
 	}
 	if (!sqlite3_get_autocommit(db)) {
