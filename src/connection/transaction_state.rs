@@ -205,7 +205,13 @@ impl RecoveringSession {
         let mut with_begin = WithBegin(session);
         let done = operation(with_begin.0, call);
         let status = with_begin.end();
+        let now = with_begin.0.transactions_ended();
         drop(with_begin);
+        // A round trip before the BEGIN counts too, as to prepare the statement again.
+        let is_drivers = now != ended
+            && status == BeginStatus::Open
+            && !self.texts().facts(sql).may_end_transaction(true);
+        let ended = if is_drivers { now } else { ended };
         match (status, done) {
             // For example because of a parameter. The transaction begins with the next call.
             (BeginStatus::Unsent, done) => done.map(Some),

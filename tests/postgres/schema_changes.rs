@@ -410,3 +410,17 @@ fn a_batch_follows_migrations_for_its_first_runs() {
         assert_eq!(run(), run());
     }
 }
+
+#[test]
+fn a_transaction_whose_first_statement_is_prepared_again_is_undone_whole() {
+    let (_cluster, pool) = start();
+    pool.exec("CREATE TABLE keys (n real UNIQUE)", ()).unwrap();
+    let insert = "INSERT INTO keys VALUES ($1)";
+    pool.exec(insert, [1.5]).unwrap();
+    // A `real` does not hold the first value.
+    let done = pool.transaction(TransactionMode::Deferred, |tx| {
+        tx.exec(insert, [0.1])?;
+        tx.exec(insert, [1.5])
+    });
+    assert_eq!(done.unwrap_err().outcome(), Outcome::Rejected);
+}
