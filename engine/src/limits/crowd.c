@@ -20,8 +20,8 @@
 /* Between two kinds of demand lies a fraction of what connections hold, up to so many bytes. */
 #define MARGIN_FRACTION 12
 #define WIDEST_MARGIN (4 * MIB)
-/* Without a quota, nothing is refused that fits. */
-#define BARE_MARGIN (512 * KIB)
+/* Without a quota, it only covers what grows between two looks: the heaps of the threads, and their stacks. */
+#define BARE_MARGIN (2 * MIB)
 /* The fractions of what is left that may be kept as caches, and that is given out without another look for so many milliseconds. */
 #define CACHE_FRACTION 4
 #define CREDIT_FRACTION 4
@@ -60,7 +60,7 @@ bool quorate_crowd_admits(enum demand demand, int64_t bytes)
 		return true;
 	}
 	int64_t for_data = quorate_least(crowd, quorate_room_for_data());
-	int64_t margin = for_data == 0 ? BARE_MARGIN : quorate_least(crowd / MARGIN_FRACTION, WIDEST_MARGIN);
+	int64_t margin = quorate_least(crowd / MARGIN_FRACTION, for_data == 0 ? BARE_MARGIN : WIDEST_MARGIN);
 	const int64_t floors[] = {
 		[LIGHT_WORK] = margin,
 		[WORK_ON_DATA] = 2 * margin,
