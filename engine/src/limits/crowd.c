@@ -67,7 +67,8 @@ bool quorate_crowd_admits(enum demand demand, int64_t bytes)
 		[OTHER_WORK] = 2 * margin + for_data / 2,
 		[NEW_CONNECTION] = 3 * margin + for_data,
 	};
-	int64_t floor = floors[demand];
+	/* Without a quota, each refused statement still leaves a little with its connection, which must not be the room for commits. */
+	int64_t floor = floors[for_data == 0 && demand != LIGHT_WORK ? NEW_CONNECTION : demand];
 	return (quorate_now() < next_look && (given += bytes) <= (left - floor) / CREDIT_FRACTION) ||
 	       look(floor + bytes, bytes) >= floor + bytes;
 }
