@@ -1,4 +1,4 @@
-"""Writes a busy archive with one commit a second, by docs/archive-format.md alone."""
+"""Writes a busy archive with one commit a second, by src/dqlite/copies/ARCHIVE.md alone."""
 
 from __future__ import annotations
 

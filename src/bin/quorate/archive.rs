@@ -1,4 +1,4 @@
-//! Continuous backup and point-in-time recovery (docs/disaster-recovery.md, docs/archive-format.md).
+//! Continuous backup and point-in-time recovery (docs/disaster-recovery.md, src/dqlite/copies/ARCHIVE.md).
 //!
 //! | module | purpose |
 //! | --- | --- |

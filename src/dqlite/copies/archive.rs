@@ -1,4 +1,4 @@
-//! One file of an archive. It is stored data: docs/archive-format.md has the format.
+//! One file of an archive. It is stored data: src/dqlite/copies/ARCHIVE.md has the format.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
