@@ -625,3 +625,13 @@ def test_a_write_that_fails_leaves_a_result_whole(db: quorate.Connection, key: s
             db.execute(sql).fetchall()
     assert numbers(rows) == list(range(1, ROWS + 1))
     assert numbers(db.execute("SELECT n FROM keys ORDER BY n")) == [1, 2, *[3] * (conflict == "FAIL")]
+
+
+def test_a_rollback_of_a_full_text_write_keeps_no_snapshot(db: quorate.Connection, dqlite: str) -> None:
+    db.executescript("CREATE VIRTUAL TABLE note USING fts5 (body); INSERT INTO note VALUES ('x')")
+    with closing(ours.connect(dqlite)) as own:
+        own.execute("INSERT INTO note VALUES ('y')")
+        with pytest.raises(ours.IntegrityError):
+            own.execute("INSERT OR ROLLBACK INTO large VALUES (1)")
+        db.execute("INSERT INTO log VALUES (1)")
+        assert numbers(own.execute("SELECT n FROM log")) == [1]

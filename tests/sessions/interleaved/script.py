@@ -33,6 +33,9 @@ class Script:
                 if actor.cursor and not may_stay:
                     yield Step(step.actor, "fetch" if self.happens(0.8) else "close")
                 yield step._replace(key=self.random.choice(self.keys))
+                if "OR ROLLBACK" in step.sql:
+                    # If that undoes a write to FTS5, SQLite 3.40 keeps the old snapshot for one more statement.
+                    yield Step(step.actor, "read", sql.POINT)
 
     def happens(self, probability: float) -> bool:
         return self.random.random() < probability
