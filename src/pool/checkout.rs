@@ -13,7 +13,7 @@ use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
 use crate::pool::driver::{Route, RoutingHint, Session, Target, UNUSED};
-use crate::pool::inner::{PoolInner, cause, is_transient, retry_backoff};
+use crate::pool::inner::{PoolInner, cause, is_transient, retry_backoff, was_cut_short};
 use crate::pool::limit;
 use crate::pool::node_pool::{Lease, NodePool, Permit, Unavailable};
 use crate::system;
@@ -37,7 +37,7 @@ struct Search {
     causes: Vec<NodeCause>,
     /// The pauses between attempts on the only endpoint that serves.
     backoff: Option<Backoff>,
-    /// The error of the last attempt, if this process had run out of a resource.
+    /// The error of the last attempt, if this process or the server had run out of a resource.
     exhausted: Option<Error>,
     /// The first refusal of a session, which is the error of the call if no other endpoint serves it.
     refusal: Option<Error>,
@@ -255,9 +255,28 @@ impl PoolInner {
         hint: RoutingHint<'_>,
         call: &Call<'_>,
         now: Moment,
-        mut route: Option<Route>,
+        route: Option<Route>,
     ) -> Result<Lease> {
         let mut search = Search::default();
+        let lease = self.try_endpoints(&mut search, hint, call, now, route);
+        lease.map_err(|error| match search.exhausted {
+            // An attempt that the deadline has cut short says less than the one before it.
+            Some(earlier) if was_cut_short(&error, call) => earlier,
+            Some(earlier) if error.kind() == ErrorKind::NoLeader => {
+                error.and(format_args!("before that: {}", earlier.message()))
+            }
+            _ => error,
+        })
+    }
+
+    fn try_endpoints(
+        self: &Arc<Self>,
+        search: &mut Search,
+        hint: RoutingHint<'_>,
+        call: &Call<'_>,
+        now: Moment,
+        mut route: Option<Route>,
+    ) -> Result<Lease> {
         loop {
             let next = match route.take() {
                 Some(route) => Some(route),
@@ -296,11 +315,7 @@ impl PoolInner {
                 Err(Unavailable::Retired | Unavailable::Ejected) => {}
                 // The attempt itself reports its result when it ends.
                 Err(Unavailable::Unfinished(error)) if call.check().is_err() => {
-                    let error = self.unfinished(&endpoint, route.exclusive, error);
-                    // An attempt that the deadline has cut short says less than the one before it.
-                    let is_late =
-                        matches!(error.kind(), ErrorKind::Timeout | ErrorKind::PoolTimeout);
-                    return Err(search.exhausted.filter(|_| is_late).unwrap_or(error));
+                    return Err(self.unfinished(&endpoint, route.exclusive, error));
                 }
                 Err(Unavailable::Failed(error) | Unavailable::Unfinished(error))
                     if error.kind() == ErrorKind::PoolTimeout =>
@@ -331,6 +346,7 @@ impl PoolInner {
                 Err(Unavailable::Failed(error) | Unavailable::Unfinished(error)) => {
                     let address = &endpoint.address;
                     let error = self.failed(address, error, call)?;
+                    search.exhausted = None;
                     // If this process has run out of a resource, a connection that exists will be returned.
                     let comes_back = error.is_local() && endpoint.queue.items().0 > 0;
                     if route.exclusive || comes_back {
@@ -339,7 +355,7 @@ impl PoolInner {
                         if backoff.pause(call).is_err() {
                             return Err(error);
                         }
-                        search.exhausted = error.is_local().then_some(error);
+                        search.exhausted = limit::is_shortage(&error).then_some(error);
                     } else {
                         search.avoid(address, error);
                     }

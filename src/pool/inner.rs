@@ -403,7 +403,7 @@ pub(super) fn cause(address: &str, error: Error) -> NodeCause {
 }
 
 /// Reports whether an attempt failed only because the deadline of its call has passed.
-fn was_cut_short(error: &Error, call: &Call<'_>) -> bool {
+pub(super) fn was_cut_short(error: &Error, call: &Call<'_>) -> bool {
     let is_over = || {
         call.check()
             .is_err_and(|end| end.kind() == ErrorKind::Timeout)

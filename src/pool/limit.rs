@@ -20,6 +20,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 const TOO_MANY_CONNECTIONS: &str = "53300";
 /// How PgBouncer's refusal for `max_client_conn` begins. It has the same SQLSTATE for all its errors.
 const POOLER_IS_FULL: &str = "no more connections allowed";
+/// The code with which the engine refuses a new connection for lack of descriptors or memory.
+const NODE_IS_FULL: i32 = 12;
 
 /// What an endpoint has learned from a refusal.
 pub(super) struct ServerLimit {
@@ -55,6 +57,11 @@ impl ServerLimit {
         let error = error.with_sqlstate(self.refusal.sqlstate().unwrap_or(TOO_MANY_CONNECTIONS));
         error.with_source(self.refusal.copy())
     }
+}
+
+/// Reports whether a connection could not be opened because this process or a dqlite node has run out of a resource.
+pub(super) fn is_shortage(error: &Error) -> bool {
+    error.is_local() || error.code() == Some(NODE_IS_FULL)
 }
 
 /// Records that a connection was opened. `most` is the pool's own limit.

@@ -422,3 +422,21 @@ fn timed_a_broken_tls_handshake_is_refused() {
     let error = ends(&Pool::open(&url).unwrap(), 4 * SHORT, insert).unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotSent, "{error}");
 }
+
+/// The lookup and the new connection take turns with an OPEN, so the deadline passes in each of them.
+#[test]
+fn the_error_names_a_refusal_although_the_last_attempt_is_cut_short() {
+    for refusals in 5..9 {
+        let leader = FakeLeader::start();
+        let pool = pool(&leader, "");
+        for _ in 0..refusals {
+            leader.act_on(OPEN, vec![Step::Send(failure(12, "too many connections"))]);
+        }
+        for _ in 0..20 {
+            leader.act_on(OPEN, vec![Step::Hang]);
+        }
+        let error = select(&pool.within(GRACE)).unwrap_err();
+        assert!(error.message().contains("too many connections"), "{error}");
+        assert_eq!(error.outcome(), Outcome::NotSent);
+    }
+}
