@@ -27,7 +27,14 @@ static void deliver(struct process *process, void *argument)
 	} else {
 		note("%s>%s %s", from, to, message->type == RAFT_IO_INSTALL_SNAPSHOT ? "snapshot" : "transfer");
 	}
+	bool is_deposed = message->type == RAFT_IO_APPEND_ENTRIES && entries->term < process->node.raft.current_term;
+	uint64_t heard = process->patches.lease.heard;
 	process->receive(&process->node.raft_io, message);
+	counts->deposed_heartbeats += is_deposed;
+	/* A node that has just started would then vote within a lease that it has confirmed. */
+	if (is_deposed && process->patches.lease.heard != heard) {
+		violated("a deposed leader counts as heard");
+	}
 	free(message);
 }
 

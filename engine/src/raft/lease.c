@@ -402,7 +402,8 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 	/* An earlier error is not the cause if raft gives up now. */
 	raft->errmsg[0] = '\0';
 	quorate_watch_message(raft->patches, message);
-	if (message->type == RAFT_IO_APPEND_ENTRIES) {
+	/* Raft does not follow the leader of an earlier term, so that one keeps no node from voting. */
+	if (message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.term >= raft->current_term) {
 		quorate_note_heard(raft);
 	} else if (message->type == RAFT_IO_REQUEST_VOTE) {
 		lease->is_asked_to_vote = true;
