@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from calls import Answer
 from features import RECEIPTS
-from program import Call, Program, Rows, Statement, Step
+from program import Call, Program, Retried, Rows, Statement, Step
 
 
 class Rule(NamedTuple):
@@ -40,10 +40,20 @@ def number_as_text(program: Program, step: Step, ours: Answer, plain: Answer) ->
     return isinstance(step, Rows) and bool(step.target) and not ours.kind and bool(re.search(refusal, plain.message))
 
 
+def functions_without_rows(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
+    """A transaction whose functions have written no row has no receipt (docs/exactly-once.md). `note(1)` writes none."""
+    if not isinstance(step, Retried) or step.loses is None or plain.kind:
+        return False
+    notes = sum("public.note(" in write.sql for write in step.writes)
+    others = plain.result.replace("[(1,), (1,), (1,)]", "", notes)
+    return notes > 0 and not re.search("[1-9]", others) and (ours.outcome, ours.kind) == ("UNKNOWN", "disconnected")
+
+
 RULES = (
     Rule("the error of many rows", error_of_rows, ends_comparison=False),
     Rule("no right to the table of receipts", no_right_to_receipts, ends_comparison=True),
     Rule("a number for a text by COPY", number_as_text, ends_comparison=True),
+    Rule("a lost commit of functions without rows", functions_without_rows, ends_comparison=False),
 )
 
 
