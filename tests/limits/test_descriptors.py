@@ -6,7 +6,7 @@ import sys
 from contextlib import ExitStack, closing
 
 import pytest
-from dqlite_testing import ROOT, Node, wire
+from dqlite_testing import ROOT, Node, default_program, wire
 from support import PATIENCE, Certificates, cli, get, host, until
 
 
@@ -28,7 +28,9 @@ def test_leaked_connections_leave_room(tmp_path, has_tls):
         for _ in range(4 if has_tls else 40):
             leaked.enter_context(socket.create_connection((machine, 9001)))
         assert cli("sql", url, ".sessions").count(",idle,") == len(clients)
-        assert "open files" in cli("sql", "--timeout=3s", url, "SELECT 1", status=1)
+        # With TLS, two descriptors may be left below the reserve. They suffice if another connection is closed at that moment.
+        query = [default_program(), "sql", "--timeout=3s", url, "SELECT 1"]
+        assert "open files" in until("a refusal", lambda: subprocess.run(query, capture_output=True, text=True).stderr)
         assert "open files" in get(machine, "/readyz")
         assert node.output().count("too many connections") == 1
         with Node(f"{machine}:9002", tmp_path / "2", tmp_path / "log2", node_id=2, join=[address], arguments=options) as peer:
