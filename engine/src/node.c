@@ -147,7 +147,7 @@ void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds
 void quorate_take_advance(struct patches *patches)
 {
 	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
-	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard) {
+	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches)) {
 		patches->lead += milliseconds;
 	}
 }

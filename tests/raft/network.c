@@ -96,7 +96,8 @@ int send_to_peer(struct raft_io *io, struct raft_io_send *request, const struct 
 	if (link->is_cut && one_in(10)) {
 		return RAFT_NOCONNECTION;
 	}
-	if (link->is_cut || !runs(target) || (is_stormy && one_in(100))) {
+	bool is_question = message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.prev_log_index >= NO_ENTRY;
+	if (link->is_cut || (link->is_congested && !is_question) || !runs(target) || (is_stormy && one_in(100))) {
 		/* The kernel may take a message that never arrives. */
 		schedule(process, time + between(0, 1000), one_in(2) ? report_sent : report_unsent, request);
 		return 0;

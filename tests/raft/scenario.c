@@ -243,6 +243,39 @@ static void fail_over(void)
 	}
 }
 
+/* A transfer times out, and then only its target confirms the leader. The late message would free that one to vote at any moment. */
+static void delay_transfer(void)
+{
+	has_fast_elections = keeps_roles = false;
+	EACH(machine) {
+		crash(machine);
+		start(machine);
+	}
+	await_recovery();
+	struct process *first = leader();
+	if (first == NULL || configurationVoterCount(&committed_members) != 3) {
+		return;
+	}
+	struct machine *target = first->machine;
+	while (target == first->machine || configurationIndexOfVoter(&committed_members, target->id) == committed_members.n) {
+		target = any_machine();
+	}
+	struct channel *links = first->machine->to;
+	links[target->id - 1].is_congested = true;
+	on_leader(transfer, target);
+	serve(7000);
+	EACH(other) {
+		links[other->id - 1].is_cut = other != target;
+	}
+	pass(100);
+	uint64_t until = first->patches.lease.until;
+	serve(1000);
+	counts->late_transfers += leader() == first && until != 0;
+	if (first->patches.lease.until > until) {
+		violated("a lease rests on the target of a transfer");
+	}
+}
+
 void run_scenario(void)
 {
 	machine_count = one_in(20) ? 1 : (unsigned)between(2, MOST_MACHINES);
@@ -315,5 +348,8 @@ void run_scenario(void)
 	await_recovery();
 	if (has_fast_elections && !has_slow_disks && !has_slow_links) {
 		fail_over();
+	}
+	if (!has_slow_disks && !has_slow_links) {
+		delay_transfer();
 	}
 }

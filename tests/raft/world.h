@@ -47,6 +47,8 @@ struct disk {
 
 /* One direction between two machines. */
 struct channel {
+	/* Only the questions of the lease arrive, through the side channel. */
+	bool is_congested;
 	bool is_cut;
 	uint64_t latency, time_per_kilobyte, free_at, last_arrival;
 };
@@ -88,7 +90,7 @@ struct process {
 /* What the runs have reached; tests/raft/README.md. */
 #define COUNTS(X) X(writes) X(reads) X(elections) X(early_elections) X(role_changes) X(transfers) X(handovers) X(crashes) \
 	X(installed_snapshots) X(truncations) X(failed_writes) X(failed_installs) X(failed_terms) X(stuck_leaders) \
-	X(partial_majorities) X(failovers) X(outdated_decisions) X(deposed_heartbeats)
+	X(partial_majorities) X(failovers) X(outdated_decisions) X(deposed_heartbeats) X(late_transfers)
 #define FIELD(name) uint64_t name;
 struct counts {
 	COUNTS(FIELD)

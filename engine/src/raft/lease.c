@@ -94,8 +94,8 @@ static struct voter *find_or_add(struct lease *lease, raft_id id)
 	return voter;
 }
 
-/* Reports whether a majority has answered a question that was asked after `time`. */
-static bool is_confirmed(struct lease *lease, const struct raft *raft, uint64_t time)
+/* Reports whether a majority has answered a question that was asked after `time`, and has the log up to `index`. */
+static bool has_majority(struct lease *lease, const struct raft *raft, uint64_t time, raft_index index)
 {
 	unsigned voters = 0, confirmations = 0;
 	for (unsigned i = 0; i < raft->configuration.n; i++) {
@@ -103,10 +103,23 @@ static bool is_confirmed(struct lease *lease, const struct raft *raft, uint64_t 
 		if (server->role == RAFT_VOTER) {
 			const struct voter *voter = find(lease, server->id);
 			voters++;
-			confirmations += server->id == raft->id || (voter != NULL && voter->confirmed > time);
+			confirmations += server->id == raft->id ||
+					 (voter != NULL && voter->confirmed > time && raft->leader_state.progress[i].match_index >= index);
 		}
 	}
 	return confirmations > voters / 2;
+}
+
+static bool is_confirmed(struct lease *lease, const struct raft *raft, uint64_t time)
+{
+	return has_majority(lease, raft, time, 0);
+}
+
+/* Reports whether a majority elects nobody for a lease from `time` on. The target of a transfer forgets its leader whenever that message
+ * arrives, unless its log has grown since. */
+static bool is_promised(struct lease *lease, const struct raft *raft, uint64_t time)
+{
+	return has_majority(lease, raft, time, lease->transfer_index == 0 ? 0 : lease->transfer_index + 1);
 }
 
 /* Asks each voter that was not asked after `time`. One that owes an answer is asked again only with `repeats`, so that the
@@ -188,7 +201,7 @@ static uint64_t end_of(struct lease *lease, struct raft *raft)
 	uint64_t confirmed = 0;
 	for (unsigned i = 0; i < lease->count; i++) {
 		uint64_t time = lease->voters[i].confirmed;
-		confirmed = time > confirmed && is_confirmed(lease, raft, time - 1) ? time : confirmed;
+		confirmed = time > confirmed && is_promised(lease, raft, time - 1) ? time : confirmed;
 	}
 	return confirmed == 0 || may_be_replaced_at_once(lease, raft) ? 0 : confirmed + duration(raft);
 }
@@ -305,7 +318,7 @@ enum hold quorate_lease_hold(struct patches *patches, const struct request_call 
 	}
 	uint64_t time = now(lease), span = duration(raft);
 	if (call->gateway->client_id >> 32 != WANTS_PROOF && !may_be_replaced_at_once(lease, raft) && time > span &&
-	    is_confirmed(lease, raft, time - span) && !is_early_change(raft, call)) {
+	    is_promised(lease, raft, time - span) && !is_early_change(raft, call)) {
 		ask(lease, raft, time - span / 2, false);
 		return RUN;
 	}
@@ -375,6 +388,15 @@ static void wait_for_earlier_lease(struct lease *lease, const struct raft *raft)
 	while (lease->heard == 0 && (time = now(lease)) < lease->started + duration(raft)) {
 		nanosleep(&(struct timespec){ .tv_nsec = (long)(lease->started + duration(raft) - time) }, NULL);
 	}
+}
+
+/* A follower without a vote names no leader, so the thread that starts early elections may still judge an earlier one. Its leader may
+ * already count it as a voter. */
+bool quorate_owes_lease(struct patches *patches)
+{
+	const struct raft *raft = &patches->node->raft;
+	return raft->state == RAFT_FOLLOWER && configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n &&
+	       now(&patches->lease) < patches->lease.heard + duration(raft);
 }
 
 void quorate_note_heard(struct raft *raft)
@@ -453,6 +475,8 @@ uint64_t quorate_engine_silence(struct patches *patches)
 {
 	struct lease clock = { 0 };
 	uint64_t heard = patches->lease.heard, time = now(&clock);
+	/* An earlier process may have heard one until then. */
+	heard = heard == 0 ? patches->lease.started : heard;
 	return time > heard ? (time - heard) / MILLISECOND : 0;
 }
 

@@ -76,6 +76,7 @@ enum hold { RUN, HELD, NO_MEMORY };
 enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);
 void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
 void quorate_note_heard(struct raft *raft);
+bool quorate_owes_lease(struct patches *patches);
 /* For the thread of a statement. Reports whether the client may begin a read that the loop does not see. */
 bool quorate_lease_is_fresh(const struct client *client);
 /* Reports whether the next statement of a connection needs the lease. */
