@@ -297,6 +297,19 @@ def test_a_progress_handler_ends_a_query_after_rows_of_a_function(module: Any, r
     assert not is_late.is_set()
 
 
+@pytest.mark.parametrize("module", [sqlite3, ours])
+def test_a_progress_handler_stops_only_the_new_statement(module: Any) -> None:
+    numbers = "WITH c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 3000)"
+    with closing(module.connect(":memory:")) as db:
+        db.create_function("mine", 0, int)
+        earlier = db.execute(f"{numbers} SELECT n, zeroblob(5000) FROM c")
+        db.set_progress_handler(lambda: 1, 1)
+        with pytest.raises(module.OperationalError, match="interrupted"):
+            db.execute(f"{numbers} SELECT count(*) FROM c")
+        db.set_progress_handler(None, 1)
+        assert len(earlier.fetchall()) == 3000
+
+
 def test_a_connection_that_its_function_refers_to_is_collected(monkeypatch: pytest.MonkeyPatch) -> None:
     collected, send = threading.Event(), socket.socket.sendall
 

@@ -199,6 +199,9 @@ class Session:
         if self._callbacks.are_defined or text.changes_session:
             execute = partial(self._callbacks.run, self._native, sql, execute)
         if self._progress is not None:
+            if self._callbacks.are_defined and self._native._state().is_reading:
+                # Otherwise the handler would stop that step of `run`, and with it an earlier result.
+                self._native._do(c.STEP_SET_ROWS_ASIDE)
             execute = partial(self._progress.during, execute)
         try:
             execute(sql, parameters)
