@@ -196,10 +196,12 @@ def test_a_transaction_reads_no_old_version(db, tmp_path, is_native, begin, seen
         blob.read(seen)
         db.execute("UPDATE t SET v = x'0707'")
         own.execute(begin)
-        # The second byte is of the old version.
-        with pytest.raises(ours.OperationalError, match="aborted") if seen == 2 else nullcontext():
-            blob[0] += 1
-    assert db.execute("SELECT v FROM t").fetchall() == [(bytes([7 + (seen < 2), 7]),)]
+        if seen == 1:
+            # It would continue the old version.
+            with pytest.raises(ours.OperationalError, match="aborted"):
+                blob.read(1)
+        blob[0] += 1
+    assert db.execute("SELECT v FROM t").fetchall() == [(bytes([8, 7]),)]
 
 
 @pytest.mark.parametrize("is_native", [True, False])
@@ -255,3 +257,31 @@ def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record):
     db.execute("DELETE FROM t").execute("INSERT INTO t VALUES (x'010203')")
     with pytest.raises(ours.OperationalError, match="aborted"):
         record[0].write(b"ann")
+
+
+@pytest.mark.parametrize("deletion", ["DELETE FROM t WHERE rowid = 2", "DELETE FROM log"])
+def test_a_blob_follows_its_value_beside_the_deletion_of_other_rows(db, record, deletion):
+    blob, replace = record
+    db.execute("CREATE TABLE log (n)")
+    for number in (3, 7):
+        replace(*[number] * 3)
+        db.execute("BEGIN IMMEDIATE").execute(deletion)
+        blob[0] += 1
+        db.execute("INSERT INTO log VALUES (1)").execute("COMMIT")
+    assert db.execute("SELECT hex(v) FROM t").fetchall() == [("080707",)]
+
+
+def test_a_blob_does_not_follow_its_rowid_to_a_new_table(db, record):
+    db.executescript("DROP TABLE t; CREATE TABLE t AS SELECT x'010203' AS v")
+    with pytest.raises(ours.OperationalError, match="aborted"):
+        record[0].write(b"ann")
+
+
+def test_each_transaction_reads_the_current_fields(db, record):
+    blob, replace = record
+    for number in (3, 7):
+        replace(*[number] * 3)
+        db.execute("BEGIN")
+        blob.seek(1)
+        assert blob.read(1) + blob.read(1) == bytes([number] * 2)
+        db.execute("COMMIT")

@@ -32,6 +32,7 @@ _LARGEST = 2**31 - 1
 _PART, _SUBSTRING, _CHECKED = 1 << 16, 1 << 24, 1 << 16
 # The driver receives so many bytes of a result before it parks the rest.
 _UNPARKED = 1 << 20
+_ADDS_ROWS = re.compile(r"\b(insert|replace|update|create|alter|vacuum)\b", re.IGNORECASE)
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
@@ -89,7 +90,9 @@ class Blob:
     _used: dict[int, int]
     """The start of each range that the program has read or written, by its end."""
     _may_be_deleted = False
-    """Whether the connection may have freed the rowid for another row."""
+    """Whether the connection may have freed the rowid since the last access."""
+    _may_be_another = False
+    """Whether it may then have given the rowid to another row."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -104,7 +107,8 @@ class Blob:
         self._is_linked = self._is_linked or not read(sql, True).writes
         if self._is_linked or re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
             self._has_written = True
-            self._may_be_deleted |= bool(re.search(r"\bdelete\b", sql, re.IGNORECASE))
+            self._may_be_deleted |= bool(re.search(r"\b(delete|drop)\b", sql, re.IGNORECASE))
+            self._may_be_another |= self._may_be_deleted and bool(_ADDS_ROWS.search(sql))
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
@@ -191,10 +195,11 @@ class Blob:
         from these `places` if the access `replaces` what the program knows of them."""
         if self._may_be_behind and (self._session._is_promised or self._session._open().in_transaction):
             self._is_in_doubt, self._may_be_behind = True, False
-            if replaces and self._has_read and self._last_write and not self._position:
-                # It is no stream but a record, which each transaction reads before it writes.
+            goes_back = any(start < places.stop and places.start < end for end, start in self._used.items())
+            if replaces and self._has_read and (goes_back or (self._last_write and not self._position)):
+                # It is no stream but a record, which each transaction reads anew.
                 self._used.clear()
-        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._may_be_deleted
+        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._may_be_another
         try:
             result = access()
         except Error as error:
@@ -203,6 +208,7 @@ class Blob:
             if not (error.code == _ABORT and may_follow and self._follow(kept)):
                 raise
             result = access()
+        self._may_be_deleted = False
         used[places.stop] = min(used.pop(places.start, places.start), used.get(places.stop, places.start))
         return result
 
