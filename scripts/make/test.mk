@@ -54,12 +54,15 @@ rust-test: engine-if-possible
 test-client: build
 	cargo test --all-features --lib -- platform:: process:: net:: sql:: value:: pool:: dqlite::wire:: $(SKIP_LINUX_ONLY)
 
-# The tests that `make test` runs with fewer rounds or combinations.
+# The tests that `make test` runs with fewer rounds or combinations. One restarts a node with 1 GiB, which a debug build checks too slowly:
+# LZ4's decoder is generic, and so has the optimisation of this crate.
 test-long: export QUORATE_TEST_LONG = 1
-test-long: engine
+test-long: OPTIMISED_NODES = target."cfg(unix)".runner = ["env", "CARGO_BIN_EXE_quorate=$(CURDIR)/target/$(CARGO_PROFILE)/quorate"]
+test-long: build
 	@scripts/install-deps.sh rust
 	cargo test --all-features --no-fail-fast --test outcomes --test dqlite --test program --test nodes -- every_outcome every_write a_million_rows \
-		generated_queries generated_loads a_database_grows_beside prometheus_alerts_on
+		generated_queries generated_loads prometheus_alerts_on
+	cargo test --all-features --test nodes --config '$(OPTIMISED_NODES)' -- a_database_grows_beside
 	$(MAKE) --no-print-directory python-own PYTEST='tests/test_exit.py tests/test_reentry.py tests/test_signals.py'
 
 # With the system's libdqlite, which on Debian 12 is 1.11.1.
