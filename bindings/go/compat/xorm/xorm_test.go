@@ -20,23 +20,14 @@ import (
 
 const module = "xorm.io/xorm@v1.4.3"
 
-// known has the reason for each test that does not pass on quorate, unless the peer skips it too.
-var known = map[string]map[string]string{
-	"dqlite": {
-		"TestExecTime":       "dqlite does not report declared types, and xorm looks for DATETIME",
-		"TestQueryInterface": "dqlite does not report declared types, and xorm looks for REAL and DATETIME",
-		"TestNullStructFind": "dqlite's protocol sends a NULL of a BOOLEAN column as false",
-	},
-}
-
 func TestXorm(t *testing.T) {
 	program := build(t)
 	t.Run("postgres", func(t *testing.T) {
-		compare(t, "postgres", run(t, program, "pgx", "pgx", postgres(t)), run(t, program, "quorate on PostgreSQL", "postgres", postgres(t)))
+		compare(t, run(t, program, "pgx", "pgx", postgres(t)), run(t, program, "quorate on PostgreSQL", "postgres", postgres(t)))
 	})
 	t.Run("dqlite", func(t *testing.T) {
 		peer := run(t, program, "go-sqlite3", "sqlite3", filepath.Join(t.TempDir(), "peer.db"))
-		compare(t, "dqlite", peer, run(t, program, "quorate on dqlite", "quorate", testcluster.Single(t, "dqlite").URL))
+		compare(t, peer, run(t, program, "quorate on dqlite", "quorate", testcluster.Single(t, "dqlite").URL))
 	})
 }
 
@@ -106,15 +97,11 @@ func run(t *testing.T, program, title, driver, source string) map[string]result 
 	return results
 }
 
-func compare(t *testing.T, database string, peer, own map[string]result) {
+func compare(t *testing.T, peer, own map[string]result) {
 	for name, theirs := range peer {
-		ours, reason := own[name], known[database][name]
+		ours := own[name]
 		isRight := ours.verdict == "PASS" || ours.verdict == "SKIP" && theirs.verdict == "SKIP"
 		switch {
-		case isRight && reason != "":
-			t.Errorf("%s is listed, but does not fail", name)
-		case reason != "":
-			fmt.Printf("    %s: %s\n", name, reason)
 		case !isRight:
 			t.Errorf("%s, on the peer %s:\n%s", name, theirs.verdict, ours.output)
 		case theirs.verdict == "FAIL":
