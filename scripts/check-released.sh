@@ -64,10 +64,7 @@ check_python() {
     fi
     (cd "$root" && "$work/venv/bin/griffe" check quorate --against "$released" --search bindings/python/src) 2>"$work/griffe.txt" &&
         return
-    # The default of a transaction's mode is None, for the option of the pool, whose default is still "immediate".
-    # griffe takes `**keywords: Unpack[…]` for a list of parameters, and misses `**options`.
-    if grep -v -e "mode): Parameter default was changed: 'immediate' -> None" -e '(options): Parameter was removed' \
-        "$work/griffe.txt" >&2; then
+    if grep '^[^#]' tests/released/python-reports.txt | grep -Ev -f - "$work/griffe.txt" >&2; then
         exit 1
     fi
 }
