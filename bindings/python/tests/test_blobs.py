@@ -253,19 +253,43 @@ def test_only_the_bytes_that_were_read_bind_a_blob(db, record):
     db.execute("ROLLBACK")
 
 
-def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record):
-    db.execute("DELETE FROM t").execute("INSERT INTO t VALUES (x'010203')")
+@pytest.mark.parametrize("is_own", [True, False])
+@pytest.mark.parametrize("how", ["execute", "returning", "many", "iterator", "savepoint"])
+def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record, tmp_path, how, is_own):
+    sql = "DELETE FROM t WHERE rowid = ?"
+    if how == "execute":
+        assert db.execute(sql, (1,)).rowcount == 1
+    elif how == "returning":
+        assert db.execute(f"{sql} RETURNING rowid", (1,)).fetchall() == [(1,)]
+    elif how == "savepoint":
+        db.executescript("BEGIN; DELETE FROM t; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; COMMIT")
+    else:
+        rows = (list if how == "many" else iter)([(2,), (1,), (3,)])
+        assert db.executemany(sql, rows).rowcount == 1
+    with closing(ours.connect(tmp_path / "db", autocommit=True)) as other:
+        (db if is_own else other).execute("INSERT INTO t VALUES (x'010203')")
+    db.execute("BEGIN").execute("ROLLBACK")
     with pytest.raises(ours.OperationalError, match="aborted"):
         record[0].write(b"ann")
 
 
-@pytest.mark.parametrize("deletion", ["DELETE FROM t WHERE rowid = 2", "DELETE FROM log"])
+@pytest.mark.parametrize(
+    "deletion",
+    [
+        "DELETE FROM t WHERE rowid = 2",
+        "DELETE FROM log",
+        "DELETE FROM t WHERE rowid = 2; INSERT INTO t VALUES (1); DELETE FROM t WHERE rowid = 2",
+        "UPDATE t SET v = v WHERE v = 'delete'",
+        "SAVEPOINT s; DELETE FROM t; ROLLBACK TO s",
+        "DELETE FROM t; ROLLBACK; BEGIN",
+    ],
+)
 def test_a_blob_follows_its_value_beside_the_deletion_of_other_rows(db, record, deletion):
     blob, replace = record
     db.execute("CREATE TABLE log (n)")
     for number in (3, 7):
         replace(*[number] * 3)
-        db.execute("BEGIN IMMEDIATE").execute(deletion)
+        db.execute("BEGIN IMMEDIATE").executescript(deletion)
         blob[0] += 1
         db.execute("INSERT INTO log VALUES (1)").execute("COMMIT")
     assert db.execute("SELECT hex(v) FROM t").fetchall() == [("080707",)]

@@ -15,6 +15,7 @@ import re
 import sys
 import weakref
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Any, NoReturn, SupportsIndex, TypeVar, overload
 
 from quorate._errors import Error, mark_unknown
@@ -32,7 +33,6 @@ _LARGEST = 2**31 - 1
 _PART, _SUBSTRING, _CHECKED = 1 << 16, 1 << 24, 1 << 16
 # The driver receives so many bytes of a result before it parks the rest.
 _UNPARKED = 1 << 20
-_ADDS_ROWS = re.compile(r"\b(insert|replace|update|create|alter|vacuum)\b", re.IGNORECASE)
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
@@ -89,10 +89,10 @@ class Blob:
     """Whether a transaction may have begun since this version was read."""
     _used: dict[int, int]
     """The start of each range that the program has read or written, by its end."""
-    _may_be_deleted = False
-    """Whether the connection may have freed the rowid since the last access."""
-    _may_be_another = False
-    """Whether it may then have given the rowid to another row."""
+    _is_deleted = False
+    """Whether the row was seen to be gone, so that its rowid may be another's."""
+    _is_undoable = False
+    """Whether any ROLLBACK would undo the statement after which it was gone."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -102,13 +102,27 @@ class Blob:
         if self._is_closed:
             raise ProgrammingError("Cannot operate on a closed blob.")
 
-    def _note(self, sql: str) -> None:
-        """The connection runs a statement that may change something."""
+    def _note(self, sql: str, may_change: bool, is_between_transactions: bool) -> bool:
+        """The connection is about to run a statement. Return whether `_look_for_row` must follow it."""
+        self._may_be_behind |= is_between_transactions
+        if self._is_undoable:
+            command = read(sql, True).command
+            self._is_deleted &= command != "ROLLBACK"
+            self._is_undoable = not is_between_transactions and command not in ("SAVEPOINT", "RELEASE")
+        if not may_change:
+            return False
         self._is_linked = self._is_linked or not read(sql, True).writes
-        if self._is_linked or re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
-            self._has_written = True
-            self._may_be_deleted |= bool(re.search(r"\b(delete|drop)\b", sql, re.IGNORECASE))
-            self._may_be_another |= self._may_be_deleted and bool(_ADDS_ROWS.search(sql))
+        if not self._is_linked and not re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
+            return False
+        self._has_written = True
+        return not self._is_deleted and bool(re.search(r"\b(delete|drop)\b", sql, re.IGNORECASE))
+
+    def _look_for_row(self) -> None:
+        self._is_deleted = True
+        # The program's statement has succeeded. Without the table, or without an answer, the row counts as gone.
+        with suppress(Error):
+            self._is_undoable = self._session._open().in_transaction
+            self._is_deleted = not _ask(self._session, f"SELECT 1 FROM {self._table} WHERE _rowid_ = ?", self._row)
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
@@ -199,7 +213,7 @@ class Blob:
             if replaces and self._has_read and (goes_back or (self._last_write and not self._position)):
                 # It is no stream but a record, which each transaction reads anew.
                 self._used.clear()
-        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._may_be_another
+        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._is_deleted
         try:
             result = access()
         except Error as error:
@@ -208,7 +222,6 @@ class Blob:
             if not (error.code == _ABORT and may_follow and self._follow(kept)):
                 raise
             result = access()
-        self._may_be_deleted = False
         used[places.stop] = min(used.pop(places.start, places.start), used.get(places.stop, places.start))
         return result
 

@@ -190,9 +190,9 @@ class Session:
             self._is_promised = False
 
     def _send(self, execute: Execute, text: Statement, parameters: object) -> None:
-        sql = text.sql
+        sql, blobs = text.sql, []
         if self._blobs:
-            self._warn_blobs(sql, text.may_change, text.rules_transaction or not self._open().in_transaction)
+            blobs = self._warn_blobs(sql, text.may_change, text.rules_transaction or not self._open().in_transaction)
         if self._owes_begin or self._is_promised:
             self._begin_owed(sql)
         assert self._native is not None
@@ -208,13 +208,13 @@ class Session:
         except errors.Error as error:
             self._follow_rollback(error, sql)
             raise
+        for blob in blobs:
+            blob._look_for_row()
 
-    def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> None:
-        for reference in self._blobs.copy():
-            if (blob := reference()) is not None:
-                blob._may_be_behind |= is_between_transactions
-                if may_change:
-                    blob._note(sql)
+    def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
+        """Return those whose rows the statement may delete."""
+        blobs = (reference() for reference in self._blobs.copy())
+        return [blob for blob in blobs if blob is not None and blob._note(sql, may_change, is_between_transactions)]
 
     def _receive(self, sql: str, fetch: Callable[..., T], *arguments: object) -> T:
         """Make a call that may wait for the rows of a statement."""
