@@ -254,7 +254,7 @@ def test_only_the_bytes_that_were_read_bind_a_blob(db, record):
 
 
 @pytest.mark.parametrize("is_own", [True, False])
-@pytest.mark.parametrize("how", ["execute", "returning", "many", "iterator", "savepoint"])
+@pytest.mark.parametrize("how", ["execute", "returning", "many", "iterator", "savepoint", "failing", "no savepoint"])
 def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record, tmp_path, how, is_own):
     sql = "DELETE FROM t WHERE rowid = ?"
     if how == "execute":
@@ -263,6 +263,14 @@ def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record, tmp_path, how
         assert db.execute(f"{sql} RETURNING rowid", (1,)).fetchall() == [(1,)]
     elif how == "savepoint":
         db.executescript("BEGIN; DELETE FROM t; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; COMMIT")
+    elif how == "failing":
+        db.execute("CREATE TRIGGER g AFTER DELETE ON t BEGIN SELECT RAISE(FAIL, 'late'); END")
+        with pytest.raises(ours.IntegrityError):
+            db.execute(sql, (1,))
+    elif how == "no savepoint":
+        with pytest.raises(ours.OperationalError):
+            db.executescript("BEGIN; DELETE FROM t; ROLLBACK TO s")
+        db.execute("COMMIT")
     else:
         rows = (list if how == "many" else iter)([(2,), (1,), (3,)])
         assert db.executemany(sql, rows).rowcount == 1
@@ -281,7 +289,7 @@ def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record, tmp_path, how
         "DELETE FROM t WHERE rowid = 2; INSERT INTO t VALUES (1); DELETE FROM t WHERE rowid = 2",
         "UPDATE t SET v = v WHERE v = 'delete'",
         "SAVEPOINT s; DELETE FROM t; ROLLBACK TO s",
-        "DELETE FROM t; ROLLBACK; BEGIN",
+        "SAVEPOINT s; DELETE FROM t; RELEASE s; ROLLBACK; BEGIN",
     ],
 )
 def test_a_blob_follows_its_value_beside_the_deletion_of_other_rows(db, record, deletion):

@@ -92,7 +92,7 @@ class Blob:
     _is_deleted = False
     """Whether the row was seen to be gone, so that its rowid may be another's."""
     _is_undoable = False
-    """Whether any ROLLBACK would undo the statement after which it was gone."""
+    """Whether that was in the current transaction."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -103,12 +103,14 @@ class Blob:
             raise ProgrammingError("Cannot operate on a closed blob.")
 
     def _note(self, sql: str, may_change: bool, is_between_transactions: bool) -> bool:
-        """The connection is about to run a statement. Return whether `_look_for_row` must follow it."""
+        """The connection is about to run a statement. Return whether `_look_for_rows` must follow it."""
         self._may_be_behind |= is_between_transactions
         if self._is_undoable:
             command = read(sql, True).command
-            self._is_deleted &= command != "ROLLBACK"
-            self._is_undoable = not is_between_transactions and command not in ("SAVEPOINT", "RELEASE")
+            if command == "ROLLBACK":
+                self._is_deleted, self._is_undoable, self._has_written = False, False, True
+                return True
+            self._is_undoable = command not in ("COMMIT", "END") and self._session._open().in_transaction
         if not may_change:
             return False
         self._is_linked = self._is_linked or not read(sql, True).writes
@@ -117,12 +119,17 @@ class Blob:
         self._has_written = True
         return not self._is_deleted and bool(re.search(r"\b(delete|drop)\b", sql, re.IGNORECASE))
 
-    def _look_for_row(self) -> None:
-        self._is_deleted = True
-        # The program's statement has succeeded. Without the table, or without an answer, the row counts as gone.
-        with suppress(Error):
-            self._is_undoable = self._session._open().in_transaction
-            self._is_deleted = not _ask(self._session, f"SELECT 1 FROM {self._table} WHERE _rowid_ = ?", self._row)
+    @staticmethod
+    def _look_for_rows(session: Session, blobs: list[Blob]) -> None:
+        for table in {blob._table for blob in blobs}:
+            its, found, in_transaction = [blob for blob in blobs if blob._table == table], set(), True
+            # The statement's own result comes first. Without the table, or without an answer, its rows count as gone.
+            with suppress(Error):
+                in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)
+                found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
+            for blob in its:
+                blob._is_deleted = (blob._row,) not in found
+                blob._is_undoable = blob._is_deleted and in_transaction
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"

@@ -207,9 +207,12 @@ class Session:
             execute(sql, parameters)
         except errors.Error as error:
             self._follow_rollback(error, sql)
+            # A DELETE that has failed may have taken rows too. No call follows one whose time is up.
+            if blobs and not isinstance(error, errors.OperationalError):
+                blobs[0]._look_for_rows(self, blobs)
             raise
-        for blob in blobs:
-            blob._look_for_row()
+        if blobs:
+            blobs[0]._look_for_rows(self, blobs)
 
     def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
         """Return those whose rows the statement may delete."""
