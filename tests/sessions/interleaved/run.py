@@ -65,6 +65,9 @@ def cast(module: Any, path: Path, stack: ExitStack) -> list[Actor]:
     def connect() -> Any:
         connection = stack.enter_context(closing(module.connect(path, isolation_level=None, timeout=0, **options)))
         stack.callback(connection.rollback)
+        if module is sqlite3:
+            # A spill can restart the WAL. Readers then fail to write (SQLITE_BUSY_SNAPSHOT), even if it is rolled back.
+            connection.execute("PRAGMA cache_spill = off")
         return connection
 
     other = connect()
