@@ -513,6 +513,8 @@ fn with_postgres_session(data: &[u8], run: impl FnOnce(&mut dyn Session)) {
         Ok(mut session) => run(&mut session),
         Err(refused) => assert!(!refused.error.to_string().is_empty()),
     }
+    // As a pool does when it closes. LeakSanitizer runs between inputs, and can report what a running thread holds.
+    options.cancellations.wait(Deadline::after(HANGS_AFTER));
 }
 
 /// Reads bytes as a server's certificate, and as its messages in SCRAM.
