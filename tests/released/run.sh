@@ -61,7 +61,7 @@ test_rust() {
     git -C "$root" show "$released:Cargo.toml" | sed -n -E '/^\[(\[(example|test)\]|workspace|dev-dependencies)\]/,/^$/p' >>Cargo.toml
     # A test that includes a source file gets that of its release, wherever today's is.
     sed -i 's|include_str!("../../src/|include_str!("../../released/src/|' tests/*/*.rs
-    ln -sf "$root/target/promtool" target/
+    ln -sf "$root/target/promtool" "$root/target/prometheus" target/
     export CARGO_TARGET_DIR="$work/target"
     engine/place.sh required
     cargo build --all-features --lib --bins --examples
