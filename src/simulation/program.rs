@@ -8,6 +8,7 @@ use fastrand::Rng;
 
 use crate::receipts::token::Token;
 use crate::simulation::data::{ACCOUNTS, COUNT, GIVE, INSERT, LIST, READ, SUM, TAKE, UNDONE};
+use crate::simulation::run::Database;
 use crate::simulation::timeline::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::World;
 use crate::system::Simulated;
@@ -119,6 +120,15 @@ pub(super) struct Call {
     pub(super) strange: Option<String>,
     /// Whether a result was a token at first.
     pub(super) was_settled: bool,
+}
+
+impl Call {
+    /// Reports whether it is a transaction that can no longer begin anew when it first writes: it has read, or, on
+    /// PostgreSQL, `write` has set a savepoint.
+    pub(super) fn writes_late(&self, database: Database) -> bool {
+        let has_savepoint = || database == Database::Postgres && self.values[0] % 4 != 0;
+        matches!(self.kind, Kind::Transaction { deferred, .. } if deferred || has_savepoint())
+    }
 }
 
 pub(super) type Journal = Rc<RefCell<Vec<Call>>>;

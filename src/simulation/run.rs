@@ -333,7 +333,7 @@ impl Plan {
         world.pause(REST);
         if self.exactly_once {
             let mut calls = journal.take();
-            settle(&pools[0], &mut calls, &mut faults);
+            settle(&pools[0], self.database, &mut calls, &mut faults);
             journal.replace(calls);
         }
         for pool in pools {
@@ -362,12 +362,13 @@ impl Plan {
 }
 
 /// Replaces each token by the outcome that it tells. No write may be unknown without one.
-fn settle(pool: &Pool, calls: &mut [Call], faults: &mut Vec<String>) {
+fn settle(pool: &Pool, database: Database, calls: &mut [Call], faults: &mut Vec<String>) {
     for call in calls {
         let writes = !matches!(call.kind, Kind::Read | Kind::Sum | Kind::List(_));
         if writes && call.told.contains(&CallResult::Unknown) {
             faults.push(format!("unsettled: no token for {call:?}"));
         }
+        let writes_late = call.writes_late(database);
         for told in &mut call.told {
             let CallResult::Token(token) = *told else {
                 continue;
@@ -377,11 +378,11 @@ fn settle(pool: &Pool, calls: &mut [Call], faults: &mut Vec<String>) {
             match pool.within(3 * ENOUGH).settle(&token.to_string()) {
                 Ok(true) => *told = CallResult::Done,
                 Ok(false) => *told = CallResult::Refused,
-                // It has read before it wrote, so its commit may have had to insert the row (docs/exactly-once.md).
+                // Its commit may have had to insert the row (docs/exactly-once.md).
                 Err(error)
                     if error.kind() == ErrorKind::NoRows
                         && token.is_of_first_commit()
-                        && matches!(call.kind, Kind::Transaction { deferred: true, .. }) =>
+                        && writes_late =>
                 {
                     *told = CallResult::Unknown;
                 }
