@@ -2,4 +2,6 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate::fuzzing::postgres_session(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    quorate_fuzz::with_its_threads(|| quorate::fuzzing::postgres_session(data));
+});
