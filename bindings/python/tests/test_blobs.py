@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import time
 import tracemalloc
 from contextlib import closing, nullcontext
 
@@ -279,6 +280,42 @@ def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record, tmp_path, how
     db.execute("BEGIN").execute("ROLLBACK")
     with pytest.raises(ours.OperationalError, match="aborted"):
         record[0].write(b"ann")
+
+
+@pytest.mark.parametrize("later", ["", "SAVEPOINT s; ROLLBACK TO s", "SAVEPOINT s; DELETE FROM t; rollback transaction to s"])
+@pytest.mark.parametrize(
+    "deletion",
+    [
+        "DELETE FROM t",
+        "UPDATE t SET rowid = 0",
+        "CREATE TABLE u (n); CREATE TRIGGER g AFTER INSERT ON u BEGIN DELETE FROM t; END; INSERT INTO u VALUES (1)",
+        "CREATE UNIQUE INDEX i ON t (v); REPLACE INTO t (rowid, v) VALUES (0, zeroblob(3)); DROP INDEX i",
+    ],
+)
+def test_any_write_may_free_the_rowid_and_no_later_savepoint_undoes_that(db, record, deletion, later):
+    db.executescript(f"BEGIN; {deletion}; INSERT INTO t VALUES (x'010203'); {later}")
+    with pytest.raises(ours.OperationalError, match="no such savepoint"):
+        db.execute("ROLLBACK TO none")
+    with pytest.raises(ours.OperationalError, match="aborted"):
+        record[0].write(b"ann")
+    assert db.execute("COMMIT").execute("SELECT hex(v) FROM t WHERE rowid = 1").fetchall() == [("010203",)]
+
+
+@needs_engine
+def test_the_query_for_a_blobs_row_has_the_time_that_its_statement_has_left(tmp_path, monkeypatch):
+    left = []
+
+    def noting(session):
+        left.append(session._time_left())
+        return left[-1]
+
+    with closing(ours.connect(f"dqlite://{tmp_path}/db?timeout=60s", autocommit=True)) as db:
+        db.create_function("pause", 1, time.sleep)
+        db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(3))")
+        with db.blobopen("t", "v", 1):
+            monkeypatch.setattr("quorate._session.Session._timeout", noting)
+            db.execute("DELETE FROM t WHERE pause(0.2)")
+            assert 0 < left[-1] <= 59_800
 
 
 @pytest.mark.parametrize(

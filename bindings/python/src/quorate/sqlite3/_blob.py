@@ -93,6 +93,8 @@ class Blob:
     """Whether the row was seen to be gone, so that its rowid may be another's."""
     _is_undoable = False
     """Whether that was in the current transaction."""
+    _is_saved = False
+    """Whether a savepoint has followed, at which the rowid may be another's already."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -105,19 +107,23 @@ class Blob:
     def _note(self, sql: str, may_change: bool, is_between_transactions: bool) -> bool:
         """The connection is about to run a statement. Return whether `_look_for_rows` must follow it."""
         self._may_be_behind |= is_between_transactions
+        text = read(sql, True)
         if self._is_undoable:
-            command = read(sql, True).command
-            if command == "ROLLBACK":
-                self._is_deleted, self._is_undoable, self._has_written = False, False, True
+            if text.command == "ROLLBACK":
+                self._has_written = True
+                if re.search(r"\bto\b", sql, re.IGNORECASE):
+                    return not self._is_saved
+                self._is_deleted = self._is_undoable = False
                 return True
-            self._is_undoable = command not in ("COMMIT", "END") and self._session._open().in_transaction
+            self._is_saved |= text.command == "SAVEPOINT"
+            self._is_undoable = text.command not in ("COMMIT", "END") and self._session._open().in_transaction
         if not may_change:
             return False
-        self._is_linked = self._is_linked or not read(sql, True).writes
+        self._is_linked = self._is_linked or not text.writes
         if not self._is_linked and not re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
             return False
         self._has_written = True
-        return not self._is_deleted and bool(re.search(r"\b(delete|drop)\b", sql, re.IGNORECASE))
+        return not self._is_deleted and (text.writes or text.command.startswith("DROP"))
 
     @staticmethod
     def _look_for_rows(session: Session, blobs: list[Blob]) -> None:
@@ -129,7 +135,7 @@ class Blob:
                 found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
             for blob in its:
                 blob._is_deleted = (blob._row,) not in found
-                blob._is_undoable = blob._is_deleted and in_transaction
+                blob._is_undoable, blob._is_saved = blob._is_deleted and in_transaction, False
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"

@@ -203,15 +203,25 @@ class Session:
                 # Otherwise the handler would stop that step of `run`, and with it an earlier result.
                 self._native._do(c.STEP_SET_ROWS_ASIDE)
             execute = partial(self._progress.during, execute)
+        if blobs:
+            execute = partial(self._beside_blobs, blobs, execute)
         try:
             execute(sql, parameters)
         except errors.Error as error:
             self._follow_rollback(error, sql)
-            # A DELETE that has failed may have taken rows too. No call follows one whose time is up.
-            if blobs and not isinstance(error, errors.OperationalError):
-                blobs[0]._look_for_rows(self, blobs)
             raise
-        if blobs:
+
+    def _beside_blobs(self, blobs: list[Any], execute: Execute, sql: str, parameters: object) -> None:
+        """Run a statement and look for the rows of the blobs, within one deadline."""
+        with self._open()._turn:
+            try:
+                execute(sql, parameters)
+            except errors.Error as error:
+                # A write that has failed may have taken rows too.
+                is_refused = isinstance(error, errors.OperationalError) and error.outcome != errors.Outcome.UNKNOWN
+                if read(sql, True).writes and not is_refused:
+                    blobs[0]._look_for_rows(self, blobs)
+                raise
             blobs[0]._look_for_rows(self, blobs)
 
     def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
