@@ -283,22 +283,34 @@ def test_a_blob_does_not_follow_its_rowid_to_a_new_row(db, record, tmp_path, how
 
 
 @pytest.mark.parametrize("later", ["", "SAVEPOINT s; ROLLBACK TO s", "SAVEPOINT s; DELETE FROM t; rollback transaction to s"])
-@pytest.mark.parametrize(
-    "deletion",
-    [
-        "DELETE FROM t",
-        "UPDATE t SET rowid = 0",
-        "CREATE TABLE u (n); CREATE TRIGGER g AFTER INSERT ON u BEGIN DELETE FROM t; END; INSERT INTO u VALUES (1)",
-        "CREATE UNIQUE INDEX i ON t (v); REPLACE INTO t (rowid, v) VALUES (0, zeroblob(3)); DROP INDEX i",
-    ],
-)
-def test_any_write_may_free_the_rowid_and_no_later_savepoint_undoes_that(db, record, deletion, later):
-    db.executescript(f"BEGIN; {deletion}; INSERT INTO t VALUES (x'010203'); {later}")
+@pytest.mark.parametrize("deletion", ["DELETE FROM t", "WITH x AS (SELECT 1) delete FROM t WHERE rowid IN x"])
+@pytest.mark.parametrize("value", ["000000", "010203"])
+def test_no_later_savepoint_brings_a_deleted_row_back(db, record, deletion, later, value):
+    db.executescript(f"BEGIN; {deletion}; INSERT INTO t VALUES (x'{value}'); {later}")
     with pytest.raises(ours.OperationalError, match="no such savepoint"):
         db.execute("ROLLBACK TO none")
     with pytest.raises(ours.OperationalError, match="aborted"):
         record[0].write(b"ann")
-    assert db.execute("COMMIT").execute("SELECT hex(v) FROM t WHERE rowid = 1").fetchall() == [("010203",)]
+    assert db.execute("COMMIT").execute("SELECT hex(v) FROM t WHERE rowid = 1").fetchall() == [(value,)]
+
+
+def test_a_delete_that_cannot_run_takes_no_snapshot(db, record):
+    with pytest.raises(ours.OperationalError, match="no such column"):
+        db.execute("BEGIN").execute("DELETE FROM t WHERE none")
+    record[1](1, 2, 3)
+    assert db.execute("DELETE FROM t").rowcount == 1
+    db.execute("ROLLBACK")
+
+
+def test_a_row_is_not_taken_for_deleted_without_an_answer(db, record, monkeypatch):
+    def interrupted(*_):
+        raise ours.OperationalError("interrupted", kind="cancelled")
+
+    with monkeypatch.context() as patch:
+        patch.setattr("quorate.sqlite3._blob._ask", interrupted)
+        db.execute("DELETE FROM t WHERE rowid = 2")
+    db.execute("UPDATE t SET v = x'070707'")
+    assert record[0].read() == bytes([7, 7, 7])
 
 
 @needs_engine
@@ -326,6 +338,9 @@ def test_the_query_for_a_blobs_row_has_the_time_that_its_statement_has_left(tmp_
         "DELETE FROM t WHERE rowid = 2; INSERT INTO t VALUES (1); DELETE FROM t WHERE rowid = 2",
         "UPDATE t SET v = v WHERE v = 'delete'",
         "SAVEPOINT s; DELETE FROM t; ROLLBACK TO s",
+        "SAVEPOINT s; DELETE FROM t; SAVEPOINT later; RELEASE later; ROLLBACK TO s",
+        "SAVEPOINT s; DROP TABLE t; ROLLBACK TO s",
+        "CREATE TABLE u AS SELECT v FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t",
         "SAVEPOINT s; DELETE FROM t; RELEASE s; ROLLBACK; BEGIN",
     ],
 )

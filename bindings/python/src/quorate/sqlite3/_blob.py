@@ -39,6 +39,10 @@ def _failure(text: str, code: int = _ERROR) -> OperationalError:
     return OperationalError(text, kind="database", code=code)
 
 
+def _last_word(sql: str) -> str:
+    return str(re.findall(r"\w+", sql.lower())[-1])
+
+
 def _bytes_of(data: Any) -> bytes:
     view = memoryview(data)
     if not view.c_contiguous:
@@ -93,8 +97,10 @@ class Blob:
     """Whether the row was seen to be gone, so that its rowid may be another's."""
     _is_undoable = False
     """Whether that was in the current transaction."""
-    _is_saved = False
-    """Whether a savepoint has followed, at which the rowid may be another's already."""
+    _savepoints: set[str]
+    """The last word of each SAVEPOINT since then. A rollback to one does not bring the row back."""
+    _is_dropped = False
+    """Whether the table may be a new one, in which only the same value is accepted. One that is renamed to it is its copy."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -112,10 +118,11 @@ class Blob:
             if text.command == "ROLLBACK":
                 self._has_written = True
                 if re.search(r"\bto\b", sql, re.IGNORECASE):
-                    return not self._is_saved
+                    return _last_word(sql) not in self._savepoints
                 self._is_deleted = self._is_undoable = False
-                return True
-            self._is_saved |= text.command == "SAVEPOINT"
+                return False
+            if text.command == "SAVEPOINT":
+                self._savepoints.add(_last_word(sql))
             self._is_undoable = text.command not in ("COMMIT", "END") and self._session._open().in_transaction
         if not may_change:
             return False
@@ -123,19 +130,22 @@ class Blob:
         if not self._is_linked and not re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
             return False
         self._has_written = True
-        return not self._is_deleted and (text.writes or text.command.startswith("DROP"))
+        is_moved = text.command in ("DROP TABLE", "ALTER TABLE") and _last_word(sql) == self._names[1].lower()
+        if is_moved or text.command == "ROLLBACK":
+            self._is_dropped = text.command == "DROP TABLE"
+        return not self._is_deleted and text.command == "DELETE"
 
     @staticmethod
     def _look_for_rows(session: Session, blobs: list[Blob]) -> None:
         for table in {blob._table for blob in blobs}:
-            its, found, in_transaction = [blob for blob in blobs if blob._table == table], set(), True
-            # The statement's own result comes first. Without the table, or without an answer, its rows count as gone.
+            its = [blob for blob in blobs if blob._table == table]
+            # The statement's own result comes first. Without an answer, nothing new is known.
             with suppress(Error):
                 in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)
                 found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
-            for blob in its:
-                blob._is_deleted = (blob._row,) not in found
-                blob._is_undoable, blob._is_saved = blob._is_deleted and in_transaction, False
+                for blob in its:
+                    blob._is_deleted = (blob._row,) not in found
+                    blob._is_undoable, blob._savepoints = blob._is_deleted and in_transaction, set()
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
@@ -220,13 +230,15 @@ class Blob:
     def _access(self, access: Callable[[], T], places: range, replaces: bool) -> T:
         """Read or write, on the stored version if this one has expired. That must have all bytes that were used so far, apart
         from these `places` if the access `replaces` what the program knows of them."""
+        if self._is_deleted:
+            raise _failure("query aborted", _ABORT)
         if self._may_be_behind and (self._session._is_promised or self._session._open().in_transaction):
             self._is_in_doubt, self._may_be_behind = True, False
             goes_back = any(start < places.stop and places.start < end for end, start in self._used.items())
             if replaces and self._has_read and (goes_back or (self._last_write and not self._position)):
                 # It is no stream but a record, which each transaction reads anew.
                 self._used.clear()
-        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._is_deleted
+        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._is_dropped
         try:
             result = access()
         except Error as error:

@@ -203,25 +203,27 @@ class Session:
                 # Otherwise the handler would stop that step of `run`, and with it an earlier result.
                 self._native._do(c.STEP_SET_ROWS_ASIDE)
             execute = partial(self._progress.during, execute)
-        if blobs:
-            execute = partial(self._beside_blobs, blobs, execute)
         try:
             execute(sql, parameters)
+            if blobs:
+                self._look_for_rows(blobs)
         except errors.Error as error:
             self._follow_rollback(error, sql)
+            # A DELETE may have taken rows before a conflict. After one that has not run, a query would take a snapshot.
+            if blobs and isinstance(error, errors.IntegrityError):
+                self._look_for_rows(blobs)
             raise
 
-    def _beside_blobs(self, blobs: list[Any], execute: Execute, sql: str, parameters: object) -> None:
-        """Run a statement and look for the rows of the blobs, within one deadline."""
-        with self._open()._turn:
-            try:
-                execute(sql, parameters)
-            except errors.Error as error:
-                # A write that has failed may have taken rows too.
-                is_refused = isinstance(error, errors.OperationalError) and error.outcome != errors.Outcome.UNKNOWN
-                if read(sql, True).writes and not is_refused:
-                    blobs[0]._look_for_rows(self, blobs)
-                raise
+    def _look_for_rows(self, blobs: list[Any]) -> None:
+        """Have the blobs do so, within the deadline of the statement that has just run."""
+        if (native := self._native) is None:
+            return
+        began = native._turn.began
+        with native._turn:
+            native._turn.began = began
+            if native._handle is not None and native._state().is_reading:
+                # An error in the rows of RETURNING is the statement's.
+                native._do(c.STEP_SET_ROWS_ASIDE)
             blobs[0]._look_for_rows(self, blobs)
 
     def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
