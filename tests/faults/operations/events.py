@@ -47,11 +47,13 @@ class Event:
     def shuffled(self, machines: list[Machine]) -> list[Machine]:
         return self.chance.sample(machines, len(machines))
 
-    def stop_all(self) -> None:
+    def stop_all(self) -> Machine | None:
+        """Return the node to which the others have handed their roles over, if they were stopped gently."""
         gently, pause = self.maybe(0.25), self.chance.choice([0, 0, 0.5])
         for machine in self.shuffled(self.nodes):
             self.cluster.stop(machine, gently)
             time.sleep(pause)
+        return machine if gently else None
 
     def start_in_turn(self, machines: list[Machine]) -> None:
         """Start nodes one after the other. Those that are a majority mostly get the time to go on without the rest."""
@@ -93,9 +95,9 @@ class Event:
             for machine in self.shuffled([voter for voter in self.voters if voter is not victim])[: len(self.voters) // 2]:
                 self.leave_behind(machine)
                 first.append(machine)
-        self.stop_all()
+        heir = self.stop_all()
         self.damage_stopped([victim], damage)
-        if self.voters == [victim] and len(self.nodes) > 1 and not victim.directory.exists():
+        if len(self.voters) == 1 and victim in (self.voters[0], heir) and len(self.nodes) > 1 and not victim.directory.exists():
             self.operator.recover(self.cluster.others(victim))
         elif self.maybe(0.6):
             # The worst order: the nodes that have everything come last.
