@@ -369,3 +369,25 @@ def test_each_transaction_reads_the_current_fields(db, record):
         blob.seek(1)
         assert blob.read(1) + blob.read(1) == bytes([number] * 2)
         db.execute("COMMIT")
+
+
+@pytest.mark.parametrize("by_method", [True, False])
+@pytest.mark.parametrize("is_refused", [True, False])
+def test_only_a_commit_that_succeeds_makes_a_deletion_final(tmp_path, by_method, is_refused):
+    with closing(ours.connect(tmp_path / "db")) as db:
+        db.executescript(
+            f"PRAGMA foreign_keys = {is_refused}; CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, x'07');"
+            "CREATE TABLE u (id REFERENCES t DEFERRABLE INITIALLY DEFERRED); INSERT INTO u VALUES (1)"
+        )
+        blob = db.blobopen("t", "v", 1)
+        db.execute("DELETE FROM t")
+        if not is_refused:
+            db.execute("INSERT INTO t VALUES (1, x'07')")
+        with pytest.raises(ours.IntegrityError) if is_refused else nullcontext():
+            db.commit() if by_method else db.execute("COMMIT")
+        # With a trace, BEGIN is a step of its own.
+        db.set_trace_callback(len)
+        db.execute("DELETE FROM u")
+        db.rollback()
+        with nullcontext() if is_refused else pytest.raises(ours.OperationalError, match="aborted"):
+            assert blob.read() == b"\7"

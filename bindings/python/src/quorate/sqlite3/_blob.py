@@ -111,10 +111,10 @@ class Blob:
             raise ProgrammingError("Cannot operate on a closed blob.")
 
     def _note(self, sql: str, may_change: bool, is_between_transactions: bool) -> bool:
-        """The connection is about to run a statement. Return whether `_look_for_rows` must follow it."""
+        """The connection is about to run a statement, or may have committed. Return whether `_look_for_rows` must follow it."""
         self._may_be_behind |= is_between_transactions
         text = read(sql, True)
-        if self._is_undoable:
+        if self._is_undoable and (native := self._session._native) is not None:
             if text.command == "ROLLBACK":
                 self._has_written = True
                 if re.search(r"\bto\b", sql, re.IGNORECASE):
@@ -123,7 +123,7 @@ class Blob:
                 return False
             if text.command == "SAVEPOINT":
                 self._savepoints.add(_last_word(sql))
-            self._is_undoable = text.command not in ("COMMIT", "END") and self._session._open().in_transaction
+            self._is_undoable = not native.closed and native.in_transaction
         if not may_change:
             return False
         self._is_linked = self._is_linked or not text.writes

@@ -114,6 +114,8 @@ class Session:
             self._tell(word)
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
+            if self._blobs:
+                self._warn_blobs("COMMIT", False)
         else:
             # A signal handler may have closed the connection, which commits nothing.
             self._open()
@@ -207,6 +209,8 @@ class Session:
             execute(sql, parameters)
             if blobs:
                 self._look_for_rows(blobs)
+            elif self._blobs and text.rules_transaction:
+                self._warn_blobs("COMMIT", False)
         except errors.Error as error:
             self._follow_rollback(error, sql)
             # A DELETE may have taken rows before a conflict. After one that has not run, a query would take a snapshot.
@@ -219,12 +223,16 @@ class Session:
         if (native := self._native) is None:
             return
         began = native._turn.began
-        with native._turn:
-            native._turn.began = began
-            if native._handle is not None and native._state().is_reading:
-                # An error in the rows of RETURNING is the statement's.
-                native._do(c.STEP_SET_ROWS_ASIDE)
-            blobs[0]._look_for_rows(self, blobs)
+        try:
+            with native._turn:
+                native._turn.began = began
+                if native._handle is not None and native._state().is_reading:
+                    # An error in the rows of RETURNING is the statement's.
+                    native._do(c.STEP_SET_ROWS_ASIDE)
+                blobs[0]._look_for_rows(self, blobs)
+        except errors.OperationalError as error:
+            errors.mark_unknown(error)
+            raise
 
     def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
         """Return those whose rows the statement may delete."""
