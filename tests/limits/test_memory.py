@@ -126,6 +126,13 @@ def test_concurrent_writers_of_several_databases_share_the_quota_of_a_follower(t
         assert fill(one) > 35
 
 
+def test_another_database_has_the_room_as_soon_as_a_vacuum_returns(tmp_path):
+    with Nodes(tmp_path, ["1MiB"] * 2) as nodes, quorate.Pool(nodes.url("a")) as one, quorate.Pool(nodes.url("b")) as other:
+        # The node counts its databases at each tick of raft, which has to fall amid the commit of a VACUUM.
+        for pool in [one, other] * 200:
+            pool.exec("CREATE TABLE t AS SELECT zeroblob(600000) AS a; DROP TABLE t; VACUUM")
+
+
 def test_rows_can_be_deleted_above_the_quota_although_that_takes_pages(tmp_path):
     url = f"dqlite://{tmp_path}/data/shop?node_process=caller&node_linger=0"
     with quorate.Pool(url) as pool:

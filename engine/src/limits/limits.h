@@ -124,7 +124,7 @@ bool quorate_quota_admits(struct client *client, uint32_t pages);
 
 /* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns the place of those that are
  * counted for one, and sets those that are applied. */
-uint64_t quorate_count_sizes(sqlite3_vfs *vfs);
+uint64_t quorate_count_sizes(sqlite3_vfs *vfs, bool were_admitted);
 uint32_t *quorate_counted_pages(sqlite3_file *file, uint32_t *applied);
 
 #endif

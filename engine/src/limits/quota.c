@@ -121,9 +121,9 @@ static void count(struct patches *patches)
 		}
 	}
 	pthread_mutex_lock(&quota->lock);
+	quota->size = quorate_count_sizes(&patches->node->vfs, quota->is_enforced) * patches->node->config.vfs.page_size;
 	quota->is_enforced = is_enforced;
 	quota->limit = limit;
-	quota->size = quorate_count_sizes(&patches->node->vfs) * patches->node->config.vfs.page_size;
 	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
 	pthread_mutex_unlock(&quota->lock);
 }
