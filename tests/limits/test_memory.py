@@ -1,7 +1,8 @@
 """Neither data nor one statement makes a node run out of memory."""
 
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+import signal
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing, suppress
 
 import pytest
 import quorate
@@ -131,6 +132,45 @@ def test_another_database_has_the_room_as_soon_as_a_vacuum_returns(tmp_path):
         # The node counts its databases at each tick of raft, which has to fall amid the commit of a VACUUM.
         for pool in [one, other] * 200:
             pool.exec("CREATE TABLE t AS SELECT zeroblob(600000) AS a; DROP TABLE t; VACUUM")
+
+
+def test_the_room_of_a_pending_vacuum_is_given_out_once(tmp_path):
+    def insert(pool):
+        with suppress(quorate.OperationalError):
+            pool.exec("INSERT INTO t VALUES (zeroblob(600000))")
+
+    with Nodes(tmp_path, ["1MiB"] * 2) as nodes, quorate.Pool(nodes.url("a")) as one, quorate.Pool(nodes.url("b")) as other:
+        one.exec("CREATE TABLE t AS SELECT zeroblob(700000) AS a; DELETE FROM t")
+        other.exec("CREATE TABLE t (a)")
+        follower = nodes.running(1 - nodes.leader())
+        with ThreadPoolExecutor() as threads:
+            follower.send_signal(signal.SIGSTOP)
+            calls = []
+            for call in (one.exec, "VACUUM"), (insert, other), (insert, one):
+                calls.append(threads.submit(*call))
+                # No order may exceed the quota; this makes the critical one likely.
+                wait(calls, 0.05)
+            follower.send_signal(signal.SIGCONT)
+        assert [call.exception() for call in calls] == [None] * 3
+        assert sum(value(pool, "SELECT count(*) FROM t") for pool in (one, other)) == 1
+
+
+def test_a_discarded_commit_frees_no_room_while_the_next_transaction_is_open(tmp_path):
+    def is_refused():
+        try:
+            other.exec("CREATE TABLE t AS SELECT zeroblob(600000) AS a; DROP TABLE t; VACUUM")
+        except quorate.OperationalError as error:
+            return error.code == FULL
+        return False
+
+    with Nodes(tmp_path, ["1MiB"]) as nodes, quorate.Pool(nodes.url("b")) as other:
+        with closing(wire.Client(nodes.address(0), PATIENCE).open("a")) as client:
+            client.exec("PRAGMA auto_vacuum = FULL")
+            client.exec("VACUUM; CREATE TABLE t (a NOT NULL); INSERT INTO t VALUES (zeroblob(700000)), (0)")
+            with pytest.raises(wire.Failure, match="NOT NULL"):
+                client.exec("UPDATE OR FAIL t SET a = nullif(rowid, 2)")
+            client.exec("BEGIN IMMEDIATE")
+            until("the quota to count the rows again", is_refused)
 
 
 def test_rows_can_be_deleted_above_the_quota_although_that_takes_pages(tmp_path):

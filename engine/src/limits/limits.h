@@ -122,9 +122,10 @@ void quorate_quota_note(struct client *client, sqlite3_stmt *statement);
 /* For the owner of the write lock. Reports whether its commit may leave so many pages, and otherwise explains OVER_LIMIT. */
 bool quorate_quota_admits(struct client *client, uint32_t pages);
 
-/* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns the place of those that are
- * counted for one, and sets those that are applied. */
+/* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns those that are counted for
+ * one, and sets those that its writer has found. The third counts those of a commit. */
 uint64_t quorate_count_sizes(sqlite3_vfs *vfs, bool were_admitted);
-uint32_t *quorate_counted_pages(sqlite3_file *file, uint32_t *applied);
+uint32_t quorate_counted_pages(sqlite3_file *file, uint32_t *before);
+void quorate_admit_pages(sqlite3_file *file, uint32_t pages);
 
 #endif

@@ -182,15 +182,15 @@ bool quorate_quota_admits(struct client *client, uint32_t pages)
 	}
 	uint64_t page_size = client->patches->node->config.vfs.page_size;
 	pthread_mutex_lock(&quota->lock);
-	uint32_t applied, *counted = quorate_counted_pages(client->file, &applied), before = applied > *counted ? applied : *counted;
-	uint64_t limit = quota->limit, size = quota->size + pages * page_size - *counted * page_size;
+	uint32_t before, counted = quorate_counted_pages(client->file, &before);
+	uint64_t limit = quota->limit, size = quota->size + pages * page_size - counted * page_size;
 	uint64_t excess = pages <= before || size <= limit ? 0 : (pages - before) * page_size;
 	uint64_t allowance = !client->transaction.deletes ? 0 : limit / (client->transaction.adds ? FOR_MIXED : FOR_DELETIONS);
 	bool fits = excess == 0 || quota->borrowed + excess <= allowance;
 	if (fits) {
 		quota->borrowed += excess;
 		quota->size = size;
-		*counted = pages;
+		quorate_admit_pages(client->file, pages);
 	}
 	pthread_mutex_unlock(&quota->lock);
 	if (!fits) {

@@ -45,6 +45,7 @@ static void publish_header(struct vfsDatabase *database, const uint32_t *headers
 static void review_head(struct ahead *ahead)
 {
 	ahead->has_head = ahead->holder != NULL || ahead->count > 0 || ahead->proposed_count > 0;
+	ahead->is_counted = ahead->is_counted && ahead->has_head;
 }
 
 /* The file has just got SQLite's write lock. Without a read lock, it wants to rebuild the index, which would lose what lies ahead. */
