@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import random
+import sys
+import threading
 import time
 import tracemalloc
 from contextlib import closing, nullcontext
@@ -339,7 +341,13 @@ def test_the_query_for_a_blobs_row_has_the_time_that_its_statement_has_left(tmp_
         "UPDATE t SET v = v WHERE v = 'delete'",
         "SAVEPOINT s; DELETE FROM t; ROLLBACK TO s",
         "SAVEPOINT s; DELETE FROM t; SAVEPOINT later; RELEASE later; ROLLBACK TO s",
+        "SAVEPOINT s; DELETE FROM t; SAVEPOINT s; RELEASE s; ROLLBACK TO s",
+        "SAVEPOINT s; DELETE FROM t; SAVEPOINT later; SAVEPOINT s; ROLLBACK TO later; ROLLBACK TO s",
+        'SAVEPOINT "outer-1"; DELETE FROM t; SAVEPOINT "inner-1"; ROLLBACK TO "outer-1"',
+        "SAVEPOINT s; DELETE FROM t; SAVEPOINT later /* s */; ROLLBACK TO s",
         "SAVEPOINT s; DROP TABLE t; ROLLBACK TO s",
+        "CREATE TEMP TABLE t (n); DROP TABLE temp.t",
+        "CREATE TABLE u AS SELECT v FROM t; DROP TABLE t; CREATE TABLE t AS SELECT v FROM u; DROP TABLE u",
         "CREATE TABLE u AS SELECT v FROM t; DROP TABLE t; ALTER TABLE u RENAME TO t",
         "SAVEPOINT s; DELETE FROM t; RELEASE s; ROLLBACK; BEGIN",
     ],
@@ -355,10 +363,57 @@ def test_a_blob_follows_its_value_beside_the_deletion_of_other_rows(db, record, 
     assert db.execute("SELECT hex(v) FROM t").fetchall() == [("080707",)]
 
 
-def test_a_blob_does_not_follow_its_rowid_to_a_new_table(db, record):
-    db.executescript("DROP TABLE t; CREATE TABLE t AS SELECT x'010203' AS v")
-    with pytest.raises(ours.OperationalError, match="aborted"):
-        record[0].write(b"ann")
+def test_a_delete_that_rolls_back_gives_the_next_transaction_no_snapshot(db, record):
+    db.execute("CREATE TRIGGER g BEFORE DELETE ON t BEGIN SELECT RAISE(ROLLBACK, 'no'); END")
+    db.autocommit = False
+    with pytest.raises(ours.IntegrityError):
+        db.execute("DELETE FROM t")
+    record[1](1, 2, 3)
+    assert db.execute("SELECT hex(v) FROM t").fetchall() == [("010203",)]
+
+
+@needs_engine
+def test_a_blob_leaves_the_rows_of_returning_to_their_cursor(tmp_path):
+    with closing(ours.connect(f"dqlite://{tmp_path}/db?max_message=1048576")) as db:
+        db.execute("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 3000) SELECT x'00' AS v FROM n")
+        with db.blobopen("t", "v", 1):
+            rows = db.execute("DELETE FROM t RETURNING zeroblob(iif(rowid = 3000, 2000000, 1000))")
+            assert rows.fetchone() == (bytes(1000),)
+            with pytest.raises(ours.Error, match="max_message"):
+                rows.fetchall()
+
+
+@pytest.mark.parametrize("last", ["DELETE FROM t", "COMMIT", "RELEASE s", None])
+def test_a_statement_that_has_run_waits_for_no_other_thread(tmp_path, last):
+    is_inside, may_leave, was_in_time = threading.Event(), threading.Event(), []
+
+    def hold(_):
+        is_inside.set()
+        was_in_time.append(may_leave.wait(10))
+
+    def let_in(frame, event, _):
+        if event == "return" and (frame.f_back.f_code.co_name, frame.f_code.co_name) in [
+            ("_send", "execute"),
+            ("_end", "_commit_as_sqlite"),
+        ]:
+            sys.setprofile(None)
+            db.set_trace_callback(hold)
+            other.start()
+            is_inside.wait()
+
+    with closing(ours.connect(tmp_path / "db", check_same_thread=False)) as db:
+        db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (x'00')")
+        other = threading.Thread(target=db.executescript, args=["SELECT 1"])
+        with db.blobopen("t", "v", 1):
+            if last == "DELETE FROM t":
+                db.autocommit = True
+            else:
+                db.execute("SAVEPOINT s").execute("DELETE FROM t")
+            sys.setprofile(let_in)
+            db.execute(last) if last else db.commit()
+            may_leave.set()
+            other.join()
+    assert was_in_time == [True]
 
 
 def test_each_transaction_reads_the_current_fields(db, record):

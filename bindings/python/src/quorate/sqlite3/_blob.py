@@ -15,7 +15,6 @@ import re
 import sys
 import weakref
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from typing import Any, NoReturn, SupportsIndex, TypeVar, overload
 
 from quorate._errors import Error, mark_unknown
@@ -33,14 +32,12 @@ _LARGEST = 2**31 - 1
 _PART, _SUBSTRING, _CHECKED = 1 << 16, 1 << 24, 1 << 16
 # The driver receives so many bytes of a result before it parks the rest.
 _UNPARKED = 1 << 20
+# A statement of savepoints whose name is certain: only keywords precede it, and no comment follows.
+_SAVEPOINT = re.compile(r'\s*(?:\w+\s+)+("?)(?P<name>\w+)\1[\s;]*', re.ASCII)
 
 
 def _failure(text: str, code: int = _ERROR) -> OperationalError:
     return OperationalError(text, kind="database", code=code)
-
-
-def _last_word(sql: str) -> str:
-    return str(re.findall(r"\w+", sql.lower())[-1])
 
 
 def _bytes_of(data: Any) -> bytes:
@@ -97,10 +94,8 @@ class Blob:
     """Whether the row was seen to be gone, so that its rowid may be another's."""
     _is_undoable = False
     """Whether that was in the current transaction."""
-    _savepoints: set[str]
-    """The last word of each SAVEPOINT since then. A rollback to one does not bring the row back."""
-    _is_dropped = False
-    """Whether the table may be a new one, in which only the same value is accepted. One that is renamed to it is its copy."""
+    _savepoints: list[str]
+    """Open savepoints that are known to be later. A rollback to one does not bring the row back."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -111,41 +106,53 @@ class Blob:
             raise ProgrammingError("Cannot operate on a closed blob.")
 
     def _note(self, sql: str, may_change: bool, is_between_transactions: bool) -> bool:
-        """The connection is about to run a statement, or may have committed. Return whether `_look_for_rows` must follow it."""
+        """The connection is about to run a statement. Return whether `_look_for_rows` must follow it."""
         self._may_be_behind |= is_between_transactions
         text = read(sql, True)
         if self._is_undoable and (native := self._session._native) is not None:
-            if text.command == "ROLLBACK":
+            if text.command != "ROLLBACK":
+                self._is_undoable = not native.closed and native.in_transaction
+            elif re.search(r"\bto\b", sql, re.IGNORECASE):
                 self._has_written = True
-                if re.search(r"\bto\b", sql, re.IGNORECASE):
-                    return _last_word(sql) not in self._savepoints
-                self._is_deleted = self._is_undoable = False
-                return False
-            if text.command == "SAVEPOINT":
-                self._savepoints.add(_last_word(sql))
-            self._is_undoable = not native.closed and native.in_transaction
+                return True
+            else:
+                self._has_written, self._is_deleted, self._is_undoable = True, False, False
         if not may_change:
             return False
         self._is_linked = self._is_linked or not text.writes
         if not self._is_linked and not re.search(rf"\b{self._names[1]}\b", sql, re.IGNORECASE):
             return False
         self._has_written = True
-        is_moved = text.command in ("DROP TABLE", "ALTER TABLE") and _last_word(sql) == self._names[1].lower()
-        if is_moved or text.command == "ROLLBACK":
-            self._is_dropped = text.command == "DROP TABLE"
         return not self._is_deleted and text.command == "DELETE"
+
+    def _note_success(self, sql: str) -> None:
+        """A statement of transaction control has run. It may have committed, so this must neither wait nor fail."""
+        command = read(sql, True).command
+        self._may_be_behind |= command != "SAVEPOINT"
+        if not self._is_undoable:
+            return
+        later, name = self._savepoints, found["name"].lower() if (found := _SAVEPOINT.fullmatch(sql)) else ""
+        if command == "COMMIT":
+            self._is_undoable = False
+        elif command == "SAVEPOINT":
+            later += [name] if name else []
+        elif name in later:
+            del later[later.index(name) + (command == "ROLLBACK") :]
+        elif command == "ROLLBACK":
+            self._is_deleted = self._is_undoable = False
+        else:
+            later.clear()
 
     @staticmethod
     def _look_for_rows(session: Session, blobs: list[Blob]) -> None:
+        blobs = [blob for blob in blobs if not blob._is_deleted]
         for table in {blob._table for blob in blobs}:
             its = [blob for blob in blobs if blob._table == table]
-            # The statement's own result comes first. Without an answer, nothing new is known.
-            with suppress(Error):
-                in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)
-                found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
-                for blob in its:
-                    blob._is_deleted = (blob._row,) not in found
-                    blob._is_undoable, blob._savepoints = blob._is_deleted and in_transaction, set()
+            in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)
+            found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
+            for blob in its:
+                blob._is_deleted = (blob._row,) not in found
+                blob._is_undoable, blob._savepoints = blob._is_deleted and in_transaction, []
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
@@ -238,7 +245,7 @@ class Blob:
             if replaces and self._has_read and (goes_back or (self._last_write and not self._position)):
                 # It is no stream but a record, which each transaction reads anew.
                 self._used.clear()
-        used, may_follow = self._used, (self._has_written or self._is_in_doubt) and not self._is_dropped
+        used, may_follow = self._used, self._has_written or self._is_in_doubt
         try:
             result = access()
         except Error as error:

@@ -115,7 +115,7 @@ class Session:
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
             if self._blobs:
-                self._warn_blobs("COMMIT", False)
+                self._tell_blobs(word)
         else:
             # A signal handler may have closed the connection, which commits nothing.
             self._open()
@@ -207,32 +207,36 @@ class Session:
             execute = partial(self._progress.during, execute)
         try:
             execute(sql, parameters)
-            if blobs:
-                self._look_for_rows(blobs)
-            elif self._blobs and text.rules_transaction:
-                self._warn_blobs("COMMIT", False)
         except errors.Error as error:
-            self._follow_rollback(error, sql)
-            # A DELETE may have taken rows before a conflict. After one that has not run, a query would take a snapshot.
+            # A DELETE may have taken rows before a conflict. After one that has not run, a query would take a snapshot, as
+            # it would in the transaction that follows a rollback.
             if blobs and isinstance(error, errors.IntegrityError):
                 self._look_for_rows(blobs)
+            self._follow_rollback(error, sql)
             raise
+        if self._blobs and (text.rules_transaction or text.command == "SAVEPOINT"):
+            self._tell_blobs(sql)
+        if blobs:
+            self._look_for_rows(blobs)
 
     def _look_for_rows(self, blobs: list[Any]) -> None:
-        """Have the blobs do so, within the deadline of the statement that has just run."""
-        if (native := self._native) is None:
+        """Have the blobs do so, within the deadline of the statement that has just run.
+
+        That statement's result comes first, so this waits neither for another thread nor for the rows of RETURNING. Without
+        an answer, nothing new is known."""
+        native = self._native
+        if native is None or (native._turn.owners and not native._turn.is_mine):
             return
         began = native._turn.began
-        try:
-            with native._turn:
-                native._turn.began = began
-                if native._handle is not None and native._state().is_reading:
-                    # An error in the rows of RETURNING is the statement's.
-                    native._do(c.STEP_SET_ROWS_ASIDE)
+        with suppress(errors.Error), native._turn:
+            native._turn.began = began
+            if not native._state().is_reading:
                 blobs[0]._look_for_rows(self, blobs)
-        except errors.OperationalError as error:
-            errors.mark_unknown(error)
-            raise
+
+    def _tell_blobs(self, sql: str) -> None:
+        for reference in self._blobs.copy():
+            if (blob := reference()) is not None:
+                blob._note_success(sql)
 
     def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
         """Return those whose rows the statement may delete."""
