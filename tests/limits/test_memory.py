@@ -163,14 +163,17 @@ def test_a_discarded_commit_frees_no_room_while_the_next_transaction_is_open(tmp
             return error.code == FULL
         return False
 
-    with Nodes(tmp_path, ["1MiB"]) as nodes, quorate.Pool(nodes.url("b")) as other:
-        with closing(wire.Client(nodes.address(0), PATIENCE).open("a")) as client:
-            client.exec("PRAGMA auto_vacuum = FULL")
-            client.exec("VACUUM; CREATE TABLE t (a NOT NULL); INSERT INTO t VALUES (zeroblob(700000)), (0)")
-            with pytest.raises(wire.Failure, match="NOT NULL"):
-                client.exec("UPDATE OR FAIL t SET a = nullif(rowid, 2)")
-            client.exec("BEGIN IMMEDIATE")
-            until("the quota to count the rows again", is_refused)
+    with (
+        Nodes(tmp_path, ["1MiB"]) as nodes,
+        quorate.Pool(nodes.url("b")) as other,
+        closing(wire.Client(nodes.address(0), PATIENCE).open("a")) as client,
+    ):
+        client.exec("PRAGMA auto_vacuum = FULL")
+        client.exec("VACUUM; CREATE TABLE t (a NOT NULL); INSERT INTO t VALUES (zeroblob(700000)), (0)")
+        with pytest.raises(wire.Failure, match="NOT NULL"):
+            client.exec("UPDATE OR FAIL t SET a = nullif(rowid, 2)")
+        client.exec("BEGIN IMMEDIATE")
+        until("the quota to count the rows again", is_refused)
 
 
 def test_rows_can_be_deleted_above_the_quota_although_that_takes_pages(tmp_path):
