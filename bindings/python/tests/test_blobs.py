@@ -416,6 +416,18 @@ def test_a_statement_that_has_run_waits_for_no_other_thread(tmp_path, last):
     assert was_in_time == [True]
 
 
+def test_a_commit_does_not_make_the_next_transactions_deletion_final(db, record):
+    def as_another_thread(frame, event, _):
+        if event == "return" and (frame.f_back.f_code.co_name, frame.f_code.co_name) == ("_send", "execute"):
+            sys.setprofile(None)
+            db.execute("BEGIN").execute("DELETE FROM t")
+
+    db.execute("BEGIN")
+    sys.setprofile(as_another_thread)
+    db.execute("COMMIT").execute("ROLLBACK")
+    assert record[0].read() == bytes(3)
+
+
 def test_each_transaction_reads_the_current_fields(db, record):
     blob, replace = record
     for number in (3, 7):

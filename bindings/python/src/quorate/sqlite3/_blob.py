@@ -106,17 +106,16 @@ class Blob:
             raise ProgrammingError("Cannot operate on a closed blob.")
 
     def _note(self, sql: str, may_change: bool, is_between_transactions: bool) -> bool:
-        """The connection is about to run a statement. Return whether `_look_for_rows` must follow it."""
+        """The connection is about to run a statement. Return whether it may delete the row, or decide on its deletion."""
         self._may_be_behind |= is_between_transactions
         text = read(sql, True)
         if self._is_undoable and (native := self._session._native) is not None:
+            self._has_written = True
             if text.command != "ROLLBACK":
                 self._is_undoable = not native.closed and native.in_transaction
-            elif re.search(r"\bto\b", sql, re.IGNORECASE):
-                self._has_written = True
-                return True
-            else:
-                self._has_written, self._is_deleted, self._is_undoable = True, False, False
+            elif not re.search(r"\bto\b", sql, re.IGNORECASE):
+                self._is_deleted = self._is_undoable = False
+            return self._is_undoable and text.command in ("COMMIT", "SAVEPOINT", "RELEASE", "ROLLBACK")
         if not may_change:
             return False
         self._is_linked = self._is_linked or not text.writes
@@ -126,11 +125,10 @@ class Blob:
         return not self._is_deleted and text.command == "DELETE"
 
     def _note_success(self, sql: str) -> None:
-        """A statement of transaction control has run. It may have committed, so this must neither wait nor fail."""
-        command = read(sql, True).command
-        self._may_be_behind |= command != "SAVEPOINT"
+        """Such a statement has run. It may have committed, so this must neither wait nor fail."""
         if not self._is_undoable:
             return
+        command = read(sql, True).command
         later, name = self._savepoints, found["name"].lower() if (found := _SAVEPOINT.fullmatch(sql)) else ""
         if command == "COMMIT":
             self._is_undoable = False
@@ -145,7 +143,6 @@ class Blob:
 
     @staticmethod
     def _look_for_rows(session: Session, blobs: list[Blob]) -> None:
-        blobs = [blob for blob in blobs if not blob._is_deleted]
         for table in {blob._table for blob in blobs}:
             its = [blob for blob in blobs if blob._table == table]
             in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)

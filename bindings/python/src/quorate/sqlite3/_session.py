@@ -110,12 +110,12 @@ class Session:
     def _end(self, word: str) -> None:
         native, was_promised, self._owes_begin, self._is_promised = self._open(), self._is_promised, False, False
         if native.in_transaction:
-            self._warn_blobs(word, word == "ROLLBACK")
+            blobs = self._warn_blobs(word, word == "ROLLBACK")
             self._tell(word)
             with translated:
                 native._commit_as_sqlite() if word == "COMMIT" else native.rollback()
-            if self._blobs:
-                self._tell_blobs(word)
+            for blob in blobs:
+                blob._note_success(word)
         else:
             # A signal handler may have closed the connection, which commits nothing.
             self._open()
@@ -214,18 +214,18 @@ class Session:
                 self._look_for_rows(blobs)
             self._follow_rollback(error, sql)
             raise
-        if self._blobs and (text.rules_transaction or text.command == "SAVEPOINT"):
-            self._tell_blobs(sql)
         if blobs:
+            for blob in blobs:
+                blob._note_success(sql)
             self._look_for_rows(blobs)
 
     def _look_for_rows(self, blobs: list[Any]) -> None:
         """Have the blobs do so, within the deadline of the statement that has just run.
 
-        That statement's result comes first, so this waits neither for another thread nor for the rows of RETURNING. Without
-        an answer, nothing new is known."""
-        native = self._native
-        if native is None or (native._turn.owners and not native._turn.is_mine):
+        That statement's result comes first, so this gives way to another thread and to the rows of RETURNING. Without an
+        answer, nothing new is known."""
+        native, blobs = self._native, [blob for blob in blobs if not blob._is_deleted]
+        if not blobs or native is None or (native._turn.owners and not native._turn.is_mine):
             return
         began = native._turn.began
         with suppress(errors.Error), native._turn:
@@ -233,13 +233,8 @@ class Session:
             if not native._state().is_reading:
                 blobs[0]._look_for_rows(self, blobs)
 
-    def _tell_blobs(self, sql: str) -> None:
-        for reference in self._blobs.copy():
-            if (blob := reference()) is not None:
-                blob._note_success(sql)
-
     def _warn_blobs(self, sql: str, may_change: bool = True, is_between_transactions: bool = True) -> list[Any]:
-        """Return those whose rows the statement may delete."""
+        """Return those that have to know how the statement ends."""
         blobs = (reference() for reference in self._blobs.copy())
         return [blob for blob in blobs if blob is not None and blob._note(sql, may_change, is_between_transactions)]
 
