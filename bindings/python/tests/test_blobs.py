@@ -296,6 +296,15 @@ def test_no_later_savepoint_brings_a_deleted_row_back(db, record, deletion, late
     assert db.execute("COMMIT").execute("SELECT hex(v) FROM t WHERE rowid = 1").fetchall() == [(value,)]
 
 
+@pytest.mark.parametrize(("kept", "dropped"), ["tu", "ut"])
+def test_a_blob_of_a_dropped_table_hides_no_deletion_from_another(db, kept, dropped):
+    db.executescript("CREATE TABLE t AS SELECT x'00' AS v; CREATE TABLE u AS SELECT * FROM t")
+    with db.blobopen(kept, "v", 1) as blob, db.blobopen(dropped, "v", 1):
+        db.executescript(f"DROP TABLE {dropped}; DELETE FROM {kept}; INSERT INTO {kept} VALUES (x'01')")
+        with pytest.raises(ours.OperationalError, match="aborted"):
+            blob.write(b"a")
+
+
 def test_a_delete_that_cannot_run_takes_no_snapshot(db, record):
     with pytest.raises(ours.OperationalError, match="no such column"):
         db.execute("BEGIN").execute("DELETE FROM t WHERE none")

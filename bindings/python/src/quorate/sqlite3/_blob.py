@@ -15,6 +15,7 @@ import re
 import sys
 import weakref
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Any, NoReturn, SupportsIndex, TypeVar, overload
 
 from quorate._errors import Error, mark_unknown
@@ -145,11 +146,13 @@ class Blob:
     def _look_for_rows(session: Session, blobs: list[Blob]) -> None:
         for table in {blob._table for blob in blobs}:
             its = [blob for blob in blobs if blob._table == table]
-            in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)
-            found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
-            for blob in its:
-                blob._is_deleted = (blob._row,) not in found
-                blob._is_undoable, blob._savepoints = blob._is_deleted and in_transaction, []
+            # The table may be gone.
+            with suppress(Error):
+                in_transaction, rows = session._open().in_transaction, ", ".join(str(blob._row) for blob in its)
+                found = set(_ask(session, f"SELECT +_rowid_ FROM {table} WHERE _rowid_ IN ({rows})"))
+                for blob in its:
+                    blob._is_deleted = (blob._row,) not in found
+                    blob._is_undoable, blob._savepoints = blob._is_deleted and in_transaction, []
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
