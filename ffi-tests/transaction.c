@@ -47,7 +47,10 @@ static int32_t keep_waiting(void *user_data, const quorate_transaction *transact
     (void)out_error;
     ((struct work *)user_data)->runs++;
     /* After a read, a write does not wait for the lock. */
-    CHECK(quorate_transaction_exec(transaction, TEXT("SELECT * FROM c_run"), NULL, 0, DEFAULT, NULL, NULL) == QUORATE_STATUS_OK);
+    int32_t status = quorate_transaction_exec(transaction, TEXT("SELECT * FROM c_run"), NULL, 0, DEFAULT, NULL, NULL);
+    /* The last attempt may begin just before the deadline. */
+    if (status == QUORATE_STATUS_TIMEOUT) return status;
+    CHECK(status == QUORATE_STATUS_OK);
     return quorate_transaction_exec(transaction, TEXT("INSERT INTO c_run VALUES (1)"), NULL, 0, 60000, NULL, NULL, NULL);
 }
 
