@@ -376,16 +376,25 @@ fn directories_whose_snapshots_follow_the_size_of_the_log_open_whole() {
     assert_cluster_opens(&directory, "127.9.8.4", check);
 }
 
-#[test]
-fn directories_with_the_times_of_commits_and_their_archive_open_whole() {
-    let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-31");
-    let directory = directories("413025cf");
-    assert_directory_and_backup_open(&directory, check);
-    assert_cluster_opens(&directory, "127.9.8.5", check);
+fn assert_all_and_archive_open(directory: &TempDir, hosts: &str, check: fn(&Pool)) {
+    assert_directory_and_backup_open(directory, check);
+    assert_cluster_opens(directory, hosts, check);
 
-    restore(&directory, "archive", "./recovered");
+    restore(directory, "archive", "./recovered");
     let url = format!("dqlite://{}/recovered/main", directory.path().display());
     let recovered = Pool::open(&url).unwrap();
     check(&recovered);
     recovered.close().unwrap();
+}
+
+#[test]
+fn directories_with_the_times_of_commits_and_their_archive_open_whole() {
+    let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-31");
+    assert_all_and_archive_open(&directories("413025cf"), "127.9.8.5", check);
+}
+
+#[test]
+fn directories_with_an_identity_and_their_merged_archive_open_whole() {
+    let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-27");
+    assert_all_and_archive_open(&directories("c5710b4d"), "127.9.8.6", check);
 }
