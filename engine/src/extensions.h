@@ -139,6 +139,21 @@
 #define WAIT_NEEDS_TRANSACTION 0x4000
 #define WAIT_MASK 0x1fff
 #define COARSE_WAIT 128
+/* A bit for each primary code of SQLite that is the fault of a statement itself: ERROR, READONLY, CONSTRAINT, MISMATCH, AUTH and RANGE.
+ * Every other failure is a refusal (requests/gaps.c). */
+#define OWN_FAULTS 0x2980102
+/* A bit of `extra` in the answer to OPEN. The node knows the following values, which earlier releases would take for none. */
+#define KNOWS_BATCHES 512
+/* Without LIMITS_WAIT, this bit in `extra` of a request says that it was sent before the answer to the statement before it. It is not run
+ * if a statement of the open transaction was refused since the last one without the bit. Its wait for the lock is as with LIMITS_WAIT, but
+ * has a bit less, and a coarse unit twice as long. WAIT_NEEDS_TRANSACTION applies. BEGINS_WHOLE follows too. */
+#define FOLLOWS 0x2000
+#define FOLLOWER_WAIT_IS_COARSE 0x1000
+#define FOLLOWER_WAIT_MASK 0x0fff
+#define FOLLOWER_COARSE_WAIT 256
+/* A value of `extra` in the statement that commits a transaction which its batch has begun. Where FOLLOWS would keep it from running, it
+ * rolls back. */
+#define COMMITS_BATCH 0x4e34
 /* In place of SQLITE_BUSY, which is its lowest byte, if earlier statements of the text have run. */
 #define BUSY_AMID_TEXT 0x4e05
 /* A bit of `extra` in the last answer to a request whose commit has shared an entry of the log. Behind any state and row id, the body

@@ -272,7 +272,7 @@ impl Pool {
     ///
     /// The results hold a connection until they are dropped. A batch is not a transaction: each statement has its own
     /// result or error, and one that fails does not stop the statements after it. On dqlite that includes a COMMIT,
-    /// unless a write of its transaction was refused the lock.
+    /// unless a statement of its transaction was refused, as for the lock or a limit; see docs/transactions.md.
     ///
     /// With Picodata 26.1 or later, a batch whose statements all access buckets of the same master is sent to that master.
     ///

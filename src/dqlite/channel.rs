@@ -14,7 +14,7 @@ use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
     ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_SHARED_COMMIT, HAS_SNAPSHOT, HAS_STATE,
-    IN_TRANSACTION, IS_NATIVE, IS_PARKED, STATE_IS_PLAIN,
+    IN_TRANSACTION, IS_NATIVE, IS_PARKED, KNOWS_BATCHES, STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -92,6 +92,8 @@ pub(crate) struct Channel {
     snapshot: Option<u64>,
     /// The node's id of a native session.
     session_id: Option<u64>,
+    /// Whether the node skips the statements behind one that it has refused, if they are marked.
+    pub(super) knows_batches: bool,
     broken: bool,
     /// The result that the node has parked last, until the session takes it, and whether the last response has said that.
     pub(super) parked: Option<u64>,
@@ -133,6 +135,7 @@ impl Channel {
             shared_commit: None,
             snapshot: None,
             session_id: None,
+            knows_batches: false,
             broken: false,
             parked: None,
             is_paused: false,
@@ -448,6 +451,7 @@ impl Channel {
             self.in_transaction = Some(header.extra & IN_TRANSACTION != 0);
             if header.kind == RESPONSE_DB {
                 self.session_id = self.take_word(HAS_SESSION_ID);
+                self.knows_batches = header.extra & KNOWS_BATCHES != 0;
             }
             let parked = self.take_word(IS_PARKED);
             (self.parked, self.is_paused) = (parked.or(self.parked), parked.is_some());

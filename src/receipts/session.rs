@@ -361,7 +361,7 @@ impl Session for ReceiptSession {
             }
         };
         if let (Some(Err(error)), Dialect::Sqlite) = (&step, self.dialect) {
-            self.batch.note_failed(error);
+            self.batch.note_failed(error, self.in_transaction());
             self.undo_broken(call);
         }
         step

@@ -10,15 +10,26 @@
 /* The milliseconds from the arrival of a request to the first look at its socket. */
 #define FIRST_LOOK 50
 
+static uint64_t wait_limit_of(uint16_t extra)
+{
+	if ((extra & LIMITS_WAIT) != 0) {
+		return (uint64_t)(extra & WAIT_MASK) * ((extra & WAIT_IS_COARSE) != 0 ? COARSE_WAIT : 1);
+	}
+	uint64_t unit = (extra & FOLLOWER_WAIT_IS_COARSE) != 0 ? FOLLOWER_COARSE_WAIT : 1;
+	return (extra & FOLLOWS) != 0 ? (extra & FOLLOWER_WAIT_MASK) * unit : NO_LIMIT;
+}
+
 void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waited)
 {
 	PRE(IN(client->shared.state, DISPATCHED, RUNNING) && quorate_owns(client));
 	extra = client->is_native ? extra : 0;
-	bool limits_wait = (extra & LIMITS_WAIT) != 0;
+	bool limits_wait = (extra & (LIMITS_WAIT | FOLLOWS)) != 0;
 	free(client->request.error.long_message);
 	client->request = (struct request){
-		.wait_limit = limits_wait ? (uint64_t)(extra & WAIT_MASK) * ((extra & WAIT_IS_COARSE) != 0 ? COARSE_WAIT : 1) : NO_LIMIT,
+		.wait_limit = wait_limit_of(extra),
 		.needs_transaction = limits_wait ? (extra & WAIT_NEEDS_TRANSACTION) != 0 : extra == NEEDS_TRANSACTION,
+		.follows = (extra & (LIMITS_WAIT | FOLLOWS)) == FOLLOWS || IN(extra, BEGINS_WHOLE, COMMITS_BATCH),
+		.commits_batch = extra == COMMITS_BATCH,
 		.next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0),
 	};
 	if (sqlite3_get_autocommit(client->db)) {
@@ -41,7 +52,7 @@ bool quorate_admit(struct client *client, const struct message *header, uint64_t
 	}
 	/* Such a request waits for neither the lock nor a thread. Nor is it prepared, which is when many pragmas take effect. */
 	if (IN(header->type, DQLITE_REQUEST_EXEC, DQLITE_REQUEST_QUERY, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL) &&
-	    quorate_stops_if_asked(client)) {
+	    (quorate_stops_if_asked(client) || (!client->request.commits_batch && quorate_skips(client)))) {
 		return false;
 	}
 	/* These are no part of a turn, and a refusal would be an answer to the last two. */

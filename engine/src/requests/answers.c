@@ -23,6 +23,9 @@ size_t quorate_report(struct client *client, const struct gateway *gateway, stru
 		header->extra |= HAS_SESSION_ID;
 		words[count++] = client->shared.session.id;
 	}
+	if (header->type == DQLITE_RESPONSE_DB) {
+		header->extra |= KNOWS_BATCHES;
+	}
 	if (header->type == DQLITE_RESPONSE_ROWS && client->request.parked != 0) {
 		header->extra |= IS_PARKED;
 		words[count++] = client->request.parked;
@@ -100,6 +103,10 @@ static bool complete(struct conn *connection, uv_buf_t *answer)
 	if (client->request.error.kind == AFTER_COMMIT && header->type != DQLITE_RESPONSE_FAILURE &&
 	    !turn_into_failure(connection, &client->request)) {
 		return false;
+	}
+	uint64_t code;
+	if (is_failure(connection, &code)) {
+		quorate_note_failure(client, code);
 	}
 	if (breaks_whole(client, connection) && sqlite3_exec(client->db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
 		return false;

@@ -68,6 +68,13 @@ static int run_write(struct client *client, struct raft_io_async_work *work, boo
 	return fail(exec, is_query);
 }
 
+static void roll_back(struct client *client)
+{
+	if (sqlite3_exec(client->db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
+		quorate_hang_up(client);
+	}
+}
+
 static int step(struct client *client, struct raft_io_async_work *work)
 {
 	struct exec *exec = work->data;
@@ -93,6 +100,9 @@ static int step(struct client *client, struct raft_io_async_work *work)
 	} else if (request->needs_transaction && sqlite3_get_autocommit(db)) {
 		quorate_fail_for_rollback(client);
 		return fail(exec, is_query);
+	} else if (request->commits_batch && !sqlite3_get_autocommit(db) && quorate_skips(client)) {
+		roll_back(client);
+		return fail(exec, is_query);
 	}
 	if (quorate_trusts_schema(exec->stmt)) {
 		quorate_follow_schema(db);
@@ -101,6 +111,10 @@ static int step(struct client *client, struct raft_io_async_work *work)
 		int code = work->work(work);
 		if (!is_query) {
 			discard_rows(client, exec);
+		}
+		/* Of the statements that SQLite calls read-only, only COMMIT and RELEASE check foreign keys. */
+		if (exec->status != RAFT_OK && sqlite3_extended_errcode(db) == SQLITE_CONSTRAINT_FOREIGNKEY) {
+			quorate_note_open_commit(client);
 		}
 		return is_query && code == SQLITE_ROW && quorate_look_after_rows(client) ? quorate_park(client, exec) : code;
 	}
@@ -143,9 +157,7 @@ int quorate_step(struct client *client, struct raft_io_async_work *work)
 		char message[sizeof client->request.error.message];
 		quorate_fail(client, FAILURE, quorate_error_code(db),
 			     sqlite3_snprintf(sizeof message, message, "%s", quorate_error_message(db)));
-		if (sqlite3_exec(db, "ROLLBACK", NULL, NULL, NULL) != SQLITE_OK) {
-			quorate_hang_up(client);
-		}
+		roll_back(client);
 	}
 	return code;
 }

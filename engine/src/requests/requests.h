@@ -43,6 +43,12 @@ void quorate_forget_error(struct client *client, enum error_kind most);
 /* Answers a request that dqlite does not get. */
 void quorate_answer_failure(const struct request_call *call, int code, const char *message);
 
+/* gaps.c. The first is for each answer that is a failure, the second for a commit that has failed and left its transaction open. */
+void quorate_note_failure(struct client *client, uint64_t code);
+void quorate_note_open_commit(struct client *client);
+/* For each request that runs a statement. Reports whether it must not, and gives it its error. */
+bool quorate_skips(struct client *client);
+
 /* statements.c, for the thread of a statement. The second is called before each. */
 bool quorate_must_stop(struct client *client);
 void quorate_watch_progress(struct client *client);

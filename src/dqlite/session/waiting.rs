@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::wire::extensions::{
-    BEGINS_WHOLE, COARSE_WAIT, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK,
+    BEGINS_WHOLE, COARSE_WAIT, COMMITS_BATCH, FOLLOWER_COARSE_WAIT, FOLLOWER_WAIT_IS_COARSE,
+    FOLLOWER_WAIT_MASK, FOLLOWS, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK,
     WAIT_NEEDS_TRANSACTION,
 };
 use crate::net::call::Call;
@@ -26,28 +27,50 @@ pub(super) const TAKE_LOCK: &str = "BEGIN IMMEDIATE";
 pub(super) struct Terms {
     /// It is meant for an open transaction, and must not run without one.
     pub(super) needs_transaction: bool,
-    /// It begins a transaction whose commit is sent with it. One that begins with the lock has no need to say so.
-    pub(super) begins_whole: bool,
+    pub(super) place: Place,
     /// `None` if it needs no lock, or leaves its wait to the node.
     pub(super) wait: Option<Duration>,
+}
+
+/// What a request is to those that are sent with it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Place {
+    /// The program has had the answers to all before it, or it is a ROLLBACK.
+    #[default]
+    Alone,
+    /// It begins a transaction whose commit is sent with it. One that begins with the lock has no need to say so.
+    BeginsWhole,
+    /// It must not run after a refusal in its transaction.
+    Follows,
+    /// The same, for the commit of a transaction that the batch has begun. It then rolls back.
+    CommitsWhole,
 }
 
 impl Terms {
     /// Returns the field `extra` of the header. A wait beyond its range is cut short, and `connection/recovery` asks again.
     #[inline]
     pub(super) fn extra(self) -> u16 {
-        let Some(wait) = self.wait else {
-            return match self.begins_whole {
-                true => BEGINS_WHOLE,
-                false => NEEDS_TRANSACTION * u16::from(self.needs_transaction),
+        let limited = |wait: Duration, mask: u16, is_coarse: u16, unit: u64| {
+            let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+            let limit = match millis <= u64::from(mask) {
+                true => millis as u16,
+                false => is_coarse | (millis / unit).min(mask.into()) as u16,
             };
+            limit | (WAIT_NEEDS_TRANSACTION * u16::from(self.needs_transaction))
         };
-        let millis = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let limit = match millis <= u64::from(WAIT_MASK) {
-            true => millis as u16,
-            false => WAIT_IS_COARSE | (millis / COARSE_WAIT).min(WAIT_MASK.into()) as u16,
-        };
-        LIMITS_WAIT | limit | (WAIT_NEEDS_TRANSACTION * u16::from(self.needs_transaction))
+        match (self.place, self.wait) {
+            (Place::BeginsWhole, _) => BEGINS_WHOLE,
+            (Place::CommitsWhole, _) => COMMITS_BATCH,
+            (Place::Follows, wait) => {
+                let (mask, is_coarse) = (FOLLOWER_WAIT_MASK, FOLLOWER_WAIT_IS_COARSE);
+                let wait = wait.unwrap_or_default();
+                FOLLOWS | limited(wait, mask, is_coarse, FOLLOWER_COARSE_WAIT)
+            }
+            (Place::Alone, Some(wait)) => {
+                LIMITS_WAIT | limited(wait, WAIT_MASK, WAIT_IS_COARSE, COARSE_WAIT)
+            }
+            (Place::Alone, None) => NEEDS_TRANSACTION * u16::from(self.needs_transaction),
+        }
     }
 }
 
@@ -101,7 +124,7 @@ impl DqliteSession {
         let is_up_to_node = || !waits_later && self.leaves_wait_to_node(call);
         Terms {
             needs_transaction: self.transaction.is_open() && kind.is_inner(),
-            begins_whole: false,
+            place: Place::Alone,
             wait: (kind.may_need_lock() && !is_up_to_node()).then(wait),
         }
     }
@@ -125,11 +148,21 @@ impl DqliteSession {
         let mut has_waited = is_open && !self.transaction.is_blank();
         let (mut all, mut waiting) = (Vec::new(), Vec::new());
         let spans = self.spans_of(kinds.clone());
+        let (mut follows, mut ends_whole) = (false, None);
         for (index, kind) in kinds.enumerate() {
-            let begin = Span::around(&spans, index).and_then(|span| span.begin);
+            let span = Span::around(&spans, index);
+            let begin = span.and_then(|span| span.begin);
+            let place = match kind.facts {
+                _ if begin == Some(index) && !kind.may_need_lock() => Place::BeginsWhole,
+                facts if !follows || facts.is_rollback() => Place::Alone,
+                _ if ends_whole == Some(index) => Place::CommitsWhole,
+                _ => Place::Follows,
+            };
+            follows |= self.channel.knows_batches && !kind.facts.is_empty();
+            ends_whole = begin.and(span).map(|span| span.commit);
             all.push(Terms {
                 needs_transaction: is_open && kind.is_inner(),
-                begins_whole: begin == Some(index),
+                place,
                 wait: kind.may_need_lock().then_some(Duration::ZERO),
             });
             if kind.may_need_lock() && !has_waited {
@@ -160,20 +193,28 @@ mod tests {
 
     #[test]
     fn a_node_reads_no_longer_wait_than_was_meant() {
-        let longest = u64::from(WAIT_MASK) * COARSE_WAIT;
-        for millis in (0..20_000).chain([longest - 1, longest, longest + 128, u64::MAX]) {
-            for needs_transaction in [false, true] {
-                let wait = Some(Duration::from_millis(millis));
-                let terms = Terms {
-                    needs_transaction,
-                    wait,
-                    ..Terms::default()
-                };
-                let has = |bit| terms.extra() & bit != 0;
-                let unit = if has(WAIT_IS_COARSE) { COARSE_WAIT } else { 1 };
-                let read = u64::from(terms.extra() & WAIT_MASK) * unit;
-                assert!(read <= millis && read + unit > millis.min(longest));
-                assert!(has(LIMITS_WAIT) && has(WAIT_NEEDS_TRANSACTION) == needs_transaction);
+        let follower = (FOLLOWER_WAIT_MASK, FOLLOWER_WAIT_IS_COARSE);
+        for (place, (mask, is_coarse), coarse) in [
+            (Place::Alone, (WAIT_MASK, WAIT_IS_COARSE), COARSE_WAIT),
+            (Place::Follows, follower, FOLLOWER_COARSE_WAIT),
+        ] {
+            let longest = u64::from(mask) * coarse;
+            for millis in (0..20_000).chain([longest - 1, longest, longest + coarse, u64::MAX]) {
+                for needs_transaction in [false, true] {
+                    let wait = Some(Duration::from_millis(millis));
+                    let terms = Terms {
+                        needs_transaction,
+                        place,
+                        wait,
+                    };
+                    let has = |bit| terms.extra() & bit != 0;
+                    let unit = if has(is_coarse) { coarse } else { 1 };
+                    let read = u64::from(terms.extra() & mask) * unit;
+                    assert!(read <= millis && read + unit > millis.min(longest));
+                    assert_eq!(has(WAIT_NEEDS_TRANSACTION), needs_transaction);
+                    assert_eq!(has(LIMITS_WAIT), place == Place::Alone);
+                    assert!(has(LIMITS_WAIT) || has(FOLLOWS));
+                }
             }
         }
     }

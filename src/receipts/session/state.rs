@@ -9,6 +9,8 @@ use crate::receipts::table::is_missing_table;
 use crate::sql::{Facts, Span, Text};
 use crate::value::params::BatchItem;
 
+const NOT_RUN: &str = "an earlier statement of its transaction was not run";
+
 /// The receipt of a session, and what PostgreSQL has refused it.
 #[derive(Default)]
 pub(super) struct Holder {
@@ -88,12 +90,12 @@ pub(super) struct Parts {
     unsent: VecDeque<BatchItem>,
     /// The number of results that the inner session still has.
     results: usize,
-    /// The deadline or the cancel that has ended a statement. Its transaction may be gone, so no more are sent.
+    /// Why no more are sent: a deadline or a cancel, after which the transaction may be gone, or a gap in one that stays open.
     stopped_by: Option<Error>,
     /// On dqlite, the number of its statements, and the transactions that they commit.
     len: usize,
     spans: Vec<Span>,
-    /// The one of which a statement was turned away. The rest of it is not sent.
+    /// One that the batch has begun, and of which a statement was refused. The rest of it is not sent.
     broken: Option<(Span, ErrorKind)>,
 }
 
@@ -118,25 +120,37 @@ impl Parts {
 
     /// Reports whether a transaction that the batch has begun is to be rolled back now.
     pub(super) fn needs_rollback(&self) -> bool {
-        self.skipped().is_some_and(|(span, _)| span.begin.is_some())
+        self.skipped().is_some()
     }
 
-    pub(super) fn note_failed(&mut self, error: &Error) {
-        if error.ends_call() {
-            let message = "an earlier statement of the batch was stopped";
-            self.stopped_by = Some(Error::new(error.kind(), message));
-        } else if matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader) {
-            let span = Span::around(&self.spans, self.answered().saturating_sub(1));
-            self.broken = span.map(|span| (span, error.kind()));
+    /// Follows the rules of `engine/src/requests/gaps.c`. `in_transaction` says whether one is open after the failure.
+    pub(super) fn note_failed(&mut self, error: &Error, in_transaction: bool) {
+        let index = self.answered().saturating_sub(1);
+        let is_refused =
+            error.is_refusal() || matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader);
+        let is_commit = || self.spans.iter().any(|span| span.commit == index);
+        match Span::around(&self.spans, index).filter(|span| span.begin.is_some()) {
+            _ if error.ends_call() => {
+                let message = "an earlier statement of the batch was stopped";
+                self.stopped_by = Some(Error::new(error.kind(), message));
+            }
+            Some(span) if is_refused => self.broken = Some((span, error.kind())),
+            _ if in_transaction && (is_refused || is_commit()) => {
+                let kind = match error.kind() {
+                    ErrorKind::Constraint => ErrorKind::Database,
+                    kind => kind,
+                };
+                self.stopped_by = Some(Error::new(kind, NOT_RUN));
+            }
+            _ => {}
         }
     }
 
     /// Returns the error of the next statement that is not sent yet, and drops that, if none may be sent.
     pub(super) fn refuse_next(&mut self) -> Option<Error> {
-        let message = "an earlier statement of its transaction was not run";
         let error = match &self.stopped_by {
             Some(error) => error.copy(),
-            None => Error::new(self.skipped()?.1, message),
+            None => Error::new(self.skipped()?.1, NOT_RUN),
         };
         self.unsent.pop_front().map(|_| error)
     }
