@@ -170,6 +170,7 @@ pub fn statements(data: &[u8]) {
             Placeholders::Native,
             Placeholders::Question,
             Placeholders::Named,
+            Placeholders::Numbered,
             Placeholders::Pyformat,
         ] {
             if let Ok(rewritten) = sql::rewrite(text, from, dialect) {

@@ -1,11 +1,14 @@
 //! Messages and events, which go to the callbacks of a pool, or else to the `log` facade.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Error, ErrorField};
+use crate::lock::Mutex;
 use crate::topology::{Change, Instance, InstanceState};
 
 /// The severity of a message.
@@ -153,6 +156,9 @@ impl fmt::Display for Notice {
 /// The start of the warning of a node whose dqlite can lose writes.
 pub(crate) const OLD_DQLITE: &str = "this node runs dqlite ";
 
+/// The most different warnings of `warn_once`.
+const MOST_WARNED: usize = 1000;
+
 pub(crate) type NoticeFn = dyn Fn(&Notice) + Send + Sync;
 type LogFn = dyn Fn(LogLevel, &str) + Send + Sync;
 type EventFn = dyn Fn(Event<'_>) + Send + Sync;
@@ -163,6 +169,8 @@ pub(crate) struct Logger {
     log: Option<Arc<LogFn>>,
     event: Option<Arc<EventFn>>,
     notice: Option<Arc<NoticeFn>>,
+    /// The keys of `warn_once`.
+    warned: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl Logger {
@@ -220,6 +228,31 @@ impl Logger {
 
     pub(crate) fn debug(&self, message: fmt::Arguments<'_>) {
         self.write(LogLevel::Debug, message);
+    }
+
+    /// Writes a warning, unless one with this key was written.
+    #[cold]
+    pub(crate) fn warn_once(&self, key: impl Hash, message: fmt::Arguments<'_>) {
+        let key = BuildHasherDefault::<DefaultHasher>::new().hash_one(key);
+        let is_first = {
+            let mut warned = self.warned.lock();
+            warned.len() < MOST_WARNED && warned.insert(key)
+        };
+        if is_first {
+            self.warn(message);
+        }
+    }
+
+    /// Tells of an error that no call returns. `may_write` is false if its statement is known to have changed nothing.
+    pub(crate) fn unseen(&self, error: &Error, may_write: bool) {
+        self.write(
+            if may_write {
+                LogLevel::Warn
+            } else {
+                LogLevel::Info
+            },
+            format_args!("a query whose rows were dropped has failed: {error}"),
+        );
     }
 
     /// Reports an event. The library holds no lock meanwhile.

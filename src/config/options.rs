@@ -56,10 +56,11 @@ const SHARED: &[OptionEntry] = &[
         positive
     ),
     field!("statement_cache", statement_cache, count),
-    words!("placeholders", placeholders, "native, question, named or pyformat", [
+    words!("placeholders", placeholders, "native, question, named, numbered or pyformat", [
         "native" => Placeholders::Native,
         "question" => Placeholders::Question,
         "named" => Placeholders::Named,
+        "numbered" => Placeholders::Numbered,
         "pyformat" => Placeholders::Pyformat
     ]),
     words!("compatibility", is_as_0_3, "current or 0.3", ["current" => false, "0.3" => true]),

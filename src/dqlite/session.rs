@@ -353,8 +353,8 @@ impl Session for DqliteSession {
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {
         self.begin_call(call)?;
         self.channel.note_statement(sql, 1);
-        let native = self.native(sql)?;
-        let (facts, sql) = (self.facts_of(sql, &native), &*native);
+        let (text, native) = (sql, self.native(sql)?);
+        let (facts, sql) = (self.facts_of(text, &native), &*native);
         let is_answered = facts.verb == Keyword::Pragma
             && matches!(
                 pragmas::treatment(sql),
@@ -374,7 +374,13 @@ impl Session for DqliteSession {
                 if kind.pragma {
                     self.setup.note_sent(&facts);
                 }
-                self.prepare_text(sql, kind, call)?
+                self.check_numbers(text);
+                let prepared = self.prepare_text(sql, kind, call)?;
+                // Whether it cascades is decided when it is prepared (`connection/dropped_settings`).
+                if facts.drops_table {
+                    self.statements.remove_where(|one| one.id == prepared.id);
+                }
+                prepared
             }
         };
         if prepared.kind.may_fail_partly() && self.wraps_writes(call)? {
@@ -395,7 +401,7 @@ impl Session for DqliteSession {
     ) -> Result<ExecResult> {
         self.begin_call(call)?;
         self.channel.note_statement(sql, 1);
-        let statement = self.look_up(sql, params, call)?;
+        let (text, statement) = (sql, self.look_up(sql, params, call)?);
         let (sql, kind) = (&*statement.sql, statement.kind);
         self.writes = kind.facts.writes;
         if kind.facts.is_empty() {
@@ -403,7 +409,7 @@ impl Session for DqliteSession {
         }
         let needs_care = self.setup.has_attached() || kind.hazard == Some(Hazard::InScript);
         if kind.facts.has_several() && (!params.is_empty() || needs_care) {
-            return self.exec_each(&statement, params, call);
+            return self.exec_each(&statement, params, self.is_numbered(text), call);
         }
         if kind.hazard == Some(Hazard::LongScript) {
             return self.exec_in_parts(sql, call);

@@ -97,7 +97,8 @@ pub(crate) use crate::sql::parameters::literals::literals_as_parameters;
 pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
 pub(crate) use crate::sql::parameters::terms::Comparison;
 pub(crate) use crate::sql::placeholder::{
-    Placeholders, Rewritten, original_position, placeholders, pyformat_placeholders, rewrite,
+    Placeholders, Rewritten, has_numbered, misplaced_number, original_position, placeholders,
+    pyformat_placeholders, rewrite,
 };
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::row_insert::{RowInsert, inserts_one_row};
@@ -108,8 +109,8 @@ pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::spans::Span;
 pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
-    Attached, Pragma, attached, calls_optimize, has_conflict_clause, pragma, selects_from_target,
-    vacuums_into, with_texts,
+    Attached, Pragma, attached, calls_optimize, dropped_table, has_conflict_clause, pragma,
+    selects_from_target, vacuums_into, with_texts,
 };
 pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{

@@ -168,7 +168,7 @@ pub(crate) fn check_numbers(sql: &str, dialect: Dialect) -> Result<()> {
 }
 
 /// Returns the number that a text begins with, or the largest possible one if it is too large, or 0 if there is none.
-fn number_in(text: &[u8]) -> u32 {
+pub(super) fn number_in(text: &[u8]) -> u32 {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit());
     digits.fold(0, |number: u32, digit| {
         number
@@ -204,8 +204,7 @@ impl<'a> Numbering<'a> {
             (Dialect::Sqlite, b"?") => self.next(token, sql),
             (Dialect::Sqlite, [b'?', digits @ ..])
             | (Dialect::Postgres | Dialect::PostgresEscaping, [_, digits @ ..]) => {
-                let number = self.number(digits, token, sql)?;
-                self.count = self.count.max(number);
+                let number = self.numbered(digits, token, sql)?;
                 if self.dialect == Dialect::Sqlite {
                     self.set_name(number, text);
                 }
@@ -213,6 +212,13 @@ impl<'a> Numbering<'a> {
             }
             _ => self.named(token, sql),
         }
+    }
+
+    /// Adds the parameter at `token`, whose number has these digits, and returns that.
+    pub(super) fn numbered(&mut self, digits: &[u8], token: Token, sql: &str) -> Result<u32> {
+        let number = self.number(digits, token, sql)?;
+        self.count = self.count.max(number);
+        Ok(number)
     }
 
     /// Adds the parameter at `token`, which has no name, and returns its number.

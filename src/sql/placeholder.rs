@@ -4,8 +4,10 @@
 //! text is rewritten a second time and the replacements are recorded ([`original_position`]), so a statement that
 //! succeeds does not pay for it.
 
+mod numbered;
 mod pyformat;
 
+pub(crate) use numbered::{has_numbered, misplaced_number};
 pub(crate) use pyformat::pyformat_placeholders;
 
 use std::borrow::Cow;
@@ -28,6 +30,8 @@ pub(crate) enum Placeholders {
     Named,
     /// psycopg's `%s` or `%(name)s`. A text that has neither may have the server's own.
     Pyformat,
+    /// PostgreSQL's `$n`, which is the n-th value on dqlite too. A text without one may have the server's own.
+    Numbered,
 }
 
 impl Placeholders {
@@ -38,6 +42,15 @@ impl Placeholders {
             Placeholders::Question => "`?`",
             Placeholders::Named => "`:name`",
             Placeholders::Pyformat => "`%s`, or every one as `%(name)s`",
+            Placeholders::Numbered => "`$1`, `$2`, …",
+        }
+    }
+
+    /// Returns the style for PostgreSQL's protocol, where numbers are the server's own.
+    pub(crate) fn of_postgres(self) -> Self {
+        match self {
+            Placeholders::Numbered => Placeholders::Native,
+            style => style,
         }
     }
 }
@@ -53,7 +66,7 @@ pub(crate) struct Rewritten<'a> {
 
 /// Rewrites the parameters of `sql` from the style `from` to the server's own, and lists them.
 ///
-/// SQLite supports both `?` and `:name`, so only `%s` and `%(name)s` change its text. For PostgreSQL, `?` and `:name` become `$1`,
+/// SQLite supports both `?` and `:name`, so only `%s`, `%(name)s` and `$n` change its text. For PostgreSQL, `?` and `:name` become `$1`,
 /// `$2`, …, with a space where the number would run into a word. Strings, quoted names, comments, casts (`::`), `:=`
 /// and dollar quotes do not change. Inside `[ ]`, a `:` directly after an operand separates the bounds of a slice
 /// (`a[m:n]`); with a space before it and none after it (`a[m :n]`), it begins a placeholder.
@@ -70,7 +83,7 @@ pub(crate) fn rewrite<'a>(
     from: Placeholders,
     dialect: Dialect,
 ) -> Result<Rewritten<'a>> {
-    if from == Placeholders::Native {
+    if from == Placeholders::Native || from == Placeholders::Numbered && dialect.is_postgres() {
         return Ok(Rewritten {
             sql: Cow::Borrowed(sql),
             parameters: parameters(sql, dialect)?,
@@ -162,6 +175,7 @@ impl<'a> Rewriter<'a> {
     fn run(&mut self) -> Result<()> {
         match self.dialect {
             _ if self.from == Placeholders::Pyformat => self.pyformat(),
+            Dialect::Sqlite if self.from == Placeholders::Numbered => self.numbered(),
             Dialect::Sqlite => self.sqlite(),
             Dialect::Postgres | Dialect::PostgresEscaping => self.postgres(),
         }

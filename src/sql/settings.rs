@@ -7,7 +7,7 @@ use crate::sql::nesting::Nesting;
 use crate::sql::sqlite::pragma;
 use crate::sql::token::TokenKind;
 use crate::sql::transaction::Effect;
-use crate::sql::words::{Statement, each_statement};
+use crate::sql::words::{Statement, any_statement, each_statement};
 
 /// SQLite's pragmas that set something in the connection, and nothing in the database.
 #[rustfmt::skip]
@@ -34,6 +34,33 @@ pub(crate) struct Setting {
     pub(crate) statement: Option<String>,
 }
 
+impl Setting {
+    /// Returns whether it turns SQLite's foreign keys on or off, if it is known to do either.
+    pub(crate) fn foreign_keys(&self) -> Option<bool> {
+        turns_on(
+            self.statement
+                .as_deref()
+                .filter(|_| self.name == "foreign_keys")?,
+        )
+    }
+
+    /// Reports whether it is a RESET or a DISCARD.
+    pub(crate) fn is_reset(&self, dialect: Dialect) -> bool {
+        let resets = |one: &Statement<'_>| one.is_word(0, &["reset", "discard"]);
+        (self.statement.as_deref()).is_some_and(|sql| any_statement(sql, dialect, resets))
+    }
+}
+
+/// Returns the argument of a pragma as SQLite reads a switch (`sqlite3GetBoolean` in pragma.c).
+fn turns_on(sql: &str) -> Option<bool> {
+    let value = pragma(sql)?.argument?;
+    let number = value.strip_prefix("0x").unwrap_or(&value);
+    let is_number = number
+        .trim_start_matches('0')
+        .starts_with(|first: char| first.is_ascii_digit());
+    Some(is_number || matches!(&*value, "on" | "yes" | "true"))
+}
+
 /// What the statements of a text leave in their session, if all succeed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
@@ -44,6 +71,8 @@ pub(crate) struct Changes {
     pub(crate) has_other_statements: bool,
     /// Whether a statement rolls back.
     pub(crate) undoes: bool,
+    /// Whether a pragma would turn foreign keys off, but is in a transaction, where SQLite ignores it.
+    pub(crate) ignores_foreign_keys: bool,
 }
 
 impl Changes {
@@ -79,7 +108,10 @@ impl Changes {
         let name = of_main.map(|one| one.name).unwrap_or_default();
         let is_known = match (name.as_str(), in_transaction) {
             // SQLite ignores it there.
-            ("foreign_keys", Some(true)) => return,
+            ("foreign_keys", Some(true)) => {
+                self.ignores_foreign_keys |= turns_on(statement.text()) == Some(false);
+                return;
+            }
             ("foreign_keys", None) => false,
             (name, _) if OF_CONNECTION.contains(&name) => true,
             (name, _) => {

@@ -35,6 +35,15 @@ pub(super) fn drops_table(sql: &str) -> bool {
             .is_some_and(|second| second.is_word(sql, "table"))
 }
 
+/// Returns the table of a DROP TABLE, without quotes around it.
+pub(crate) fn dropped_table(statement: &str) -> Option<&str> {
+    let tokens = Tokens::new(statement, Dialect::Sqlite);
+    let last = tokens
+        .take_while(|one| one.kind != TokenKind::Semicolon)
+        .last();
+    (last.filter(|_| drops_table(statement))).map(|last| unquoted(last.text(statement)))
+}
+
 /// Reports whether a query calls the function `optimize`, or reads `pragma_optimize` without the argument -1, with which
 /// that only lists what it would do.
 pub(crate) fn calls_optimize(sql: &str) -> bool {

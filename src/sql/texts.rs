@@ -114,7 +114,7 @@ pub(crate) struct Scanned {
     facts: Facts,
     parameters: OnceLock<Arc<ParameterList>>,
     flows: OnceLock<Vec<Flow>>,
-    without_pyformat: OnceLock<Box<str>>,
+    native: OnceLock<Box<str>>,
     names: OnceLock<Names>,
 }
 
@@ -126,7 +126,7 @@ impl Scanned {
             facts: Facts::of(sql, dialect),
             parameters: OnceLock::new(),
             flows: OnceLock::new(),
-            without_pyformat: OnceLock::new(),
+            native: OnceLock::new(),
             names: OnceLock::new(),
         }
     }
@@ -143,14 +143,10 @@ impl Scanned {
         self.flows.get_or_init(|| flows(&self.sql, self.dialect))
     }
 
-    /// Returns the text with the server's own placeholders in place of `%s` and `%(name)s`.
-    pub(crate) fn without_pyformat(&self) -> Result<&str> {
-        let find = || {
-            Ok(rewrite(&self.sql, Placeholders::Pyformat, self.dialect)?
-                .sql
-                .into())
-        };
-        get_or_try(&self.without_pyformat, find).map(|sql| &**sql)
+    /// Returns the text with the server's own placeholders. `from` is the style of the pool, and so the same in each call.
+    pub(crate) fn native(&self, from: Placeholders) -> Result<&str> {
+        let find = || Ok(rewrite(&self.sql, from, self.dialect)?.sql.into());
+        get_or_try(&self.native, find).map(|sql| &**sql)
     }
 
     /// Returns the names in the text, if it is one write of SQLite without rows. No other can share a transaction.

@@ -32,6 +32,11 @@ impl DqliteSession {
         call: &Call<'_>,
         then: impl FnOnce(&mut Self, &[BatchItem]) -> Result<()>,
     ) -> Result<()> {
+        for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
+            if self.statements.get(&equal[0].sql).is_none() {
+                self.check_numbers(&equal[0].sql);
+            }
+        }
         let items = self.native_items(items)?;
         let items = self.answered_items(&items);
         let mut items = adapted_items(&items, &self.texts)?;

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
 use crate::error::Result;
-use crate::sql::{Placeholders, Text};
+use crate::sql::{self, Dialect, Placeholders, Text};
 use crate::value::params::BatchItem;
+
+/// The most bytes of a statement that a warning shows.
+const SHOWN_SQL: usize = 200;
 
 impl DqliteSession {
     pub(crate) fn with_forms(mut self, placeholders: Placeholders, convert_types: bool) -> Self {
-        // The other styles are SQLite's own.
-        self.setup
-            .set_pyformat(placeholders == Placeholders::Pyformat);
+        self.setup.set_placeholders(placeholders);
         self.reading.set_as_stored(!convert_types);
         self
     }
@@ -26,15 +27,54 @@ impl DqliteSession {
     /// Returns a text with SQLite's own placeholders.
     #[inline]
     pub(super) fn native<'a>(&self, sql: &Text<'a>) -> Result<Cow<'a, str>> {
-        match self.setup.reads_pyformat() && !sql.is_own() && sql.contains('%') {
-            true => Ok(self.texts.get(sql).without_pyformat()?.to_owned().into()),
+        match self
+            .foreign_sigil()
+            .is_some_and(|sigil| !sql.is_own() && sql.contains(sigil))
+        {
+            true => {
+                let scanned = self.texts.get(sql);
+                Ok(scanned.native(self.setup.placeholders())?.to_owned().into())
+            }
             false => Ok(Cow::Borrowed(sql.as_str())),
+        }
+    }
+
+    /// Returns what the placeholders of the pool's style begin with, unless SQLite reads them as they are meant.
+    #[inline]
+    fn foreign_sigil(&self) -> Option<char> {
+        match self.setup.placeholders() {
+            Placeholders::Pyformat => Some('%'),
+            Placeholders::Numbered => Some('$'),
+            Placeholders::Native | Placeholders::Question | Placeholders::Named => None,
+        }
+    }
+
+    /// Reports whether the parameters of a text count from the first value of the call, in each of its statements.
+    pub(super) fn is_numbered(&self, sql: &str) -> bool {
+        self.setup.placeholders() == Placeholders::Numbered && sql::has_numbered(sql)
+    }
+
+    /// Warns if SQLite gives the `$n` of a text other values than PostgreSQL would. Released programs rely on that order.
+    pub(super) fn check_numbers(&self, sql: &str) {
+        if self.setup.placeholders() != Placeholders::Numbered
+            && sql.contains('$')
+            && let Some((later, earlier)) = sql::misplaced_number(sql)
+        {
+            let shown = sql::redacted(sql, Dialect::Sqlite, SHOWN_SQL);
+            self.logger.warn_once(
+                &shown,
+                format_args!(
+                    "`${earlier}` takes a value before `${later}`, since dqlite numbers such parameters by their order in the \
+                     statement: set the option placeholders=numbered, with which `$n` is the n-th value; the statement is `{}`",
+                    shown.replace(char::is_control, " ")
+                ),
+            );
         }
     }
 
     /// Like [`native`](Self::native), for the statements of a batch.
     pub(super) fn native_items<'a>(&self, items: &'a [BatchItem]) -> Result<Cow<'a, [BatchItem]>> {
-        if !self.setup.reads_pyformat() {
+        if self.foreign_sigil().is_none() {
             return Ok(Cow::Borrowed(items));
         }
         let mut all = items.to_vec();

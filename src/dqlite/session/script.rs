@@ -191,9 +191,10 @@ impl DqliteSession {
         &mut self,
         script: &Statement<'_>,
         params: ParamsRef<'_>,
+        is_numbered: bool,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        let shares = shares(&script.sql, params)?;
+        let shares = shares(&script.sql, params, is_numbered)?;
         if let [(begin, _), writes @ .., _] = &shares[..]
             && self.is_sent_whole(script.kind)
             && script.kind.hazard.is_none()

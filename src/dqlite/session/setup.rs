@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::sql::Facts;
+use crate::sql::{Facts, Placeholders};
 
 #[derive(Default)]
 pub(super) struct Setup {
-    reads_pyformat: bool,
+    placeholders: Placeholders,
     busy_timeout: Duration,
     has_settings: bool,
     has_attached: bool,
@@ -14,13 +14,12 @@ pub(super) struct Setup {
 }
 
 impl Setup {
-    /// Reports whether texts may have `%s` and `%(name)s`.
-    pub(super) fn reads_pyformat(&self) -> bool {
-        self.reads_pyformat
+    pub(super) fn placeholders(&self) -> Placeholders {
+        self.placeholders
     }
 
-    pub(super) fn set_pyformat(&mut self, reads_pyformat: bool) {
-        self.reads_pyformat = reads_pyformat;
+    pub(super) fn set_placeholders(&mut self, placeholders: Placeholders) {
+        self.placeholders = placeholders;
     }
 
     /// Returns the pool's option, until `PRAGMA busy_timeout` changes it.

@@ -143,7 +143,7 @@ impl Cached for Prepared {
 }
 
 /// Returns the statements of a text, each with the parameters that it takes. Positional parameters are used up one
-/// after the other; a named parameter goes to every statement that names it.
+/// after the other, unless the text `is_numbered`; a named parameter goes to every statement that names it.
 ///
 /// # Errors
 ///
@@ -151,11 +151,18 @@ impl Cached for Prepared {
 pub(super) fn shares<'a, 'v>(
     text: &'a str,
     params: ParamsRef<'v>,
+    is_numbered: bool,
 ) -> Result<Vec<(&'a str, Vec<ValueRef<'v>>)>> {
     let statements = sql::statements(text, Dialect::Sqlite)
         .map(|one| Ok((one, sql::parameters(one, Dialect::Sqlite)?)))
         .collect::<Result<Vec<_>>>()?;
     match params {
+        ParamsRef::Positional(values) if is_numbered => {
+            let wanted = statements.iter().map(|(_, list)| list.count()).max();
+            check_count(wanted.unwrap_or(0), values.len())?;
+            let share = |(one, list): (_, ParameterList)| (one, values[..list.count()].to_vec());
+            Ok(statements.into_iter().map(share).collect())
+        }
         ParamsRef::Positional(values) => {
             let wanted = statements.iter().map(|(_, list)| list.count()).sum();
             check_count(wanted, values.len())?;
@@ -221,6 +228,7 @@ impl DqliteSession {
         {
             return Statement::new(sql, prepared.kind, Some(prepared), params, &self.texts);
         }
+        self.check_numbers(text);
         let facts = self.facts_of(text, &sql);
         self.look_up_new(sql, facts, params, call)
     }

@@ -150,7 +150,7 @@ impl Login {
                 has_own_types: own.has_own_types,
                 has_several_hosts: config.hosts.len() > 1,
                 reads_topology: own.topology,
-                placeholders: config.placeholders,
+                placeholders: config.placeholders.of_postgres(),
                 binary_types: own.binary_types.clone(),
                 statement_cache: config.statement_cache,
                 observer,
