@@ -949,7 +949,7 @@ enum quorate_step
      */
     QUORATE_STEP_END_CANCELLED_ROWS = 18,
     /**
-     * Returns, once, the error of unread rows that has aborted the transaction.
+     * Returns the error of unread rows that has aborted the transaction, as its next statement would.
      */
     QUORATE_STEP_REPORT_ROWS = 19,
     /**

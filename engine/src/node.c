@@ -192,6 +192,16 @@ static void set_row_id(sqlite3_context *context, int count, sqlite3_value **argu
 	sqlite3_set_last_insert_rowid(sqlite3_context_db_handle(context), sqlite3_value_int64(arguments[0]));
 }
 
+/* With a true argument, DROP TABLE ignores foreign keys from now on (plain-drops.change). Unlike the pragma, it works in a transaction. */
+static void keep_referring_rows(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	(void)count;
+	sqlite3 *db = sqlite3_context_db_handle(context);
+	if (sqlite3_set_clientdata(db, "quorate_keeps_referring_rows", sqlite3_value_int(arguments[0]) ? db : NULL, NULL) != SQLITE_OK) {
+		sqlite3_result_error_nomem(context);
+	}
+}
+
 bool quorate_has_clients(const struct raft *raft)
 {
 	return raft->patches != NULL && raft->patches->client_count > 0;
@@ -250,6 +260,8 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	quorate_callbacks_begin(client, leader->conn);
 	quorate_blobs_begin(leader->conn);
 	sqlite3_create_function(leader->conn, "quorate_set_rowid", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL, NULL);
+	sqlite3_create_function(leader->conn, "quorate_keep_referring_rows", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, keep_referring_rows,
+				NULL, NULL);
 	/* A schema that used the function could not be read by other nodes. */
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,
 				dqlite_version, NULL, NULL);

@@ -92,7 +92,8 @@ impl Batch {
 /// [`query`](BatchResults::query) for the rows, [`query_row`](BatchResults::query_row) for the first row. An error
 /// affects only its own statement, and the next call returns the result of the next statement. If the connection
 /// breaks, all remaining results fail, each with its own outcome. An error in rows that were not read is returned by
-/// [`close`](BatchResults::close). Dropping the results reads the remaining ones.
+/// [`close`](BatchResults::close). Dropping the results reads the remaining ones. A write that has failed among them is
+/// logged, and its transaction can then only be rolled back.
 pub struct BatchResults<'c> {
     connection: Held<'c>,
     progress: BatchProgress,
@@ -112,8 +113,11 @@ pub(crate) struct BatchProgress {
     rolls_back: bool,
     /// Whether the current rows are those of a statement that may write.
     rows_write: bool,
-    /// The first error in rows that the program has not read. It belongs to none of the later results.
-    unread_error: Option<Error>,
+    /// The first error in rows that the program has not read, and whether their statement may write. It belongs to none of the
+    /// later results.
+    unread_error: Option<(Error, bool)>,
+    /// Whether a result has had an error.
+    has_failed: bool,
     pub(super) skipped: Skipped,
 }
 
@@ -128,13 +132,17 @@ impl BatchProgress {
             rolls_back,
             rows_write: false,
             unread_error: None,
+            has_failed: false,
             skipped: Skipped::default(),
         }
     }
 
     /// Keeps an error in rows that the program has not read.
-    pub(crate) fn keep_unread_error(&mut self, error: Error) {
-        self.unread_error.get_or_insert(error);
+    pub(crate) fn keep_unread_error(&mut self, connection: &mut Connection, error: Error) {
+        if self.rows_write {
+            connection.fail_transaction(&error);
+        }
+        self.unread_error.get_or_insert((error, self.rows_write));
     }
 
     /// Reports whether some of the batch was applied for good, or may have been.
@@ -154,7 +162,7 @@ impl BatchProgress {
     /// Advances to the next result.
     pub(crate) fn step(&mut self, connection: &mut Connection) -> Result<BatchStep> {
         if let Err(error) = self.end_rows(connection) {
-            self.keep_unread_error(error);
+            self.keep_unread_error(connection, error);
         }
         if self.left == 0 {
             return Err(Error::new(
@@ -167,7 +175,9 @@ impl BatchProgress {
         let step = self.skipped.next_step(connection);
         connection.session.end_step(step.is_ok(), self.left == 0);
         let step = step.map_err(|error| self.failed(connection, error))?;
-        connection.session.note_applied(connection.in_transaction());
+        let in_transaction = connection.in_transaction();
+        connection.session.note_applied(in_transaction);
+        connection.session.note_step_succeeded(in_transaction);
         match &step {
             BatchStep::Done(result) => {
                 (connection.session).report_end(Ok(Some(result.rows_affected)))
@@ -192,6 +202,7 @@ impl BatchProgress {
         connection.session.reporter = reporter;
         connection.session.report_end(Err(&error));
         self.applied |= error.outcome() == Outcome::Unknown;
+        self.has_failed = true;
         error
     }
 
@@ -274,7 +285,11 @@ impl BatchProgress {
     /// Reads the remaining results. Returns the first error among them, with the outcome of the whole batch.
     pub(crate) fn close(&mut self, connection: &mut Connection) -> Result<()> {
         let ended = self.end_rows(connection);
-        let mut first = self.unread_error.take().or(ended.err());
+        let unread = self.unread_error.take().map(|(error, _)| error);
+        if unread.is_some() {
+            connection.session.unseen = None;
+        }
+        let mut first = unread.or(ended.err());
         while self.left > 0 {
             if let Err(error) = self.exec(connection) {
                 let number = self.len - self.left;
@@ -302,19 +317,28 @@ impl BatchProgress {
 
     /// Reads the remaining results within a short time, or closes the connection.
     pub(crate) fn abandon(&mut self, connection: &mut Connection) {
+        if let Some((error, may_write)) = self.unread_error.take() {
+            connection.session.log_unseen(&error, may_write);
+        }
+        // Once a call has reported the end of the batch's time or connection, the other results only repeat that.
+        let has_failed = self.has_failed;
+        let is_news = |error: &Error| {
+            !(has_failed && (error.ends_call() || error.kind() == ErrorKind::Disconnected))
+        };
         if !self.skipped.is_empty() {
             connection.limit_reading();
         }
         while !self.skipped.is_empty() && self.left > 0 {
-            // The error concerns that statement alone, whose result no caller has asked for.
-            let _ = self.exec(connection);
+            if let Some(error) = self.exec(connection).err().filter(is_news) {
+                connection.note_unseen(&error, true);
+            }
         }
         if self.left == 0 && !self.in_rows {
             return;
         }
         self.left = 0;
         let in_rows = std::mem::take(&mut self.in_rows);
-        connection.abandon_batch(in_rows);
+        connection.abandon_batch(in_rows, is_news);
     }
 }
 
@@ -489,6 +513,13 @@ impl Connection {
         for (index, item) in batch.items().iter().enumerate() {
             (self.check_counters(&item.sql)).map_err(|error| error.with_item(index))?;
         }
+        if self.session.unseen.is_some()
+            && let Some(first) = batch.items().first()
+        {
+            self.check_unseen(&Text::new(&first.sql))?;
+            self.session.unseen = None;
+        }
+        let drops = self.drops_of(|| batch.items().iter().map(|item| &*item.sql));
         if self.session.begins() {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;
@@ -502,16 +533,21 @@ impl Connection {
             .filter(|one| one.in_transaction());
         let by_savepoint = open.map(Lease::was_begun_by_savepoint);
         self.session.write_of_batch = self.session.first_write(batch.items());
-        let started =
-            self.start_reading(&Text::none(), |session, call| match batch.stops_at_error {
+        let started = self.start_reading(&Text::none(), |session, call| {
+            if let Some(drops) = &drops {
+                drops.prepare(session, call)?;
+            }
+            match batch.stops_at_error {
                 false => session.start_batch(batch.items(), call),
                 true => (session.postgres_protocol())
                     .ok_or_else(without_postgres_protocol)?
                     .start_batch_until_error(batch.items(), call),
-            });
+            }
+        });
         self.session.write_of_batch = None;
         started?;
-        self.session.note_batch_settings(batch.items());
+        self.session
+            .note_batch_settings(batch.items(), by_savepoint.is_some());
         let may_end = |item: &BatchItem, by_savepoint| {
             let facts = self.session.texts().facts_of(&item.sql);
             // INSERT OR ROLLBACK ends the transaction if it fails, and the statements after it are then applied at once.
@@ -561,7 +597,7 @@ impl Connection {
         let is_over = error.kind() == ErrorKind::NotLeader && self.is_open_on_server();
         if is_over && self.session.transaction.lost().is_none() {
             if left > 0 {
-                self.abandon_batch(false);
+                self.abandon_batch(false, |_| false);
             }
             self.lose_transaction();
         }

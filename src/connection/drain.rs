@@ -8,7 +8,7 @@ use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter;
 use crate::connection::transaction::undo_statements;
 use crate::connection::transaction_state::{AUTOCOMMIT_ERROR, has_lost_transaction};
-use crate::error::{Error, Outcome, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::{BatchStep, Session};
@@ -50,29 +50,14 @@ impl Connection {
         }
     }
 
-    /// Closes rows for a short time, and the connection if that fails. A transaction that is open on it is then lost.
-    pub(crate) fn clean_up(&mut self) -> Option<Error> {
-        if self.session.answer.is_some() {
-            return self.close_rows().err();
-        }
+    /// Closes rows that the program has dropped, for a short time, and the connection if that fails. A transaction that is open
+    /// on it is then lost. Their error counts as unseen.
+    pub(crate) fn drop_rows(&mut self) -> Option<Error> {
+        let may_write = self.outcome_after_run() == Outcome::Unknown;
         let (end, mut failure) = (self.reading.or(self.deadline), None);
-        self.clean_up_until(end, |session, call, recovering| {
-            let closed = session.close_rows(call);
-            recovering.report_rows_end(closed.as_ref().map(|()| false));
-            closed.inspect_err(|error| failure = Some(error.copy()))
-        });
-        failure
-    }
-
-    /// Closes rows that were dropped, within the limits of [`clean_up`](Connection::clean_up). No caller can get their
-    /// error, so it is logged.
-    pub(super) fn drop_rows(&mut self) {
-        if self.session.answer.is_some()
-            && let Err(error) = self.close_rows()
-        {
-            self.session.log_dropped(&error);
+        if self.session.answer.is_some() {
+            failure = self.close_rows().err();
         }
-        let end = self.reading.or(self.deadline);
         self.clean_up_until(end, |session, call, recovering| {
             let was_in_transaction = session.in_transaction();
             let closed = session.close_rows(call);
@@ -80,23 +65,32 @@ impl Connection {
             let Err(error) = closed else {
                 return Ok(());
             };
-            recovering.log_dropped(&error);
-            match was_in_transaction || session.is_broken() || error.outcome() == Outcome::Unknown {
-                true => Err(error),
-                false => Ok(()),
+            failure = Some(error.copy());
+            let stays = match was_in_transaction {
+                true => !error.ends_call() && error.kind() != ErrorKind::NotLeader,
+                false => error.outcome() != Outcome::Unknown,
+            };
+            if !stays || session.is_broken() {
+                return Err(error);
             }
+            if was_in_transaction {
+                recovering.failed_in_transaction(&error, has_lost_transaction(session));
+            }
+            Ok(())
         });
+        failure.inspect(|error| self.note_unseen(error, may_write))
     }
 
-    /// Gives the rest of the reading the limits of [`clean_up`](Connection::clean_up).
+    /// Gives the rest of the reading the limits of [`drop_rows`](Connection::drop_rows).
     pub(super) fn limit_reading(&mut self) {
         let end = self.reading.or(self.deadline);
         self.reading = Some(clean_up_deadline(DROP_TIMEOUT, end));
     }
 
-    /// Discards the remaining results of a batch, within the limits of [`clean_up`](Connection::clean_up).
-    pub(crate) fn abandon_batch(&mut self, in_rows: bool) {
-        let end = self.reading.or(self.deadline);
+    /// Discards the remaining results of a batch, within the limits of [`drop_rows`](Connection::drop_rows). Their errors count
+    /// as unseen if `is_news` says so.
+    pub(super) fn abandon_batch(&mut self, in_rows: bool, is_news: impl Fn(&Error) -> bool) {
+        let (end, mut first) = (self.reading.or(self.deadline), None);
         self.clean_up_until(end, |session, call, recovering| {
             let mut in_transaction = session.in_transaction();
             let mut answer = if in_rows {
@@ -115,15 +109,31 @@ impl Connection {
                     }
                     _ => {}
                 }
+                in_transaction = session.in_transaction();
+                match &taken {
+                    Ok(()) => recovering.note_step_succeeded(in_transaction),
+                    // Only dqlite knows that a statement which has failed only reads.
+                    Err(error)
+                        if is_news(error) && (error.code().is_none() || session.rows_write()) =>
+                    {
+                        if in_transaction {
+                            recovering.keep_unseen(error);
+                        }
+                        first.get_or_insert_with(|| error.copy());
+                    }
+                    Err(_) => {}
+                }
                 if broken {
                     return taken;
                 }
-                in_transaction = session.in_transaction();
-                // The error concerns that statement alone, whose result no caller has asked for.
                 answer = next_answer(session, call);
             }
             Ok(())
         });
+        // The batch itself may have ended the transaction, and committed the other statements.
+        if let Some(error) = first {
+            self.session.log_unseen(&error, true);
+        }
         self.report_rest(None);
     }
 
@@ -179,6 +189,9 @@ impl Connection {
     /// Tells a connection that another pool than the driver's passes it to its next user. Users of such pools expect
     /// their settings to stay, so the session is reset only with `session_reset=always`. Never blocks.
     pub(crate) fn change_user(&mut self) {
+        if self.session.left_foreign_keys.is_some() {
+            self.session.leave_settings();
+        }
         let pool = &self.session.pool;
         if pool.config.pool.session_reset != SessionReset::Always
             || pool.is_forked()
@@ -199,20 +212,13 @@ impl Connection {
     /// return to the savepoint, and is lost with its connection.
     pub(crate) fn drop_savepoint(&mut self, depth: u32) {
         let end = clean_up_deadline(DROP_TIMEOUT, self.deadline);
+        self.session.unseen = None;
         if let Some(settings) = &mut self.session.settings {
             settings.note_partly_rolled_back();
         }
         for (sql, facts) in undo_statements(depth) {
             self.undo_until(Some(end), &Text::known(&sql, facts));
         }
-    }
-}
-
-impl RecoveringSession {
-    fn log_dropped(&self, error: &Error) {
-        (self.pool.config.logger).info(format_args!(
-            "a query whose rows were dropped has failed: {error}"
-        ));
     }
 }
 

@@ -10,7 +10,7 @@
 //! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
 //! | `gather` | how they go to the masters of Picodata |
 //! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
-//! | `pool_call` | a call of a pool leaves no transaction open |
+//! | `pool_call` | a call of a pool leaves no transaction open; `dropped_settings`: nor a setting |
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
 //! | `contending` | a write that waits for the lock leaves the last connection to reads; `lock_wait`: its state |
 //! | `bounds` | deadlines that apply for a part of the time |
@@ -20,6 +20,7 @@
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
 //! | `reporter` | the report of each statement, for the hook |
+//! | `unseen` | what becomes of an error behind rows or results that are not read |
 //! | `drain` | what is cleaned up before the next use |
 
 pub(crate) mod ahead;
@@ -31,6 +32,7 @@ pub(crate) mod copy_streams;
 mod counters;
 pub(crate) mod dispatch;
 mod drain;
+mod dropped_settings;
 mod gather;
 pub(crate) mod group;
 mod lock_wait;
@@ -51,6 +53,7 @@ mod submitting;
 pub(crate) mod transaction;
 mod transaction_state;
 mod trip;
+mod unseen;
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -233,7 +236,7 @@ impl Connection {
             settings.note_rolled_back();
         }
         self.session.transaction = TransactionState::Sound;
-        self.session.begun = Begun::No;
+        (self.session.begun, self.session.unseen) = (Begun::No, None);
     }
 
     /// Sets the bounds of all later calls and of reading their rows: a deadline, or with `None` one timeout for each
@@ -460,7 +463,7 @@ impl Connection {
         now: Moment,
         sql: &Text<'_>,
         reads: Reads,
-        operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
+        mut operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         if self.copy.is_some() {
             self.leave_copy(sql)?;
@@ -471,7 +474,11 @@ impl Connection {
                 return Err(lost.error());
             }
         }
+        if self.session.unseen.is_some() {
+            self.check_unseen(sql)?;
+        }
         self.check_counters(sql)?;
+        let drops = self.drops_of(|| [sql.as_str()]);
         self.scan = None;
         self.session.batch_may_end = None;
         self.session.batch_contender = None;
@@ -481,7 +488,15 @@ impl Connection {
         if !self.session.is_submitted {
             call.check_at(now)?;
         }
-        let done = self.session.attempt(sql, &call, operation);
+        let done = self.session.attempt(sql, &call, |session, call| {
+            if let Some(drops) = &drops {
+                drops.prepare(session, call)?;
+            }
+            operation(session, call)
+        });
+        if self.session.unseen.is_some() && done.is_ok() && !sql.is_empty() {
+            self.session.unseen = None;
+        }
         if reads == Reads::Beginning && done.is_ok() {
             // Before the call ends, so that a cancellation has an effect at every moment.
             self.cancel.set_reading(true);

@@ -66,12 +66,16 @@ pub(super) struct RecoveringSession {
     pub(super) batch_contender: Option<Contender>,
     /// The error of the last call, if that call failed in a transaction.
     pub(super) last_error: Option<Error>,
+    /// That of a statement of the open transaction, which no call has returned (`unseen`).
+    pub(super) unseen: Option<Error>,
     /// Whether a savepoint had opened the transaction in which the last error occurred.
     pub(super) by_savepoint: bool,
     /// Whether settings were lost with their session, and no call has reported that yet.
     pub(super) lost_session_state: bool,
     /// `Some` once a session has had state.
     pub(super) settings: Option<Box<Settings>>,
+    /// How the program has switched foreign keys since another pool last passed the connection on.
+    pub(super) left_foreign_keys: Option<bool>,
     /// Whether the session is no longer the one that was checked out.
     #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
     pub(super) is_replaced: bool,
@@ -133,9 +137,11 @@ impl RecoveringSession {
             write_of_batch: None,
             batch_contender: None,
             last_error: None,
+            unseen: None,
             by_savepoint: false,
             lost_session_state: false,
             settings: None,
+            left_foreign_keys: None,
             is_replaced: false,
             answer,
             waited: Duration::ZERO,
@@ -167,6 +173,7 @@ impl RecoveringSession {
     pub(super) fn ready(&mut self) -> Option<&mut dyn Session> {
         let is_sound = self.transaction == TransactionState::Sound
             && !self.lost_session_state
+            && self.unseen.is_none()
             && self.settings.as_ref().is_none_or(|one| one.is_settled())
             && !self.begins();
         // Response times are measured within a call, so nothing is sent ahead then.

@@ -1,12 +1,14 @@
 //! The steps of a call that keep the session and the [`Settings`] of its connection in step.
 
+use std::sync::Arc;
+
 use crate::connection::Connection;
 use crate::connection::recovery::{RecoveringSession, Retries};
 use crate::connection::settings::{Ran, Settings, is_query_only};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::Session;
-use crate::sql::Text;
+use crate::sql::{self, Effect, Text};
 use crate::value::params::{BatchItem, ParamsRef};
 
 impl RecoveringSession {
@@ -74,15 +76,29 @@ impl RecoveringSession {
             // SQLite applies a pragma when it prepares it.
             let new = || Settings::new(dialect, had_state && dialect.is_postgres());
             self.settings.get_or_insert_with(new).note(sql, texts, ran);
+            let may_mark = dialect.is_postgres() || !sql::is_ordinary(sql);
+            if ran.has_succeeded && may_mark && texts.facts(sql).marks {
+                self.note_dropped(sql, ran.was_in_transaction);
+            }
         }
     }
 
     /// Records what a batch that was sent may leave in its session.
-    pub(super) fn note_batch_settings(&mut self, items: &[BatchItem]) {
+    pub(super) fn note_batch_settings(&mut self, items: &[BatchItem], was_in_transaction: bool) {
         if self.peek().is_some_and(Session::has_session_state) {
             let dialect = self.pool.config.dialect();
             let settings = (self.settings).get_or_insert_with(|| Settings::new(dialect, true));
-            settings.note_batch(items, self.pool.backend.texts());
+            let texts = self.pool.backend.texts();
+            settings.note_batch(items, texts);
+            // Many batches repeat one statement.
+            let equals = items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
+            let counted = equals.map(|equal| &*equal[0].sql).filter(|sql| {
+                let facts = texts.facts_of(sql);
+                facts.marks || facts.effect != Effect::None
+            });
+            // A statement may end with a comment.
+            let script = counted.collect::<Vec<_>>().join("\n;");
+            self.note_dropped(&script, was_in_transaction);
         }
     }
 }

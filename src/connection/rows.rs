@@ -61,7 +61,8 @@ impl std::ops::DerefMut for Held<'_> {
 ///
 /// The rows of a statement that writes (`INSERT … RETURNING`, or on PostgreSQL any query that calls a function, even
 /// indirectly) arrive before its commit, which may still fail. The write is acknowledged once [`next`](Rows::next) has
-/// returned `None`, or [`close`](Rows::close) has returned `Ok`. A drop cannot return that error.
+/// returned `None`, or [`close`](Rows::close) has returned `Ok`. A drop cannot return that error. It is logged
+/// as a warning, or in a transaction returned by each further statement and the commit.
 pub struct Rows<'c> {
     connection: Held<'c>,
     done: bool,

@@ -134,6 +134,11 @@ impl Settings {
         }
     }
 
+    /// Returns whether the program has turned foreign keys on or off.
+    pub(super) fn foreign_keys(&self) -> Option<bool> {
+        self.made.iter().find_map(Setting::foreign_keys)
+    }
+
     pub(super) fn note_rolled_back(&mut self) {
         self.uncommitted.clear();
     }

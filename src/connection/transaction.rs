@@ -39,6 +39,7 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
             "a transaction is open already; use a savepoint",
         ));
     }
+    connection.session.unseen = None;
     if connection.begin_later()? {
         return Ok(());
     }

@@ -131,7 +131,7 @@ impl quorate_rows {
     pub(super) fn detach(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
         let mut inside = self.enter()?;
         if let Some(detached) = inside.keep_rows(&self.columns, bounds)? {
-            self.detached.get_or_init(|| detached);
+            inside.follow_detached(self.detached.get_or_init(|| detached))?;
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ impl quorate_rows {
         let mut inside = self.enter()?;
         if inside.connection().is_ok() {
             let detached = inside.set_rows_aside(&self.columns, bounds)?;
-            self.detached.get_or_init(|| detached);
+            inside.follow_detached(self.detached.get_or_init(|| detached))?;
         }
         Ok(())
     }

@@ -187,6 +187,12 @@ impl Drop for SharedConnection {
         if state.session.is_some() {
             state.close();
         }
+        // The rows have left their connection.
+        if let Some(error) = state.cursor.unseen()
+            && self.pool.check_process().is_ok()
+        {
+            (self.pool.config().logger).unseen(error, state.cursor.may_write());
+        }
     }
 }
 
@@ -330,12 +336,18 @@ impl State {
         };
         let rows = std::mem::take(&mut self.rows);
         if let Some((_, mut progress)) = self.batch.take() {
+            if let Some(error) = self.cursor.take_unseen() {
+                progress.keep_unread_error(connection, error);
+            }
             progress.abandon(connection);
         } else if rows != 0 && self.cursor.place != Place::End {
-            if let Some(error) = connection.clean_up() {
+            if let Some(error) = connection.drop_rows() {
                 self.unread_error = Some(error);
             }
         } else if rows != 0 {
+            if let Some(error) = self.cursor.unseen() {
+                connection.note_unseen(error, self.cursor.may_write());
+            }
             self.unread_error = self.cursor.failure.take();
         }
     }
@@ -431,7 +443,7 @@ impl State {
         match (&mut self.batch, &mut self.connection) {
             (Some((_, progress)), Some(connection)) => {
                 if let Some(error) = self.cursor.failure.take() {
-                    progress.keep_unread_error(error);
+                    progress.keep_unread_error(connection, error);
                 }
                 Ok((progress, connection))
             }

@@ -76,7 +76,7 @@ pub enum quorate_step {
     AbandonRows = 17,
     /// Ends them if they were cancelled, so that the next statement does not fail for them.
     EndCancelledRows = 18,
-    /// Returns, once, the error of unread rows that has aborted the transaction.
+    /// Returns the error of unread rows that has aborted the transaction, as its next statement would.
     ReportRows = 19,
     /// Rolls back a transaction that SQLite has undone after an error, or answers false.
     RollBackUndone = 20,

@@ -98,6 +98,28 @@ impl State {
         })
     }
 
+    /// Receives rows until they end, take `max_bytes` or `deadline` passes, with as little memory as when they are set aside.
+    /// They can be read on afterwards, unless the call was cancelled.
+    pub(super) fn receive_early(
+        &mut self,
+        columns: &Columns,
+        max_bytes: usize,
+        deadline: Deadline,
+        bounds: &Bounds<'_>,
+    ) -> FfiResult<()> {
+        if self.has_received_all() {
+            return Ok(());
+        }
+        let size = self.begin_keeping(columns)?;
+        // Without room for the file, the rest stays with the server.
+        let stop = self.store_rows(max_bytes.saturating_sub(size), deadline, bounds.cancel)?;
+        match stop.is_some_and(|error| error.kind() == ErrorKind::Cancelled) {
+            // The read fails, and knows what that means for the statement.
+            true => self.read_ahead(columns, SMALL_REST, bounds),
+            false => Ok(()),
+        }
+    }
+
     /// Receives the rows until they end or are parked. Returns the error that has kept the call from getting so far.
     fn free_connection(&mut self, bounds: &Bounds<'_>) -> FfiResult<Option<Error>> {
         let connection = self.connection()?;
@@ -122,7 +144,7 @@ impl State {
         Ok(stop)
     }
 
-    /// Receives rows until they end or take another `max_bytes` of memory. Returns the error of the call or of the file. That of
+    /// Receives rows until they end or take another `max_bytes`. Returns the error of the call or of the file. That of
     /// the rows is kept for the call that reaches it.
     fn store_rows(
         &mut self,
@@ -131,11 +153,11 @@ impl State {
         cancel: Option<&CancelHandle>,
     ) -> FfiResult<Option<Error>> {
         let connection = self.connection.as_mut().ok_or_else(closed)?;
-        let (limit, mut unstored) = (self.kept.size().saturating_add(max_bytes), None);
+        let (limit, mut unstored) = (self.kept.stored().saturating_add(max_bytes), None);
         let mut take = |row: &Row<'_>| {
             self.cursor.row += 1;
             unstored = self.kept.store(row).err();
-            unstored.is_none() && self.kept.size() < limit
+            unstored.is_none() && self.kept.stored() < limit
         };
         Ok(
             match connection.receive_ahead(deadline, cancel, &mut take) {

@@ -56,7 +56,7 @@ impl KeptRows {
 
     /// Prepares for the rows after the first `passed` of a result set. Keeps the rows that lead up to them.
     pub(super) fn continue_after(&mut self, columns: &Columns, passed: u64) {
-        let count = self.starts.len() as u64 + self.overflow.as_ref().map_or(0, |rest| rest.rows());
+        let count = self.count();
         if count == 0 || self.before + count != passed {
             self.begin(columns);
             self.before = passed;
@@ -76,6 +76,17 @@ impl KeptRows {
     pub(super) fn size(&self) -> usize {
         let unwritten = self.overflow.as_ref().map_or(0, |rest| rest.size());
         unwritten + self.data.len() + size_of_val(&*self.cells) + size_of_val(&*self.starts)
+    }
+
+    /// Returns the bytes of the rows, in memory and in the file.
+    pub(super) fn stored(&self) -> usize {
+        let in_file = self.overflow.as_ref().map_or(0, |rest| rest.in_file());
+        self.size().saturating_add(in_file)
+    }
+
+    /// Returns the number of rows, in memory and in the file.
+    fn count(&self) -> u64 {
+        self.starts.len() as u64 + self.overflow.as_ref().map_or(0, |rest| rest.rows())
     }
 
     /// Copies a row to the end, where it has yet to be read.
@@ -125,7 +136,7 @@ impl KeptRows {
 
     /// Starts reading again at the first row. Returns false if these are not all of the first `passed` rows.
     pub(super) fn rewind(&mut self, passed: u64) -> bool {
-        let has_all = self.before == 0 && passed == self.starts.len() as u64;
+        let has_all = self.before == 0 && passed == self.count();
         if has_all {
             (self.next, self.is_current) = (0, false);
         }

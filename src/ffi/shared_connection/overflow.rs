@@ -59,6 +59,11 @@ impl Overflow {
         self.unwritten.len()
     }
 
+    /// Returns the bytes of those that are.
+    pub(super) fn in_file(&self) -> usize {
+        usize::try_from(self.written - self.read).unwrap_or(usize::MAX)
+    }
+
     pub(super) fn push(&mut self, row: &Row<'_>) {
         row.copy_to(&mut self.cells, &mut self.data);
         for (tag, word) in self.cells.drain(..).map(encode) {

@@ -18,6 +18,8 @@ pub(in crate::ffi) struct Cursor {
     pub(in crate::ffi) place: Place,
     /// The error that ended the rows, if other rows were delivered before it. The next call returns it.
     pub(in crate::ffi) failure: Option<Error>,
+    /// Whether a call has returned a copy of that error.
+    is_failure_seen: bool,
     /// The number of rows reached.
     pub(in crate::ffi) row: u64,
     /// Whether the statement is known to have changed nothing.
@@ -40,6 +42,19 @@ impl Cursor {
     /// Returns the number of rows that the caller has received.
     fn passed(&self) -> u64 {
         self.row - u64::from(self.place == Place::Kept)
+    }
+
+    /// Returns the error that ends the rows, if the program does not know of it.
+    pub(super) fn unseen(&self) -> Option<&Error> {
+        self.failure.as_ref().filter(|_| !self.is_failure_seen)
+    }
+
+    pub(super) fn take_unseen(&mut self) -> Option<Error> {
+        self.failure.take().filter(|_| !self.is_failure_seen)
+    }
+
+    pub(super) fn may_write(&self) -> bool {
+        !self.only_reads
     }
 }
 
@@ -142,8 +157,9 @@ impl State {
         !self.kept.is_finished()
     }
 
-    /// Returns a copy of the error that comes after the rows in memory.
-    pub(in crate::ffi) fn later_failure(&self) -> Option<Error> {
+    /// Returns a copy of the error that comes after the rows in memory. The caller has to see that it is reported.
+    pub(in crate::ffi) fn later_failure(&mut self) -> Option<Error> {
+        self.cursor.is_failure_seen = self.cursor.failure.is_some();
         self.cursor.failure.as_ref().map(Error::copy)
     }
 
@@ -426,6 +442,18 @@ impl Inside<'_> {
         Ok(self.connection.is_some().then(|| self.detach_rows(None)))
     }
 
+    /// Keeps the transaction from going on if a write has failed behind rows that have just left this connection.
+    pub(in crate::ffi) fn follow_detached(
+        &mut self,
+        detached: &Arc<SharedConnection>,
+    ) -> FfiResult<()> {
+        let cursor = &detached.enter()?.cursor;
+        if let Some(error) = cursor.unseen().filter(|_| cursor.may_write()) {
+            self.connection()?.fail_transaction(error);
+        }
+        Ok(())
+    }
+
     /// Takes the rows, whose answer has ended, away from the connection. They keep the id of their handle.
     pub(super) fn detach_rows(&mut self, rest: Option<Rest>) -> Arc<SharedConnection> {
         let state = State {
@@ -452,9 +480,9 @@ impl SharedConnection {
         state.kept.push(row);
         state.cursor = Cursor {
             place: Place::End,
-            failure: None,
             row: 1,
             only_reads: outcome == Outcome::Rejected,
+            ..Cursor::default()
         };
         (Self::with_state(pool, state), handle_id)
     }

@@ -204,10 +204,7 @@ impl<'t> Turn<'t, '_> {
             quorate_step::FinishStream => self.finish_rows(true)?,
             quorate_step::AbandonRows => self.abandon_rows(),
             quorate_step::EndCancelledRows => self.end_cancelled_rows(),
-            quorate_step::ReportRows => {
-                let error = self.session.transaction.rows_error.take();
-                error.map_or(Ok(()), Err)?;
-            }
+            quorate_step::ReportRows => self.connection().unseen_error().map_or(Ok(()), Err)?,
         }
         Ok(true)
     }

@@ -16,6 +16,10 @@ use crate::value::row::{Columns, Row};
 
 /// How many bytes of rows are received at once to learn whether their statement is committed.
 const READ_AHEAD: usize = 1 << 20;
+/// How many bytes of a result of PostgreSQL are received with its statement, and for how long. More is a stream, whose first rows
+/// the program should not wait for.
+const WHOLE_RESULT: usize = 64 << 20;
+const WHOLE_RESULT_TIME: Duration = Duration::from_secs(2);
 /// The most rows that come with the answer to a query whose last result was dropped among those.
 const FEW_ROWS: usize = 32;
 /// How long a signal handler waits for a fetch in a transaction that has written.
@@ -53,6 +57,7 @@ pub(super) struct Open {
     is_native: bool,
     /// Whether the statement may write outside of a transaction, and had not ended when its call did.
     pub(super) is_final: bool,
+    may_write: bool,
     is_untouched: bool,
 }
 
@@ -112,8 +117,9 @@ impl<'a> Turn<'_, 'a> {
         self.open_rows(Started::default())
     }
 
-    /// Returns the rest of the rows that have just begun. Outside of a transaction, receives them unless their statement is
-    /// known to write nothing, and returns the error that ends them. The text decides only how many are worth the memory.
+    /// Returns the rest of the rows that have just begun. Unless their statement is known to write nothing, receives them on
+    /// PostgreSQL and outside of a transaction, and returns the error that ends them. The text decides only how many are worth
+    /// the memory.
     pub(in crate::ffi) fn open_rows(&mut self, statement: Started) -> FfiResult<Arc<Unread>> {
         let unread = Arc::new(Unread {
             columns: self.inside.kept.columns().clone(),
@@ -121,7 +127,10 @@ impl<'a> Turn<'_, 'a> {
             aside: OnceLock::new(),
             counts: OnceLock::new(),
         });
-        let commits = unread.outcome == Outcome::Unknown && !self.connection().in_transaction();
+        let may_write = unread.outcome == Outcome::Unknown;
+        let commits = may_write && !self.connection().in_transaction();
+        let is_whole = may_write && !self.is_dqlite;
+        let soon = is_whole.then(|| self.deadline.half().min(Deadline::after(WHOLE_RESULT_TIME)));
         if commits {
             let limit = if statement.changes_rows {
                 usize::MAX
@@ -130,9 +139,13 @@ impl<'a> Turn<'_, 'a> {
             };
             let bounds = self.bounds();
             (self.inside).read_ahead(&unread.columns, limit, &bounds)?;
-            if self.inside.later_failure().is_some() {
-                self.inside.close_rows()?;
-            }
+        }
+        if let Some(soon) = soon {
+            let bounds = self.bounds();
+            (self.inside).receive_early(&unread.columns, WHOLE_RESULT, soon, &bounds)?;
+        }
+        if (commits || is_whole) && self.inside.later_failure().is_some() {
+            (self.inside.close_rows()).inspect_err(|_| self.rows_failed(statement))?;
         }
         self.session.open = Some(Open {
             cursor: Arc::downgrade(&unread),
@@ -140,6 +153,7 @@ impl<'a> Turn<'_, 'a> {
             statement,
             is_native: unread.columns.declared_type(0).is_some(),
             is_final: commits && !self.inside.has_received_all(),
+            may_write,
             is_untouched: true,
         });
         Ok(unread)
@@ -214,7 +228,7 @@ impl<'a> Turn<'_, 'a> {
         aside: Arc<SharedConnection>,
         is_sound: bool,
     ) -> FfiResult<Option<Error>> {
-        let aside = unread.aside.get_or_init(|| aside).enter()?;
+        let mut aside = unread.aside.get_or_init(|| aside).enter()?;
         let failure = aside.later_failure();
         let is_whole = is_sound && failure.is_none() && aside.has_received_all();
         let total = if is_whole {
@@ -285,7 +299,10 @@ impl<'a> Turn<'_, 'a> {
             self.session.dropped.clone_from(&self.session.query);
         }
         // With another server, closing may give up a connection with much left to read, and lose the transaction.
-        while !open.is_native && self.connection().in_transaction() && !self.inside.is_done() {
+        while !open.is_native
+            && self.connection().in_transaction()
+            && !self.inside.has_received_all()
+        {
             self.inside.read_rows(usize::MAX, |_, _| Ok(true))?;
         }
         self.inside.close_rows()
@@ -323,31 +340,34 @@ impl<'a> Turn<'_, 'a> {
     }
 
     pub(super) fn end_cancelled_rows(&mut self) {
-        if self.connection().are_rows_cancelled() {
-            // Their cursor has the error.
-            drop(self.make_room());
+        let statement = self.session.open.as_ref().map(|open| open.statement);
+        // Their cursor has the error, and the program the exception that has cancelled them.
+        if self.connection().are_rows_cancelled()
+            && let (Some(statement), Err(_)) = (statement, self.make_room())
+            && self.session.open.is_none()
+        {
+            self.rows_failed(statement);
         }
     }
 
-    /// Handles the end of unread rows. Returns their error only if the program has to know of it now.
+    /// Handles the end of unread rows. Returns their error only if the program has to know of it now. The transaction stays
+    /// failed, since the caller may be a clean-up that drops the error.
     fn rows_ended(&mut self, open: &Open, error: Option<Error>) -> Result<()> {
         self.forget_ended();
         let Some(error) = error else {
             return Ok(());
         };
-        self.rows_failed(open.statement);
         if open.is_final {
             return Err(error.of_previous_statement());
         }
         if error.kind() == ErrorKind::Cancelled || open.statement.changes_rows {
             return Err(error);
         }
-        if self.session.transaction.is_own() {
-            self.session.transaction.rows_error = Some(error);
-        }
+        self.connection().note_unseen(&error, open.may_write);
         Ok(())
     }
 
+    /// For an error that the statement's own call or a fetch returns: see `send_first`.
     fn rows_failed(&mut self, statement: Started) {
         if statement.is_alone && !statement.changes_rows {
             self.abandon_transaction();

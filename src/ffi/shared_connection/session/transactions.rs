@@ -22,8 +22,6 @@ pub(super) struct Transaction {
     pub(super) has_commands: bool,
     /// Whether a call has failed in it.
     pub(super) has_failed: bool,
-    /// The error of unread rows after which it can only be rolled back, until the program gets it.
-    pub(super) rows_error: Option<Error>,
 }
 
 impl Transaction {
@@ -101,6 +99,9 @@ impl Turn<'_, '_> {
 
     /// Reports whether the open transaction serves as a new one. If not, nothing is lost by ending it. Fails if neither is so.
     fn continues(&mut self, mode: TransactionMode) -> Result<bool> {
+        if let Some(error) = self.connection().unseen_error() {
+            return Err(error);
+        }
         // On PostgreSQL a function may write as well. The server numbers a transaction when it first writes.
         let question = match self.is_dqlite {
             true => "SELECT 1",
