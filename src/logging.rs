@@ -230,7 +230,7 @@ impl Logger {
         self.write(LogLevel::Debug, message);
     }
 
-    /// Writes a warning, unless one with this key was written.
+    /// Writes a warning that must be seen, unless one with this key was written.
     #[cold]
     pub(crate) fn warn_once(&self, key: impl Hash, message: fmt::Arguments<'_>) {
         let key = BuildHasherDefault::<DefaultHasher>::new().hash_one(key);
@@ -239,20 +239,17 @@ impl Logger {
             warned.len() < MOST_WARNED && warned.insert(key)
         };
         if is_first {
-            self.warn(message);
+            self.warn_anyway(&message.to_string());
         }
     }
 
     /// Tells of an error that no call returns. `may_write` is false if its statement is known to have changed nothing.
     pub(crate) fn unseen(&self, error: &Error, may_write: bool) {
-        self.write(
-            if may_write {
-                LogLevel::Warn
-            } else {
-                LogLevel::Info
-            },
-            format_args!("a query whose rows were dropped has failed: {error}"),
-        );
+        let message = format!("a query whose rows were dropped has failed: {error}");
+        match may_write {
+            true => self.warn_anyway(&message),
+            false => self.info(format_args!("{message}")),
+        }
     }
 
     /// Reports an event. The library holds no lock meanwhile.

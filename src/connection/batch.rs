@@ -514,9 +514,9 @@ impl Connection {
             (self.check_counters(&item.sql)).map_err(|error| error.with_item(index))?;
         }
         if self.session.unseen.is_some()
-            && let Some(first) = batch.items().first()
+            && self.check_unseen(&mut batch.items().iter().map(|item| &*item.sql))?
+            && !self.session.pool.config.dialect().is_postgres()
         {
-            self.check_unseen(&Text::new(&first.sql))?;
             self.session.unseen = None;
         }
         let drops = self.drops_of(|| batch.items().iter().map(|item| &*item.sql));

@@ -474,9 +474,8 @@ impl Connection {
                 return Err(lost.error());
             }
         }
-        if self.session.unseen.is_some() {
-            self.check_unseen(sql)?;
-        }
+        let ends_unseen =
+            self.session.unseen.is_some() && self.check_unseen(&mut [sql.as_str()].into_iter())?;
         self.check_counters(sql)?;
         let drops = self.drops_of(|| [sql.as_str()]);
         self.scan = None;
@@ -494,7 +493,7 @@ impl Connection {
             }
             operation(session, call)
         });
-        if self.session.unseen.is_some() && done.is_ok() && !sql.is_empty() {
+        if ends_unseen && done.is_ok() {
             self.session.unseen = None;
         }
         if reads == Reads::Beginning && done.is_ok() {

@@ -358,6 +358,7 @@ impl RecoveringSession {
     #[cold]
     pub(super) fn judge(&mut self, sql: &Text<'_>, error: Error) -> Error {
         let error = self.judged(sql, error);
+        let error = self.with_unseen(error);
         self.last_error = (self.begun != Begun::No).then(|| error.copy());
         error
     }

@@ -1,7 +1,7 @@
 //! The errors that no call has returned, because the program did not read the rows or the results that they came behind.
 //!
-//! If such a statement may have written, its transaction refuses all but a rollback, with that error. Outside of a
-//! transaction no later call depends on it, so it is logged.
+//! If such a statement may have written, its transaction refuses all but a rollback. PostgreSQL does that itself, and its errors
+//! get the reason. Outside of a transaction no later call depends on the error, so it is logged.
 
 use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
@@ -32,6 +32,17 @@ impl RecoveringSession {
     pub(super) fn note_step_succeeded(&mut self, in_transaction: bool) {
         if self.unseen.is_some() && (!in_transaction || self.pool.config.dialect().is_postgres()) {
             self.unseen = None;
+        }
+    }
+
+    /// Adds such an error to the one with which PostgreSQL refuses a statement or a commit after it.
+    pub(super) fn with_unseen(&self, error: Error) -> Error {
+        match &self.unseen {
+            Some(unseen) if self.pool.config.dialect().is_postgres() => error.and(format_args!(
+                "an earlier statement, whose rows were not all read, has failed: {}",
+                unseen.message()
+            )),
+            _ => error,
         }
     }
 
@@ -73,16 +84,19 @@ impl Connection {
         Some(error.and("its transaction can only be rolled back"))
     }
 
-    /// Fails with that error, unless `sql` begins with a rollback or is no statement. No savepoint was set since the error, so
-    /// each rollback undoes it.
+    /// On dqlite, fails with that error if the first statement of the texts is no rollback. No savepoint was set since the error,
+    /// so each rollback undoes it. Returns whether there is a statement, whose success then ends the matter.
     #[cold]
-    pub(super) fn check_unseen(&mut self, sql: &Text<'_>) -> Result<()> {
+    pub(super) fn check_unseen(&mut self, texts: &mut dyn Iterator<Item = &str>) -> Result<bool> {
         let Some(error) = self.unseen_error() else {
-            return Ok(());
+            return Ok(false);
         };
-        let facts = self.session.texts().facts(sql);
-        if facts.is_empty() || facts.keyword == Keyword::Rollback {
-            return Ok(());
+        let mut all = texts.map(|sql| self.session.texts().facts_of(sql));
+        let Some(first) = all.find(|facts| !facts.is_empty()) else {
+            return Ok(false);
+        };
+        if first.keyword == Keyword::Rollback || self.session.pool.config.dialect().is_postgres() {
+            return Ok(true);
         }
         Err(self.session.judge(&Text::none(), error))
     }

@@ -33,6 +33,8 @@ _GRACE = 0.1
 # Released programs rely on the refusal of a signal handler during a long statement of PostgreSQL or Picodata.
 _PATIENCE_MS = 5000
 _NO_MEMORY = (7, 13)  # SQLITE_NOMEM, SQLITE_FULL
+# PostgreSQL's code for statements after an error in their transaction.
+_FAILED_TRANSACTION = "25P02"
 attempting: set[Session] = set()
 """The connections that may hold the write lock without the program's knowledge, for the rows of one round trip."""
 
@@ -352,6 +354,12 @@ class Session(Owner):
 
     def _note_failure(self, error: BaseException) -> None:
         self._written = self._written or not isinstance(error, errors.Error) or error.outcome == errors.Outcome.UNKNOWN
+        if isinstance(error, errors.Error) and error.sqlstate == _FAILED_TRANSACTION:
+            try:
+                self._do(c.STEP_REPORT_ROWS)
+            except errors.Error as earlier:
+                # A traceback or a context would keep the connection alive.
+                earlier.__context__, error.__cause__ = None, earlier.with_traceback(None)
 
     def _parse_json_with(self, parse: Parser) -> None:
         self._parse_json = parse

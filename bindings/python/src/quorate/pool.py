@@ -109,6 +109,7 @@ class Pool(Source, Closing):
         self._handle = None
         self._process = os.getpid()
         self.url = url
+        self._log = log
         check_url(url)
         cooperate()
         self._url = url = resolved(url)
@@ -201,7 +202,7 @@ class Pool(Source, Closing):
         error is raised after the last row, or by `close`.
         """
         reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer())
-        rows = Rows(reader, row_factory, read(sql, self._is_dqlite).writes)
+        rows = Rows(reader, row_factory, read(sql, self._is_dqlite).writes, self._log)
         raise_pending()
         return rows
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
@@ -9,6 +10,7 @@ from ctypes import byref, c_bool, c_void_p
 from typing import Any, NamedTuple
 
 from quorate import _declarations as c
+from quorate._callbacks import LogFunction
 from quorate._closing import Closing
 from quorate._decode import Buffer
 from quorate._ending import end
@@ -47,8 +49,9 @@ class Rows(Owner, ArrowRows, Closing):
 
     _awaits_commit = False
 
-    def __init__(self, reader: Reader, row_factory: RowFactory | None, writes: bool | None = None) -> None:
+    def __init__(self, reader: Reader, row_factory: RowFactory | None, writes: bool | None = None, log: LogFunction | None = None) -> None:
         self._reader: Reader = reader
+        self._log = log
         if writes is not None:
             self._read_ahead(writes)
         self._rows: list[tuple[Any, ...]] = []
@@ -131,8 +134,13 @@ class Rows(Owner, ArrowRows, Closing):
     def __del__(self) -> None:
         # Freeing the rows could undo their statement in silence. Python prints an error that is raised here.
         if self._awaits_commit and end.last_thread is None:
-            with suppress(InterfaceError):
-                self.close()
+            try:
+                with suppress(InterfaceError):
+                    self.close()
+            except Error as error:
+                if self._log is None:
+                    raise
+                self._log(logging.WARNING, f"a query whose rows were dropped has failed: {error}")
 
 
 def answers_of(results: ResultsHandle) -> list[Result | list[tuple[Any, ...]] | Error]:
