@@ -111,6 +111,7 @@ include scripts/make/packages.mk
 include scripts/make/simulation.mk
 include scripts/make/mutants.mk
 include tests/conformance/conformance.mk
+include tests/errors/errors.mk
 include tests/picodata/picodata.mk
 include tests/harmless/harmless.mk
 include tests/manual/manual.mk

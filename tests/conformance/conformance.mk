@@ -23,7 +23,7 @@ conformance-runners: $(DEBUG_LIBRARY)/quorate.pc
 	cd tests/conformance/runners/go && $(CONFORMANCE_GO) build -o '$(CONFORMANCE)/go' .
 
 # What the lints of Rust and of the Python programs do not cover.
-conformance-lint: conformance-runners faults-lint picodata-campaign-lint harmless-lint
+conformance-lint: conformance-runners faults-lint picodata-campaign-lint harmless-lint errors-lint
 	@scripts/install-deps.sh python
 	cd tests/conformance/runners/go && ! gofmt -l . | grep . && $(CONFORMANCE_GO) vet . && \
 		$(CONFORMANCE_GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .

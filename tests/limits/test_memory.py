@@ -82,6 +82,16 @@ def test_large_work_fails_by_itself(tmp_path, limit):
         nodes.check()
 
 
+def test_a_batch_deletes_nothing_whose_copy_lacks_memory(tmp_path, limit):
+    with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+        pool.exec(f"CREATE TABLE archive (a); CREATE TABLE t (a); {ENDLESS} INSERT INTO t SELECT i FROM n LIMIT 1000")
+        for size in (220_000, 400_000):
+            steps = ["BEGIN IMMEDIATE", f"INSERT INTO archive SELECT zeroblob({size}) FROM t", "DELETE FROM t", "COMMIT"]
+            assert isinstance(pool.send_batch([(sql, ()) for sql in steps])[-1], quorate.Error)
+            assert value(pool, "SELECT count(*) FROM t") == 1000
+        nodes.check()
+
+
 def test_a_transaction_of_any_size_commits_or_fails_by_itself(tmp_path, limit):
     with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
         pool.exec("CREATE TABLE t (a)")

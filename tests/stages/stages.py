@@ -112,6 +112,7 @@ REST = [
     test("released", f"{MAKE} test-released-quick", "python-tools"),
     test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile"),
     test("judge", f"{MAKE} test-judge-quick", "python-tools", "go-check"),
+    test("errors", f"{MAKE} --assume-old=conformance-runners test-errors", "runners", "python-tools"),
     test("host-names", f"{MAKE} harmless EVENTS=postgres/name", "go-check"),
     test("limits", f"{MAKE} limits-quick PYTEST=--ignore=tests/limits/test_silence.py", "python-tools"),
     test("archiver", f"{MAKE} test-archive-brief", "python-tools"),

@@ -128,7 +128,7 @@ def test_the_first_batch_of_an_arrow_table_lets_others_run(picodata: str) -> Non
     program = """
 import pyarrow
 # The last row waits for a lock, which a greenlet releases. The rows before it are more than is read ahead.
-SQL = "SELECT repeat('x', 1000), CASE WHEN n = 3000 THEN pg_advisory_xact_lock(33)::text END FROM generate_series(1, 3000) n"
+SQL = "SELECT repeat('x', 24000), CASE WHEN n = 3000 THEN pg_advisory_xact_lock(33)::text END FROM generate_series(1, 3000) n"
 with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeout=20) as reader:
     holder.execute("SELECT pg_advisory_xact_lock(33)")
     cursor = reader.execute(SQL)
@@ -139,7 +139,7 @@ with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeou
     job = gevent.spawn(release)
     print(cursor.fetch_arrow_table().num_rows)
     job.get()
-    cursor = reader.execute("SELECT 1 / (9000 - n) FROM generate_series(1, 9000) n")
+    cursor = reader.execute("SELECT 1 / (9000 - n), repeat('x', 8000) FROM generate_series(1, 9000) n")
     cursor.arrow_batch_rows = 100
     try:
         cursor.fetch_arrow_table()

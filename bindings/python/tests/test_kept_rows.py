@@ -57,7 +57,9 @@ def test_a_process_without_a_temporary_folder_uses_memory(picodata: str, folder:
 @pytest.mark.parametrize("tries_again", [False, True])
 def test_a_full_file_fails_the_other_statement(picodata: str, folder: Path, tries_again: bool) -> None:
     with quorate.connect(picodata) as db:
-        wanted, cursor = db.execute(LARGE).fetchall(), db.execute(LARGE)
+        # More than `execute` receives.
+        larger = LARGE.replace("600", "1800")
+        wanted, cursor = db.execute(larger).fetchall(), db.execute(larger)
         limits = resource.getrlimit(resource.RLIMIT_FSIZE)
         resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
         try:

@@ -45,6 +45,8 @@ static quorate_pool *pool;
 static quorate_batch *batch;
 static quorate_connection *occupied[16];
 static size_t occupied_count;
+/* The rows that `leave` keeps until the end of their scope. */
+static quorate_rows *left_rows;
 /* The token of the last error. */
 static char token[64];
 /* The outcomes of the rows in the last error. */
@@ -229,6 +231,25 @@ static void integer(call *c, quorate_rows *rows, quorate_error **error)
     quorate_rows_free(rows);
 }
 
+/* Reads as many rows as the call says, and then closes, drops or keeps the others. */
+static void leave(scope on, call *c, quorate_error **error)
+{
+    quorate_rows *rows;
+    if (IN(on, query, c->text, c->text_len, NULL, 0, c->timeout, c->cancel, &rows, error) != OK) return;
+    bool more = true;
+    for (int64_t left = c->values[0].data.integer; left > 0 && more && !*error; left--) quorate_rows_next(rows, &more, error);
+    const void *how = c->values[1].data.bytes.pointer;
+    if (!*error && memcmp(how, "close", 4) == 0) quorate_rows_close(rows, error);
+    if (!*error && memcmp(how, "keep", 4) == 0) left_rows = rows;
+    else quorate_rows_free(rows);
+}
+
+static void free_left_rows(void)
+{
+    quorate_rows_free(left_rows);
+    left_rows = NULL;
+}
+
 static void send_rows(const quorate_connection *connection, call *c, quorate_many *many, quorate_error **error)
 {
     for (bool more = true; more && !*error; require(quorate_batch_clear(batch, NULL) == OK)) {
@@ -269,7 +290,7 @@ static void send_batch(scope on, call *c, quorate_error **error)
 {
     quorate_results *results = NULL;
     IN(on, send_batch, batch, c->timeout, NULL, &results, error);
-    for (size_t i = 0; !*error && i < quorate_batch_len(batch); i++) {
+    for (size_t i = 0; !*error && IS(c->verb, "send") && i < quorate_batch_len(batch); i++) {
         quorate_rows *rows;
         quorate_error *failure = NULL;
         if (i) fputs("\t", c->reply);
@@ -312,6 +333,7 @@ static void acquire(quorate_error **error)
     if (quorate_pool_acquire(pool, DEFAULTS, &connection, error) != OK) return;
     puts("ok");
     serve((scope){.connection = connection}, NULL);
+    free_left_rows();
     quorate_connection_free(connection);
 }
 
@@ -322,6 +344,7 @@ static void begin(quorate_error **error)
     puts("ok");
     if (serve((scope){.transaction = transaction}, NULL)) quorate_transaction_commit(transaction, DEFAULTS, error);
     else quorate_transaction_rollback(transaction, DEFAULTS, error);
+    free_left_rows();
     quorate_transaction_free(transaction);
 }
 
@@ -381,7 +404,8 @@ static void run(scope on, call *c, quorate_error **error)
         quorate_pool_transaction(pool, QUORATE_TRANSACTION_MODE_CONFIGURED, attempt, NULL, c->timeout, NULL, error);
     } else if (IS(c->verb, "ping")) quorate_pool_ping(pool, c->timeout, NULL, error);
     else if (IS(c->verb, "queue")) quorate_batch_queue(batch, c->text, c->text_len, c->values, c->count, error);
-    else if (IS(c->verb, "send")) send_batch(on, c, error);
+    else if (IS(c->verb, "send") || IS(c->verb, "post")) send_batch(on, c, error);
+    else if (IS(c->verb, "leave")) leave(on, c, error);
     else if (IS(c->verb, "first")) first(on, c, error);
     else if (IS(c->verb, "many")) many(on, c, error);
     else if (IS(c->verb, "fork")) ping_in_child(c);

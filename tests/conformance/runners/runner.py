@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import datetime
 import decimal
+import itertools
 import json
 import os
 import sys
@@ -126,6 +127,8 @@ class Runner:
         self.notices: list[quorate.Diagnostic] = []
         self.outcomes: quorate.RowOutcomes | None = None
         self.occupied: list[quorate.Connection] = []
+        # The rows that `leave` keeps until the end of their scope.
+        self.left: list[object] = []
         self.batch: list[tuple[str, Any]] = []
         self.last: quorate.Error | None = None
         # The rows of `reports` and of `logged`, each with its statement or message.
@@ -178,6 +181,8 @@ class Runner:
             if connection is not None:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
+        if verb == "leave":
+            return self.leave(connection.execute(text) if connection else self.pool.query(text, timeout=timeout), *parameters(words))
         if verb in self.kept:
             return self.take(verb, text)
         if verb == "open" and "report_values" in text:
@@ -222,6 +227,15 @@ class Runner:
             raise ValueError(f"unknown call {verb}")
         return "ok"
 
+    def leave(self, found: quorate.Cursor | quorate.Rows, count: int, how: str) -> str:
+        for _ in itertools.islice(found, count):
+            pass
+        if how == "close":
+            found.close()
+        elif how == "keep":
+            self.left.append(found)
+        return "ok"
+
     def use_connection(self, verb: str) -> None:
         connection = self.pool.connection(autocommit=verb == "acquire")
         try:
@@ -232,6 +246,7 @@ class Runner:
             if ending != "release":
                 getattr(connection, ending)()
         finally:
+            self.left.clear()
             connection.close()
 
     def attempt(self, connection: quorate.Connection) -> None:

@@ -161,6 +161,24 @@ fn ok<T>(_: T) -> String {
     "ok".to_owned()
 }
 
+/// Reads as many rows as the call says, and then closes or drops the others.
+fn leave(mut found: quorate::Rows<'_>, call: &Call) -> Result<String> {
+    let [Value::Int(count), Value::Text(how)] = &values(&call.words)[..] else {
+        panic!("a count and a word");
+    };
+    for _ in 0..*count {
+        if found.next()?.is_none() {
+            break;
+        }
+    }
+    match how.as_str() {
+        "close" => found.close()?,
+        "drop" => drop(found),
+        other => panic!("rows borrow their connection, so there is no {other}"),
+    }
+    Ok(ok(()))
+}
+
 /// Runs a statement on a pool or a connection, which have the same methods and no common trait.
 macro_rules! statement {
     ($on:expr, $call:expr) => {{
@@ -181,6 +199,7 @@ macro_rules! statement {
             "integer" => rows([Ok(vec![Value::Int($on.query_row(sql, params)?)])]),
             "declared" => Ok(declared($on.query(sql, params)?.columns())),
             "unread" => $on.query(sql, params)?.close().map(ok),
+            "leave" => leave($on.query(sql, ())?, $call),
             other => panic!("unknown call {other}"),
         }
     }};
@@ -198,7 +217,10 @@ fn on_connection(connection: &mut Connection, call: &Call) -> Result<String> {
     Ok(format!("changed {changed}"))
 }
 
-fn results(mut results: BatchResults<'_>) -> String {
+fn results(mut results: BatchResults<'_>, call: &Call) -> String {
+    if call.verb == "post" {
+        return ok(());
+    }
     let count = 0..results.left();
     let next = |_| reply(&results.query().and_then(|found| rows(found.typed())));
     count.map(next).collect::<Vec<_>>().join("\t")
@@ -277,10 +299,11 @@ impl Runner {
             }
             let result = match connection.as_deref_mut() {
                 None => self.on_pool(&call),
-                Some(connection) if call.verb == "send" => {
+                Some(connection) if ["send", "post"].contains(&call.verb.as_str()) => {
                     let batch = mem::take(&mut self.batch);
-                    connection.send_batch(&batch).map(results)
+                    connection.send_batch(&batch).map(|all| results(all, &call))
                 }
+                Some(_) if ["queue", "logged"].contains(&call.verb.as_str()) => self.on_pool(&call),
                 Some(connection) if call.is_cancellable => thread::scope(|scope| {
                     let handle = connection.cancel_handle();
                     scope.spawn(move || (read_line() == "cancel").then(|| handle.cancel()));
@@ -338,7 +361,10 @@ impl Runner {
                 Ok(ok(()))
             }
             "queue" => self.batch.queue(&call.text, values(&call.words)).map(ok),
-            "send" => pool.send_batch(&mem::take(&mut self.batch)).map(results),
+            "send" | "post" => {
+                let sent = pool.send_batch(&mem::take(&mut self.batch));
+                sent.map(|all| results(all, call))
+            }
             "fork" => Ok(ping_in_child(&pool)),
             "many" => on_connection(&mut pool.acquire()?, call),
             "acquire" => {

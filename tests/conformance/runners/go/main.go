@@ -207,6 +207,20 @@ func many(ctx context.Context, query string, words []string) (string, error) {
 	return fmt.Sprint("changed ", changed), err
 }
 
+// leave reads a number of rows, and then closes or keeps the others. database/sql has no other way to drop them.
+func leave(ctx context.Context, on target, query string, count int64, how string) error {
+	rows, err := on.QueryContext(ctx, query)
+	if err != nil {
+		return err
+	}
+	for ; count > 0 && rows.Next(); count-- {
+	}
+	if err := rows.Err(); err != nil || how == "keep" {
+		return err
+	}
+	return rows.Close()
+}
+
 func statement(ctx context.Context, on target, verb, query string, args []any) (string, error) {
 	switch verb {
 	case "exec":
@@ -215,6 +229,8 @@ func statement(ctx context.Context, on target, verb, query string, args []any) (
 			return "", err
 		}
 		return fmt.Sprint("changed ", must(result.RowsAffected())), nil
+	case "leave":
+		return "ok", leave(ctx, on, query, args[0].(int64), args[1].(string))
 	case "first":
 		var value any
 		err := on.QueryRowContext(ctx, query, args...).Scan(&value)

@@ -1,0 +1,109 @@
+"""A query of PostgreSQL that fails after its first row. tests/errors has generated programs."""
+
+from __future__ import annotations
+
+import logging
+import subprocess
+import sys
+import time
+
+import pytest
+import quorate
+import sqlalchemy as sa
+
+SMALL = "SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i"
+# It fails after more than `execute` receives.
+LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 20) FROM generate_series(1, 90) i"
+ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, {} FROM n"
+
+
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_execute_raises_the_error(picodata: str, autocommit: bool) -> None:
+    with quorate.connect(picodata, autocommit=autocommit) as db:
+        with pytest.raises(quorate.DataError) as caught:
+            db.execute(SMALL)
+        assert caught.value.sqlstate == "22012"
+        assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+
+def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str) -> None:
+    engine = sa.create_engine(f"quorate+{picodata}", poolclass=sa.NullPool)
+    with quorate.connect(picodata) as holder, engine.connect() as other:
+        holder.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 3) AS id")
+        holder.commit()
+        holder.execute(f"SELECT FROM {table} WHERE id = 3 FOR UPDATE")
+        with pytest.raises(sa.exc.OperationalError, match="could not obtain lock"):
+            other.exec_driver_sql(f"SELECT id FROM {table} FOR UPDATE NOWAIT").first()
+
+
+def test_a_later_error_ends_the_rows(picodata: str) -> None:
+    with quorate.connect(picodata) as db:
+        cursor = db.execute(LARGE)
+        with pytest.raises(quorate.DataError):
+            cursor.fetchall()
+        assert cursor.fetchall() == []
+        assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("is_first", [False, True])
+@pytest.mark.parametrize("rows", ["kept", "closed", "dropped"])
+@pytest.mark.parametrize("then", ["statement", "many", "begin", "commit"])
+def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, is_first: bool, rows: str, then: str) -> None:
+    with quorate.connect(picodata) as db:
+        db.execute(f"CREATE TABLE {table} (id int)")
+        if is_first:
+            db.commit()
+        cursors, insert = [db.execute(LARGE)], f"INSERT INTO {table} VALUES (?)"
+        if rows == "closed":
+            cursors[0].close()
+        elif rows == "dropped":
+            cursors.clear()
+        calls = {"statement": lambda: db.execute(insert, (1,)), "many": lambda: db.executemany(insert, [(1,), (2,)])}
+        with pytest.raises(quorate.Error, match="division by zero|transaction is open") as caught:
+            (calls.get(then) or getattr(db, then))()
+        if then == "statement":
+            assert caught.value.sqlstate == "25P02" and isinstance(caught.value.__cause__, quorate.DataError)
+        if rows == "kept":
+            with pytest.raises(quorate.DataError):
+                cursors[0].fetchall()
+        db.rollback()
+        assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("as_arrow", [False, True])
+def test_the_error_of_dropped_rows_is_logged(picodata: str, table: str, as_arrow: bool) -> None:
+    said: list[tuple[int, str]] = []
+    with quorate.Pool(picodata, log=lambda *message: said.append(message)) as pool:
+        pool.exec(f"CREATE TABLE {table} AS SELECT generate_series(1, 4) AS i")
+        rows = [pool.query(f"SELECT 1 / (i - 4), repeat('x', 1 << 20) FROM {table} FOR UPDATE")]
+        if as_arrow:
+            rows[0].__arrow_c_stream__()
+        rows.clear()
+        pool.ping()
+    assert [level for level, text in said if "division by zero" in text] == [logging.WARNING]
+
+
+def test_without_a_log_the_warning_is_printed(picodata: str) -> None:
+    program = "import quorate, sys; quorate.Pool(sys.argv[1]).exec('SET work_mem = 999')"
+    done = subprocess.run([sys.executable, "-c", program, picodata], capture_output=True, text=True, check=True)
+    assert "quorate: the setting `work_mem`" in done.stderr
+
+
+@pytest.mark.timed
+def test_a_slow_loop_does_not_meet_the_statement_timeout(picodata: str) -> None:
+    with quorate.connect(picodata) as db:
+        db.execute("SET LOCAL statement_timeout = '1s'")
+        cursor = db.execute("SELECT repeat('x', 10000) FROM generate_series(1, 3000)")
+        time.sleep(1.2)
+        assert len(cursor.fetchall()) == 3000
+
+
+@pytest.mark.parametrize("column", ["repeat('x', 100000)", "repeat('x', 10000), pg_sleep(0.01)"])
+def test_an_endless_result_still_streams(picodata: str, column: str) -> None:
+    db = quorate.connect(picodata, autocommit=True)
+    cursor = db.execute(ENDLESS.format(column))
+    assert [cursor.fetchone()[0] for _ in range(3)] == [1, 2, 3]
+    db.cancel()
+    with pytest.raises(quorate.OperationalError, match="cancel"):
+        cursor.fetchall()
+    db.close()
