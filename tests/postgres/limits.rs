@@ -151,5 +151,6 @@ fn threads_that_outlive_a_pool_keep_no_descriptors() {
         step.wait();
         after.unwrap()
     });
-    assert!(after < before + 5, "{before}, and then {after}");
+    // A thread that finds the list of wakers locked is not listed, so the list can stay within `FEW_THREADS`, which are kept.
+    assert!(after < before + 5 + 8, "{before}, and then {after}");
 }
