@@ -30,7 +30,8 @@ POSTGRES_URL = '"postgres://app@localhost/shop"'
 PICODATA_URL = '"picodata://app:secret@10.0.0.1:4327"'
 GUIDE = "apple 3\n1 changed\nnot written: .*constraint failed.*\n"
 EVERYDAY = (
-    "1 1\n(1, 5)\n(5,)\n(1,)\n[('apple',), ('pear',)]\nconstraint\n2024-03-01 10:00:00+00:00\nread-only\n('ripe pears',)\n"
+    "1 1\n(1, 5)\n(5,)\n('second', 'first')\n(1,)\n[('apple',), ('pear',)]\nconstraint\n"
+    "2024-03-01 10:00:00+00:00\nread-only\n('ripe pears',)\n"
 )
 
 
@@ -58,7 +59,9 @@ PAGES = [
     Page("docs/copy.md", "python", "apple,3\npear,5\n"),
     Page("docs/notifications.md", "python", "jobs apple\nthe pears are ripe\n"),
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
-    Page("docs/python-porting.md", "python", "apple\n"),
+    Page("docs/python-porting.md", "python", re.escape("apple\n(1,)\n")),
+    Page("docs/rust-porting.md", "rust", "1 item\n"),
+    Page("docs/transactions.md", "python", re.escape("[False, True, True, True]\n(1,)\n")),
     Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\ntimeout True\n(1,)\n")),
     Page("docs/sql.md", "python", re.escape(EVERYDAY)),
     Page("docs/directory.md", "python", re.escape("(1,)\n(0,)\n")),
@@ -70,6 +73,7 @@ PAGES = [
 # Blocks that need other packages or a cluster. Each of their lines must be in these programs, which other tests run.
 QUOTED = {
     "docs/tracing.md": ["bindings/go/otelquorate/example_test.go"],
+    "docs/go-dqlite.md": ["bindings/go/quorate/example_rebuild_test.go"],
     "docs/go-reference.md": ["examples/go/app/main.go", "bindings/go/dqlite/client/client_test.go"],
 }
 # Blocks that test_sqlalchemy.py and Django's test_settings.py read from the page and run.
@@ -104,7 +108,7 @@ def assemble(page: Page, root: Path = ROOT) -> str:
     if page.language == "python":
         program = "\n".join([first, *later])
     else:
-        assert MARK in first, f"the first program of {page.path} lacks the line {MARK}"
+        assert MARK in first or not later, f"the first program of {page.path} lacks the line {MARK}"
         functions = [block for block in later if block.startswith("static ")]
         body = "".join(block for block in later if block not in functions)
         imports = re.findall(r"(?m)^import .*\n", body)
