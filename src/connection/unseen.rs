@@ -81,7 +81,7 @@ impl Connection {
         }
         let error = self.session.unseen.as_ref()?.copy().of_previous_statement();
         let error = error.with_outcome(Outcome::NotSent).without_token();
-        Some(error.and("its transaction can only be rolled back"))
+        Some(error.and("its transaction cannot be committed"))
     }
 
     /// On dqlite, fails with that error if the first statement of the texts is no rollback. No savepoint was set since the error,

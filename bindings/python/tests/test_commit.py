@@ -14,8 +14,6 @@ from quorate import Outcome
 # More rows of this size than are received at once.
 MANY = 3000
 WIDE = "repeat('x', 1000)"
-# The same for a cursor, which receives more.
-WIDER = "repeat('x', 24000)"
 
 
 @pytest.fixture
@@ -70,7 +68,7 @@ ENDINGS: dict[str, Callable[[quorate.Cursor], object]] = {
 
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_a_large_result_is_committed_or_its_error_is_raised(picodata: str, child: str, ending: str) -> None:
-    text = f"SELECT {child}_add(?), {WIDER} FROM generate_series(1, {MANY})"
+    text = f"SELECT {child}_add(?), {WIDE} FROM generate_series(1, {MANY})"
     with quorate.connect(picodata, autocommit=True) as connection:
         cursor = connection.execute(text, (-1,))
         with pytest.raises(quorate.IntegrityError):
@@ -84,7 +82,7 @@ def test_a_large_result_is_committed_or_its_error_is_raised(picodata: str, child
 @pytest.mark.parametrize("ending", ["another cursor", "close"])
 def test_the_error_of_an_unread_arrow_stream_is_raised(picodata: str, child: str, ending: str, is_released: bool) -> None:
     with quorate.connect(picodata, autocommit=True) as connection:
-        cursor = connection.execute(f"SELECT {child}_add(-1), {WIDER} FROM generate_series(1, {MANY})")
+        cursor = connection.execute(f"SELECT {child}_add(-1), {WIDE} FROM generate_series(1, {MANY})")
         streams = [cursor.__arrow_c_stream__()]
         if is_released:
             streams.clear()

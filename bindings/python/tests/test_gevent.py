@@ -139,7 +139,7 @@ with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeou
     job = gevent.spawn(release)
     print(cursor.fetch_arrow_table().num_rows)
     job.get()
-    cursor = reader.execute("SELECT 1 / (9000 - n), repeat('x', 8000) FROM generate_series(1, 9000) n")
+    cursor = reader.execute("SELECT 1 / (9000 - n) FROM generate_series(1, 9000) n")
     cursor.arrow_batch_rows = 100
     try:
         cursor.fetch_arrow_table()

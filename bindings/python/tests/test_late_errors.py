@@ -17,15 +17,6 @@ LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 20) FROM generate_series(1, 90) i
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, {} FROM n"
 
 
-@pytest.mark.parametrize("autocommit", [False, True])
-def test_execute_raises_the_error(picodata: str, autocommit: bool) -> None:
-    with quorate.connect(picodata, autocommit=autocommit) as db:
-        with pytest.raises(quorate.DataError) as caught:
-            db.execute(SMALL)
-        assert caught.value.sqlstate == "22012"
-        assert db.execute("SELECT 1").fetchall() == [(1,)]
-
-
 def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str) -> None:
     engine = sa.create_engine(f"quorate+{picodata}", poolclass=sa.NullPool)
     with quorate.connect(picodata) as holder, engine.connect() as other:
@@ -36,33 +27,39 @@ def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str) -> None
             other.exec_driver_sql(f"SELECT id FROM {table} FOR UPDATE NOWAIT").first()
 
 
-def test_a_later_error_ends_the_rows(picodata: str) -> None:
+@pytest.mark.parametrize("query", [SMALL, LARGE])
+def test_the_fetch_that_reaches_an_error_raises_it(picodata: str, query: str) -> None:
     with quorate.connect(picodata) as db:
-        cursor = db.execute(LARGE)
+        cursor = db.execute(query)
+        assert len(cursor.fetchmany(79)) == 79
         with pytest.raises(quorate.DataError):
             cursor.fetchall()
         assert cursor.fetchall() == []
         assert db.execute("SELECT 1").fetchall() == [(1,)]
 
 
-@pytest.mark.parametrize("is_first", [False, True])
-@pytest.mark.parametrize("rows", ["kept", "closed", "dropped"])
+@pytest.mark.parametrize(("query", "is_first"), [(SMALL, False), (SMALL, True), (LARGE, True)])
+@pytest.mark.parametrize("rows", ["kept", "closed", "dropped", "arrow"])
 @pytest.mark.parametrize("then", ["statement", "many", "begin", "commit"])
-def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, is_first: bool, rows: str, then: str) -> None:
+def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, query: str, is_first: bool, rows: str, then: str) -> None:
     with quorate.connect(picodata) as db:
         db.execute(f"CREATE TABLE {table} (id int)")
         if is_first:
             db.commit()
-        cursors, insert = [db.execute(LARGE)], f"INSERT INTO {table} VALUES (?)"
+        cursors, insert = [db.execute(query)], f"INSERT INTO {table} VALUES (?)"
         if rows == "closed":
             cursors[0].close()
         elif rows == "dropped":
             cursors.clear()
+        elif rows == "arrow":
+            cursors[0].__arrow_c_stream__()
         calls = {"statement": lambda: db.execute(insert, (1,)), "many": lambda: db.executemany(insert, [(1,), (2,)])}
         with pytest.raises(quorate.Error, match="division by zero|transaction is open") as caught:
             (calls.get(then) or getattr(db, then))()
         if then == "statement":
             assert caught.value.sqlstate == "25P02" and isinstance(caught.value.__cause__, quorate.DataError)
+        elif then == "commit":
+            assert caught.value.sqlstate == "22012"
         if rows == "kept":
             with pytest.raises(quorate.DataError):
                 cursors[0].fetchall()

@@ -114,6 +114,15 @@ def test_many_rows_around_an_odd_one(picodata: str) -> None:
             assert len(errors) == 6
 
 
+def test_an_error_of_the_server_ends_the_rows(picodata: str) -> None:
+    with quorate.connect(picodata) as connection:
+        cursor = connection.execute("SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i")
+        with pytest.raises(quorate.DataError) as caught:
+            cursor.fetchall()
+        assert caught.value.sqlstate == "22012"
+        assert cursor.fetchall() == []
+
+
 def test_the_error_names_the_column_of_the_value(picodata: str) -> None:
     columns = "timestamp '2024-01-01' AS a, time '{}' AS b, 'x' AS c, time '{}' AS d, date '2024-01-01' + {} AS e"
     with quorate.connect(picodata) as connection:

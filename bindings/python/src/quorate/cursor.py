@@ -155,10 +155,9 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         Block until the server has replied, at most for the connection's timeout. Outside of autocommit, a statement
         may first begin a transaction; see Connection.
 
-        On PostgreSQL, a statement can fail at any row, and outside of a transaction at its commit. This method therefore
-        receives up to 64 MiB of rows, for 2 s at most, and raises such an error itself. Outside of a transaction, it
-        receives all rows of an INSERT, UPDATE or DELETE. For a larger result, the error is raised by the fetch that
-        reaches it, by `close`, or by the next call on the connection, at the latest by `commit`.
+        On PostgreSQL, receive up to 64 MiB of rows, for 2 s at most, and raise the error of a refused lock among them.
+        Outside of a transaction, raise any error within 1 MiB of rows, or of an INSERT, UPDATE or DELETE. Another error
+        is raised by the fetch that reaches it, or else by the next call on the connection, at the latest by `commit`.
         """
         connection = self._session
         if self._closed or connection._handle is None:

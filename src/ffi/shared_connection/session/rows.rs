@@ -118,8 +118,10 @@ impl<'a> Turn<'_, 'a> {
     }
 
     /// Returns the rest of the rows that have just begun. Unless their statement is known to write nothing, receives them on
-    /// PostgreSQL and outside of a transaction, and returns the error that ends them. The text decides only how many are worth
-    /// the memory.
+    /// PostgreSQL and outside of a transaction. The text decides only how many are worth the memory.
+    ///
+    /// Outside of a transaction, returns the error that ends the first of them. Released programs expect any other from the
+    /// fetch that reaches it, unless chance decides at which row it comes.
     pub(in crate::ffi) fn open_rows(&mut self, statement: Started) -> FfiResult<Arc<Unread>> {
         let unread = Arc::new(Unread {
             columns: self.inside.kept.columns().clone(),
@@ -139,20 +141,25 @@ impl<'a> Turn<'_, 'a> {
             };
             let bounds = self.bounds();
             (self.inside).read_ahead(&unread.columns, limit, &bounds)?;
+            if self.inside.later_failure().is_some() {
+                self.inside.close_rows()?;
+            }
         }
         if let Some(soon) = soon {
             let bounds = self.bounds();
             (self.inside).receive_early(&unread.columns, WHOLE_RESULT, soon, &bounds)?;
+            let kind = self.inside.cursor.unseen().map(Error::kind);
+            if matches!(kind, Some(ErrorKind::Busy | ErrorKind::Cancelled)) {
+                (self.inside.close_rows()).inspect_err(|_| self.rows_failed(statement))?;
+            }
         }
-        if (commits || is_whole) && self.inside.later_failure().is_some() {
-            (self.inside.close_rows()).inspect_err(|_| self.rows_failed(statement))?;
-        }
+        let has_ended = self.inside.has_received_all() && self.inside.cursor.failure.is_none();
         self.session.open = Some(Open {
             cursor: Arc::downgrade(&unread),
             handle_id: self.inside.rows,
             statement,
             is_native: unread.columns.declared_type(0).is_some(),
-            is_final: commits && !self.inside.has_received_all(),
+            is_final: commits && !has_ended,
             may_write,
             is_untouched: true,
         });

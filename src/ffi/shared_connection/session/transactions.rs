@@ -142,14 +142,18 @@ impl Turn<'_, '_> {
         if !self.reach_end()? {
             return Ok(());
         }
-        if !self.session.transaction.is_own() {
-            return self.exec(if commits { "COMMIT" } else { "ROLLBACK" });
-        }
-        self.session.transaction = Transaction::default();
-        match commits {
-            true => transaction::commit(self.next()?),
-            false => transaction::rollback(self.next()?),
-        }
+        // The commit fails for it, and the class of an exception should tell the cause.
+        let unseen = self.connection().unseen_error().filter(|_| commits);
+        let ended = if self.session.transaction.is_own() {
+            self.session.transaction = Transaction::default();
+            match commits {
+                true => transaction::commit(self.next()?),
+                false => transaction::rollback(self.next()?),
+            }
+        } else {
+            self.exec(if commits { "COMMIT" } else { "ROLLBACK" })
+        };
+        ended.map_err(|error| unseen.unwrap_or(error))
     }
 
     pub(super) fn commit_or_keep(&mut self) -> Result<()> {
