@@ -146,11 +146,13 @@
 #define KNOWS_BATCHES 512
 /* Without LIMITS_WAIT, this bit in `extra` of a request says that it was sent before the answer to the statement before it. It is not run
  * if a statement of the open transaction was refused since the last one without the bit. Its wait for the lock is as with LIMITS_WAIT, but
- * has a bit less, and a coarse unit twice as long. WAIT_NEEDS_TRANSACTION applies. BEGINS_WHOLE follows too. */
+ * has two bits less, and a coarse unit four times as long. WAIT_NEEDS_TRANSACTION applies. BEGINS_WHOLE follows too. */
 #define FOLLOWS 0x2000
+/* A later ROLLBACK TO of its batch undoes it, so its own refusal keeps no other from running. */
+#define FOLLOWER_IS_UNDONE 0x0800
 #define FOLLOWER_WAIT_IS_COARSE 0x1000
-#define FOLLOWER_WAIT_MASK 0x0fff
-#define FOLLOWER_COARSE_WAIT 256
+#define FOLLOWER_WAIT_MASK 0x07ff
+#define FOLLOWER_COARSE_WAIT 512
 /* A value of `extra` in the statement that commits a transaction which its batch has begun. Where FOLLOWS would keep it from running, it
  * rolls back. */
 #define COMMITS_BATCH 0x4e34

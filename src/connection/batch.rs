@@ -11,7 +11,7 @@ use crate::pool::answer::Answer;
 use crate::pool::capabilities::without_postgres_protocol;
 use crate::pool::driver::{BatchStep, ExecResult, Results};
 use crate::pool::node_pool::Lease;
-use crate::sql::Text;
+use crate::sql::{Effect, Text};
 use crate::value::convert::FromRow;
 use crate::value::params::{BatchItem, OwnedParams, Params};
 use crate::value::row::{Columns, Row};
@@ -562,6 +562,11 @@ impl Connection {
             equals.any(|equal| may_end(&equal[0], by_savepoint))
         });
         self.session.batch_may_end = Some(may_end);
+        let undoes = |equal: &[BatchItem]| {
+            self.session.texts().facts_of(&equal[0].sql).effect == Effect::RollbackTo
+        };
+        let mut equals = (batch.items()).chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
+        self.session.batch_undoes = by_savepoint.is_some() && equals.any(undoes);
         Ok(())
     }
 

@@ -55,6 +55,7 @@ impl Connection {
     pub(crate) fn drop_rows(&mut self) -> Option<Error> {
         let may_write = self.outcome_after_run() == Outcome::Unknown;
         let (end, mut failure) = (self.reading.or(self.deadline), None);
+        let was_open = self.is_open_on_server();
         if self.session.answer.is_some() {
             failure = self.close_rows().err();
         }
@@ -78,7 +79,9 @@ impl Connection {
             }
             Ok(())
         });
-        failure.inspect(|error| self.note_unseen(error, may_write))
+        // Later calls report a transaction that is lost.
+        let is_lost = was_open && self.session.transaction.lost().is_some();
+        failure.inspect(|error| self.note_unseen(error, may_write && !is_lost))
     }
 
     /// Gives the rest of the reading the limits of [`drop_rows`](Connection::drop_rows).

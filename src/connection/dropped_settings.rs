@@ -43,6 +43,7 @@ impl Drops {
         );
         let prepared = match read_rows(session, &keep, call, |_| {}) {
             // Earlier releases and other servers lack the function.
+            Err(error) if error.code() == Some(SQLITE_ERROR) && !self.is_off => Ok(()),
             Err(error) if error.code() == Some(SQLITE_ERROR) => self.refuse_cascade(session, call),
             done => done,
         };
@@ -50,11 +51,12 @@ impl Drops {
     }
 
     fn refuse_cascade(&self, session: &mut dyn Session, call: &Call<'_>) -> Result<()> {
+        let drops = |name: &str| (self.tables.iter()).any(|table| table.eq_ignore_ascii_case(name));
         let mut referring = Vec::new();
         read_rows(session, REFERRING, call, |row| {
             if let [ValueRef::Text(parent), ValueRef::Text(child)] = row
-                && self.is_off
-                && (self.tables.iter()).any(|table| table.eq_ignore_ascii_case(parent))
+                && drops(parent)
+                && !drops(child)
             {
                 referring.push((parent.to_string(), child.to_string()));
             }
@@ -95,14 +97,26 @@ impl Connection {
 
     #[cold]
     fn find_drops(&self, texts: &mut dyn Iterator<Item = &str>, is_off: bool) -> Option<Drops> {
-        let mut tables = Vec::new();
+        let (mut tables, mut before) = (Vec::new(), String::new());
         for text in texts.filter(|text| !sql::is_ordinary(text)) {
-            if self.session.texts().facts_of(text).drops {
-                let dropped = sql::statements(text, Dialect::Sqlite).filter_map(sql::dropped_table);
-                tables.extend(dropped.map(String::from));
+            for statement in sql::statements(text, Dialect::Sqlite) {
+                match sql::dropped_table(statement) {
+                    Some(table) => tables.push(table.to_owned()),
+                    // A statement may end with a comment.
+                    None if tables.is_empty() => before.extend([statement, "\n;"]),
+                    None => {}
+                }
             }
         }
-        (!tables.is_empty()).then_some(Drops { tables, is_off })
+        if tables.is_empty() {
+            return None;
+        }
+        // What the program has said on this very connection takes effect.
+        let made = Changes::of(&before, Dialect::Sqlite, self.in_transaction()).settings;
+        let is_said = made.iter().any(|one| one.foreign_keys().is_some())
+            || self.session.left_foreign_keys.is_some();
+        let is_off = is_off && !is_said;
+        Some(Drops { tables, is_off })
     }
 }
 
@@ -131,13 +145,17 @@ impl RecoveringSession {
             self.left_foreign_keys = made.or(self.left_foreign_keys);
             return;
         }
+        // A text that turns them off and on again says nothing of an earlier call, which may be another thread's.
+        let turns_off = (changes.settings.iter()).any(|one| one.foreign_keys() == Some(false));
         // Only the last one of a name would have stayed.
         while let Some(setting) = changes.settings.pop() {
             changes
                 .settings
                 .retain(|earlier| earlier.name != setting.name);
             let foreign_keys = setting.foreign_keys();
-            foreign_keys.inspect(|is_on| pool.note_foreign_keys(*is_on));
+            if let Some(is_on) = foreign_keys.filter(|is_on| !(*is_on && turns_off)) {
+                pool.note_foreign_keys(is_on);
+            }
             if foreign_keys != Some(pool.has_foreign_keys()) && !setting.is_reset(dialect) {
                 pool.warn_of_dropped(&setting.name);
             }

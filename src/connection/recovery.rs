@@ -68,6 +68,8 @@ pub(super) struct RecoveringSession {
     pub(super) last_error: Option<Error>,
     /// That of a statement of the open transaction, which no call has returned (`unseen`).
     pub(super) unseen: Option<Error>,
+    /// Whether the last batch in a transaction has a ROLLBACK TO, and so deals with its errors itself.
+    pub(super) batch_undoes: bool,
     /// Whether a savepoint had opened the transaction in which the last error occurred.
     pub(super) by_savepoint: bool,
     /// Whether settings were lost with their session, and no call has reported that yet.
@@ -138,6 +140,7 @@ impl RecoveringSession {
             batch_contender: None,
             last_error: None,
             unseen: None,
+            batch_undoes: false,
             by_savepoint: false,
             lost_session_state: false,
             settings: None,

@@ -77,7 +77,10 @@ impl RecoveringSession {
             let new = || Settings::new(dialect, had_state && dialect.is_postgres());
             self.settings.get_or_insert_with(new).note(sql, texts, ran);
             let may_mark = dialect.is_postgres() || !sql::is_ordinary(sql);
-            if ran.has_succeeded && may_mark && texts.facts(sql).marks {
+            // The first statements of a text that fails have run.
+            let has_run =
+                || ran.has_succeeded || !dialect.is_postgres() && texts.facts(sql).has_several();
+            if may_mark && texts.facts(sql).marks && has_run() {
                 self.note_dropped(sql, ran.was_in_transaction);
             }
         }

@@ -27,10 +27,12 @@ impl RecoveringSession {
         }
     }
 
-    /// Records a statement of a batch that has succeeded. On PostgreSQL, only a rollback does after an error.
+    /// Records a statement of a batch that has succeeded. On PostgreSQL, only a rollback does after an error. On dqlite, one
+    /// that the batch has may have been this one.
     #[inline]
     pub(super) fn note_step_succeeded(&mut self, in_transaction: bool) {
-        if self.unseen.is_some() && (!in_transaction || self.pool.config.dialect().is_postgres()) {
+        let is_postgres = || self.pool.config.dialect().is_postgres();
+        if self.unseen.is_some() && (!in_transaction || self.batch_undoes || is_postgres()) {
             self.unseen = None;
         }
     }
@@ -84,8 +86,8 @@ impl Connection {
         Some(error.and("its transaction cannot be committed"))
     }
 
-    /// On dqlite, fails with that error if the first statement of the texts is no rollback. No savepoint was set since the error,
-    /// so each rollback undoes it. Returns whether there is a statement, whose success then ends the matter.
+    /// On dqlite, fails with that error if the first statement of the texts is no rollback. Returns whether there is a
+    /// statement, whose success then ends the matter.
     #[cold]
     pub(super) fn check_unseen(&mut self, texts: &mut dyn Iterator<Item = &str>) -> Result<bool> {
         let Some(error) = self.unseen_error() else {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass, fields
 
-# The number of a victim's rows, and the bytes of each. Python receives up to 1 MiB before it looks at the clock, and 64 MiB in all.
+# The number of a victim's rows, and the bytes of each. Python's pool receives 1 MiB with the statement, and its cursor 64 MiB.
 SIZES = {"small": (10, 1), "large": (40, 100_000), "huge": (160, 1 << 20)}
 MAX_MESSAGE = 4 << 20
 QUOTA = 16 << 20

@@ -67,6 +67,15 @@ def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, query:
         assert db.execute("SELECT 1").fetchall() == [(1,)]
 
 
+def test_an_unseen_error_undoes_only_its_nested_block(picodata: str, table: str) -> None:
+    with quorate.connect(picodata) as db:
+        db.execute(f"CREATE TABLE {table} (id int)")
+        with pytest.raises(quorate.DatabaseError, match="division by zero"), db.transaction():
+            db.execute(SMALL)
+        db.commit()
+        assert db.execute(f"TABLE {table}").fetchall() == []
+
+
 @pytest.mark.parametrize("as_arrow", [False, True])
 def test_the_error_of_dropped_rows_is_logged(picodata: str, table: str, as_arrow: bool) -> None:
     said: list[tuple[int, str]] = []

@@ -29,6 +29,7 @@ void quorate_begin_request(struct client *client, uint16_t extra, uint64_t waite
 		.wait_limit = wait_limit_of(extra),
 		.needs_transaction = limits_wait ? (extra & WAIT_NEEDS_TRANSACTION) != 0 : extra == NEEDS_TRANSACTION,
 		.follows = (extra & (LIMITS_WAIT | FOLLOWS)) == FOLLOWS || IN(extra, BEGINS_WHOLE, COMMITS_BATCH),
+		.is_undone = (extra & (LIMITS_WAIT | FOLLOWS | FOLLOWER_IS_UNDONE)) == (FOLLOWS | FOLLOWER_IS_UNDONE),
 		.commits_batch = extra == COMMITS_BATCH,
 		.next_look = quorate_now() + (waited < FIRST_LOOK ? FIRST_LOOK - waited : 0),
 	};

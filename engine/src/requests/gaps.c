@@ -9,7 +9,7 @@ static bool is_own_fault(uint64_t code)
 
 void quorate_note_failure(struct client *client, uint64_t code)
 {
-	if (!is_own_fault(code) && client->transaction.gap == 0) {
+	if (!is_own_fault(code) && !client->request.is_undone && client->transaction.gap == 0) {
 		/* A client repeats its transaction for the first code. */
 		client->transaction.gap = (code & 0xff) == SQLITE_BUSY ? SQLITE_BUSY : TRANSACTION_ENDED;
 	}

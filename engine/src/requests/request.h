@@ -61,7 +61,7 @@ struct request {
 	struct error error;
 	/* What its header asks for. The first is in milliseconds, or NO_LIMIT. */
 	uint64_t wait_limit;
-	bool needs_transaction, follows, commits_batch, is_timed;
+	bool needs_transaction, follows, is_undone, commits_batch, is_timed;
 	/* When the socket is next looked at for a hang-up. */
 	uint64_t next_look;
 	/* Those of a timed request, and those of the current statement since it was asked to stop. */

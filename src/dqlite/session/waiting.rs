@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::wire::extensions::{
-    BEGINS_WHOLE, COARSE_WAIT, COMMITS_BATCH, FOLLOWER_COARSE_WAIT, FOLLOWER_WAIT_IS_COARSE,
-    FOLLOWER_WAIT_MASK, FOLLOWS, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK,
-    WAIT_NEEDS_TRANSACTION,
+    BEGINS_WHOLE, COARSE_WAIT, COMMITS_BATCH, FOLLOWER_COARSE_WAIT, FOLLOWER_IS_UNDONE,
+    FOLLOWER_WAIT_IS_COARSE, FOLLOWER_WAIT_MASK, FOLLOWS, LIMITS_WAIT, NEEDS_TRANSACTION,
+    WAIT_IS_COARSE, WAIT_MASK, WAIT_NEEDS_TRANSACTION,
 };
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -42,6 +42,8 @@ pub(super) enum Place {
     BeginsWhole,
     /// It must not run after a refusal in its transaction.
     Follows,
+    /// The same, for one that a ROLLBACK TO behind it undoes. Its own refusal leaves no gap.
+    FollowsUndone,
     /// The same, for the commit of a transaction that the batch has begun. It then rolls back.
     CommitsWhole,
 }
@@ -61,10 +63,11 @@ impl Terms {
         match (self.place, self.wait) {
             (Place::BeginsWhole, _) => BEGINS_WHOLE,
             (Place::CommitsWhole, _) => COMMITS_BATCH,
-            (Place::Follows, wait) => {
+            (Place::Follows | Place::FollowsUndone, wait) => {
                 let (mask, is_coarse) = (FOLLOWER_WAIT_MASK, FOLLOWER_WAIT_IS_COARSE);
                 let wait = wait.unwrap_or_default();
-                FOLLOWS | limited(wait, mask, is_coarse, FOLLOWER_COARSE_WAIT)
+                let is_undone = FOLLOWER_IS_UNDONE * u16::from(self.place == Place::FollowsUndone);
+                FOLLOWS | is_undone | limited(wait, mask, is_coarse, FOLLOWER_COARSE_WAIT)
             }
             (Place::Alone, Some(wait)) => {
                 LIMITS_WAIT | limited(wait, WAIT_MASK, WAIT_IS_COARSE, COARSE_WAIT)
@@ -148,17 +151,21 @@ impl DqliteSession {
         let mut has_waited = is_open && !self.transaction.is_blank();
         let (mut all, mut waiting) = (Vec::new(), Vec::new());
         let spans = self.spans_of(kinds.clone());
+        let undone = Span::undone(kinds.clone().map(|kind| kind.facts));
         let (mut follows, mut ends_whole) = (false, None);
         for (index, kind) in kinds.enumerate() {
             let span = Span::around(&spans, index);
             let begin = span.and_then(|span| span.begin);
+            let is_undone = Span::is_undone(&undone, index);
             let place = match kind.facts {
+                _ if index == 0 && is_open => Place::Alone,
                 _ if begin == Some(index) && !kind.may_need_lock() => Place::BeginsWhole,
                 facts if !follows || facts.is_rollback() => Place::Alone,
                 _ if ends_whole == Some(index) => Place::CommitsWhole,
+                _ if is_undone => Place::FollowsUndone,
                 _ => Place::Follows,
             };
-            follows |= self.channel.knows_batches && !kind.facts.is_empty();
+            follows |= self.channel.knows_batches && !kind.facts.is_empty() && !is_undone;
             ends_whole = begin.and(span).map(|span| span.commit);
             all.push(Terms {
                 needs_transaction: is_open && kind.is_inner(),
@@ -168,10 +175,17 @@ impl DqliteSession {
             if kind.may_need_lock() && !has_waited {
                 waiting.push(index);
             }
-            is_open &= begin.is_some() || !kind.facts.may_end_transaction(by_savepoint);
+            let is_inner_release = kind.facts.effect == Effect::Release
+                && !kind.facts.has_several()
+                && spans
+                    .binary_search_by_key(&index, |span| span.commit)
+                    .is_err();
+            is_open &= begin.is_some()
+                || is_inner_release
+                || !kind.facts.may_end_transaction(by_savepoint);
             if !is_open && matches!(kind.facts.effect, Effect::Begin | Effect::Savepoint) {
                 (is_open, has_waited) = (true, false);
-                by_savepoint |= kind.facts.effect == Effect::Savepoint;
+                by_savepoint = kind.facts.effect == Effect::Savepoint;
             }
             let locks = kind.facts.locks || kind.has_counts() || kind.facts.defines;
             has_waited = is_open && (has_waited || locks);

@@ -17,6 +17,9 @@ use crate::value::row::{Columns, Row};
 
 /// A rest of up to so many bytes is received, which frees the server of it.
 const SMALL_REST: usize = 1024 * 1024;
+/// Rows come slowly if fewer bytes arrive in this time. The program then wants the first ones now.
+const SLOW_BYTES: usize = 64 << 10;
+const SLOW_TIME: std::time::Duration = std::time::Duration::from_millis(200);
 /// The longest wait for it.
 const SMALL_REST_TIME: Duration = Duration::from_secs(1);
 /// How long a call that is cancelled waits for the server to park the rows, which may share its cancel handle.
@@ -98,7 +101,7 @@ impl State {
         })
     }
 
-    /// Receives rows until they end, take `max_bytes` or `deadline` passes, with as little memory as when they are set aside.
+    /// Receives rows until they end, take `max_bytes`, come slowly or `deadline` passes, with as little memory as when they are set aside.
     /// They can be read on afterwards, unless the call was cancelled.
     pub(super) fn receive_early(
         &mut self,
@@ -110,13 +113,18 @@ impl State {
         if self.has_received_all() {
             return Ok(());
         }
-        let size = self.begin_keeping(columns)?;
-        // Without room for the file, the rest stays with the server.
-        let stop = self.store_rows(max_bytes.saturating_sub(size), deadline, bounds.cancel)?;
-        match stop.is_some_and(|error| error.kind() == ErrorKind::Cancelled) {
-            // The read fails, and knows what that means for the statement.
-            true => self.read_ahead(columns, SMALL_REST, bounds),
-            false => Ok(()),
+        self.begin_keeping(columns)?;
+        loop {
+            let (before, soon) = (self.kept.stored(), deadline.min(Deadline::after(SLOW_TIME)));
+            let stop = self.store_rows(max_bytes.saturating_sub(before), soon, bounds.cancel)?;
+            let is_quick = self.kept.stored() >= before + SLOW_BYTES;
+            match stop.map(|error| error.kind()) {
+                Some(ErrorKind::Timeout) if is_quick && !deadline.has_passed() => {}
+                // The read fails, and knows what that means for the statement.
+                Some(ErrorKind::Cancelled) => return self.read_ahead(columns, SMALL_REST, bounds),
+                // Without room for the file, too, the rest stays with the server.
+                _ => return Ok(()),
+            }
         }
     }
 

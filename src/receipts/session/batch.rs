@@ -7,7 +7,7 @@ use crate::net::call::Call;
 use crate::pool::driver::{BatchStep, Results, Session};
 use crate::receipts::activity::Need;
 use crate::receipts::session::ReceiptSession;
-use crate::sql::{Dialect, Span, Text, Work};
+use crate::sql::{Dialect, Text, Work};
 use crate::value::params::{BatchItem, Params};
 
 impl ReceiptSession {
@@ -21,9 +21,9 @@ impl ReceiptSession {
         self.inner()?.check_batch(items, call)?;
         if self.dialect == Dialect::Sqlite {
             let by_savepoint = self.writer()?.was_begun_by_savepoint();
-            let facts = items.iter().map(|item| self.need_of(item).facts);
-            let spans = Span::all(facts, self.in_transaction().then_some(by_savepoint));
-            self.batch.note_spans(items.len(), spans);
+            let facts: Vec<_> = items.iter().map(|item| self.need_of(item).facts).collect();
+            let open = self.in_transaction().then_some(by_savepoint);
+            self.batch.note_statements(&facts, open);
         }
         self.batch.put_back(items.to_vec());
         Ok(())

@@ -1,6 +1,7 @@
 //! What a session with receipts remembers between calls, by the concern that changes it.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use crate::error::{Error, ErrorKind};
 use crate::pool::driver::Session;
@@ -90,12 +91,17 @@ pub(super) struct Parts {
     unsent: VecDeque<BatchItem>,
     /// The number of results that the inner session still has.
     results: usize,
-    /// Why no more are sent: a deadline or a cancel, after which the transaction may be gone, or a gap in one that stays open.
+    /// Why no more are sent: a deadline or a cancel, after which the transaction may be gone.
     stopped_by: Option<Error>,
     /// On dqlite, the number of its statements, and the transactions that they commit.
     len: usize,
     spans: Vec<Span>,
-    /// One that the batch has begun, and of which a statement was refused. The rest of it is not sent.
+    /// Those that a ROLLBACK TO undoes, and the indexes of each ROLLBACK.
+    undone: Vec<Range<usize>>,
+    rollbacks: Vec<usize>,
+    /// After a refusal in a transaction that stays open, the index of the next statement to be sent.
+    gap: Option<(usize, ErrorKind)>,
+    /// A transaction that the batch has begun, and of which a statement was refused. The rest of it is not sent.
     broken: Option<(Span, ErrorKind)>,
 }
 
@@ -104,8 +110,13 @@ impl Parts {
         *self = Parts::default();
     }
 
-    pub(super) fn note_spans(&mut self, len: usize, spans: Vec<Span>) {
-        (self.len, self.spans) = (len, spans);
+    /// Records the statements of a batch of dqlite. `open` is as for [`Span::all`].
+    pub(super) fn note_statements(&mut self, batch: &[Facts], open: Option<bool>) {
+        (self.len, self.spans) = (batch.len(), Span::all(batch.iter().copied(), open));
+        self.undone = Span::undone(batch.iter().copied());
+        self.rollbacks = (0..self.len)
+            .filter(|index| batch[*index].is_rollback())
+            .collect();
     }
 
     /// Returns the number of results that were read.
@@ -128,6 +139,7 @@ impl Parts {
         let index = self.answered().saturating_sub(1);
         let is_refused =
             error.is_refusal() || matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader);
+        let is_refused = is_refused && !Span::is_undone(&self.undone, index);
         let is_commit = || self.spans.iter().any(|span| span.commit == index);
         match Span::around(&self.spans, index).filter(|span| span.begin.is_some()) {
             _ if error.ends_call() => {
@@ -140,7 +152,10 @@ impl Parts {
                     ErrorKind::Constraint => ErrorKind::Database,
                     kind => kind,
                 };
-                self.stopped_by = Some(Error::new(kind, NOT_RUN));
+                let next = self
+                    .rollbacks
+                    .get(self.rollbacks.partition_point(|one| *one <= index));
+                self.gap = Some((*next.unwrap_or(&self.len), kind));
             }
             _ => {}
         }
@@ -150,7 +165,10 @@ impl Parts {
     pub(super) fn refuse_next(&mut self) -> Option<Error> {
         let error = match &self.stopped_by {
             Some(error) => error.copy(),
-            None => Error::new(self.skipped()?.1, NOT_RUN),
+            None => match self.gap.filter(|(end, _)| self.answered() < *end) {
+                Some((_, kind)) => Error::new(kind, NOT_RUN),
+                None => Error::new(self.skipped()?.1, NOT_RUN),
+            },
         };
         self.unsent.pop_front().map(|_| error)
     }

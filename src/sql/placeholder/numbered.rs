@@ -5,7 +5,6 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::sql::dialect::Dialect;
 use crate::sql::parameter::{Position, excerpt, number_in};
 use crate::sql::placeholder::Rewriter;
-use crate::sql::split::statements;
 use crate::sql::token::{Token, TokenKind, Tokens};
 
 fn parameters_of(sql: &str) -> impl Iterator<Item = Token> {
@@ -24,22 +23,20 @@ pub(crate) fn has_numbered(sql: &str) -> bool {
     parameters_of(sql).any(|token| behind_dollar(token, sql).is_some())
 }
 
-/// Returns a `$n` that first appears behind one with a greater number in its statement, and that one. SQLite gives each of them
+/// Returns a `$n` that first appears behind one with a greater number, and that one. SQLite gives each of them
 /// the value that PostgreSQL gives another.
 pub(crate) fn misplaced_number(sql: &str) -> Option<(u32, u32)> {
-    statements(sql, Dialect::Sqlite).find_map(|one| {
-        // In ascending order, as long as none is misplaced.
-        let mut seen: Vec<u32> = Vec::new();
-        for name in parameters_of(one).filter_map(|token| behind_dollar(token, one)) {
-            let number = number_in(name.as_bytes());
-            match seen.binary_search(&number) {
-                Ok(_) => {}
-                Err(place) if place == seen.len() => seen.push(number),
-                Err(place) => return Some((number, seen[place])),
-            }
+    // In ascending order, as long as none is misplaced.
+    let mut seen: Vec<u32> = Vec::new();
+    for name in parameters_of(sql).filter_map(|token| behind_dollar(token, sql)) {
+        let number = number_in(name.as_bytes());
+        match seen.binary_search(&number) {
+            Ok(_) => {}
+            Err(place) if place == seen.len() => seen.push(number),
+            Err(place) => return Some((number, seen[place])),
         }
-        None
-    })
+    }
+    None
 }
 
 impl Rewriter<'_> {

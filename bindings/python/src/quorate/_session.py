@@ -215,9 +215,10 @@ class Session(Owner):
                 self._do(c.STEP_EXEC, f"RELEASE {savepoint}")
             elif not force_rollback:
                 self.commit()
-        except BaseException:
-            # A signal handler may raise before the commit is sent, or the rollback.
-            if is_ending and (savepoint or not self._has_open(number)):
+        except BaseException as first:
+            # PostgreSQL refuses RELEASE after an error in the block. A signal handler may raise before the commit is sent, or the rollback.
+            is_refused = isinstance(first, errors.Error) and first.sqlstate == _FAILED_TRANSACTION
+            if is_ending and (not is_refused if savepoint else not self._has_open(number)):
                 raise
             try:
                 try:

@@ -155,7 +155,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         Block until the server has replied, at most for the connection's timeout. Outside of autocommit, a statement
         may first begin a transaction; see Connection.
 
-        On PostgreSQL, receive up to 64 MiB of rows, for 2 s at most, and raise the error of a refused lock among them.
+        On PostgreSQL, receive up to 64 MiB of rows that come quickly, and raise the error of a refused lock among them.
         Outside of a transaction, raise any error within 1 MiB of rows, or of an INSERT, UPDATE or DELETE. Another error
         is raised by the fetch that reaches it, or else by the next call on the connection, at the latest by `commit`.
         """
