@@ -19,7 +19,7 @@ use crate::value::row::{Columns, Row};
 const SMALL_REST: usize = 1024 * 1024;
 /// Rows come slowly if fewer bytes arrive in this time. The program then wants the first ones now.
 const SLOW_BYTES: usize = 64 << 10;
-const SLOW_TIME: std::time::Duration = std::time::Duration::from_millis(200);
+const SLOW_TIME: Duration = Duration::from_millis(200);
 /// The longest wait for it.
 const SMALL_REST_TIME: Duration = Duration::from_secs(1);
 /// How long a call that is cancelled waits for the server to park the rows, which may share its cancel handle.
@@ -126,6 +126,24 @@ impl State {
                 _ => return Ok(()),
             }
         }
+    }
+
+    /// Drops what was received early of rows that a cancel has ended, so that the next read fails.
+    pub(super) fn skip_to_cancel(
+        &mut self,
+        columns: &Columns,
+        bounds: &Bounds<'_>,
+    ) -> FfiResult<()> {
+        self.read_ahead(columns, SMALL_REST, bounds)?;
+        if self
+            .cursor
+            .unseen()
+            .is_some_and(|error| error.kind() == ErrorKind::Cancelled)
+        {
+            self.kept.drop_overflow();
+            self.kept.finish();
+        }
+        Ok(())
     }
 
     /// Receives the rows until they end or are parked. Returns the error that has kept the call from getting so far.

@@ -196,6 +196,9 @@ impl<'a> Turn<'_, 'a> {
         open.is_untouched = false;
         let (is_native, statement) = (open.is_native, open.statement);
         self.renew_rows(self.began.is_none().then_some(self.deadline));
+        if !is_native && !self.inside.has_received_all() && self.connection().are_rows_cancelled() {
+            self.inside.skip_to_cancel(&unread.columns, &NO_BOUNDS)?;
+        }
         let has_handlers = self.cancel.is_some_and(CancelHandle::has_grace);
         if is_native && has_handlers && self.session.transaction.may_write && max_rows > 0 {
             max_rows = max_rows.min(self.await_rows(&unread.columns)?);
