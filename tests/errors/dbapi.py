@@ -14,12 +14,18 @@ import sqlalchemy
 from sqlalchemy.dialects import registry
 
 
-class Runner:
+class Runner(logging.Handler):
     def __init__(self, interface: str) -> None:
+        super().__init__()
+        logging.getLogger("sqlalchemy").addHandler(self)
         self.interface, self.url = interface, ""
         self.connection: Any = None
         self.left: list[object] = []
         self.warnings: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """SQLAlchemy logs the error of a cursor's `close`."""
+        self.log(record.levelno, f"a close has failed: {record.getMessage()}")
 
     def log(self, level: int, message: str) -> None:
         self.warnings += [message] * (level >= logging.WARNING)
