@@ -2359,7 +2359,7 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_max_conn_idle_time` (default 30m): the idle time after which a connection is closed (checked every 30 s); 0 is never
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
- * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
+ * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `numbered` ([`$1`, also on dqlite](sql.md#numbered-parameters)), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
  * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
@@ -2368,7 +2368,7 @@ quorate_status quorate_config_new(const char *url,
  * - `keepalives` (default on): whether the server of an idle connection is probed, which also keeps firewalls from dropping the connection
  * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection is closed; 0 is the system's default
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
- * - `compatibility` (default current): `0.3` gives the behaviour of that release where later ones differ. See docs/upgrading.md
+ * - `compatibility` (default current): `0.4` or `0.3` gives the behaviour of that release where later ones differ. See docs/upgrading.md
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, which shows whether it was applied if its response is lost. See docs/exactly-once.md
@@ -2383,6 +2383,8 @@ quorate_status quorate_config_new(const char *url,
  * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
  * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/old-servers.md
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
+ * - `rewrite` (default on): whether statements are rewritten so that times and decimal numbers compare by their values; `off` sends SQL as it is written. See docs/types.md
+ * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones have run
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name.
@@ -3916,7 +3918,7 @@ quorate_status quorate_rows_close(const struct quorate_rows *rows,
 
 /**
  * Frees rows, and stops reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement
- * has written may be undone, and no error says so: call `quorate_rows_close` first.
+ * has written may be undone. Its transaction then fails, or else a warning is logged: call `quorate_rows_close` first.
  */
 void quorate_rows_free(struct quorate_rows *rows);
 

@@ -234,9 +234,14 @@ impl Logger {
     #[cold]
     pub(crate) fn warn_once(&self, key: impl Hash, message: fmt::Arguments<'_>) {
         let key = BuildHasherDefault::<DefaultHasher>::new().hash_one(key);
-        let is_first = {
-            let mut warned = self.warned.lock();
-            warned.len() < MOST_WARNED && warned.insert(key)
+        // A program without a logger may open a pool for each request. In a forked child, the owner of this lock may not exist.
+        static OF_PROCESS: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+        let is_first = match self.log.is_none().then(|| OF_PROCESS.try_lock()).flatten() {
+            Some(mut warned) => warned.len() < MOST_WARNED && warned.insert(key),
+            None => {
+                let mut warned = self.warned.lock();
+                warned.len() < MOST_WARNED && warned.insert(key)
+            }
         };
         if is_first {
             self.warn_anyway(&message.to_string());

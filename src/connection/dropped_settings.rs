@@ -78,6 +78,16 @@ impl Drops {
 }
 
 impl Connection {
+    /// For a connection that goes back to the pool. A `foreign_keys = OFF` that it has not used was meant for the pool.
+    pub(crate) fn drop_unused_setting(&mut self) {
+        let is_unused = std::mem::take(&mut self.session.is_only_turned_off);
+        let pool = &self.session.pool;
+        if is_unused && !pool.is_forked() && pool.has_foreign_keys() {
+            pool.note_foreign_keys(false);
+            pool.warn_of_dropped("foreign_keys");
+        }
+    }
+
     /// Returns what has to precede a call with these texts, if anything does.
     #[inline]
     pub(super) fn drops_of<'a, T: IntoIterator<Item = &'a str>>(
@@ -143,6 +153,7 @@ impl RecoveringSession {
                 .rev()
                 .find_map(Setting::foreign_keys);
             self.left_foreign_keys = made.or(self.left_foreign_keys);
+            self.is_only_turned_off = made == Some(false) && !changes.has_other_statements;
             return;
         }
         // A text that turns them off and on again says nothing of an earlier call, which may be another thread's.
@@ -165,6 +176,7 @@ impl RecoveringSession {
     /// Records that another pool passes the connection on. Its program may run the next statement on any other.
     #[cold]
     pub(super) fn leave_settings(&mut self) {
+        self.is_only_turned_off = false;
         let Some(is_on) = self.left_foreign_keys.take() else {
             return;
         };

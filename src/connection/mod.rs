@@ -540,6 +540,7 @@ impl Drop for Connection {
         {
             lease.discard();
         }
+        self.drop_unused_setting();
         self.drop_parked(|_| true);
         self.roll_back();
         self.end_listening();

@@ -78,6 +78,8 @@ pub(super) struct RecoveringSession {
     pub(super) settings: Option<Box<Settings>>,
     /// How the program has switched foreign keys since another pool last passed the connection on.
     pub(super) left_foreign_keys: Option<bool>,
+    /// Whether it has turned them off, and has run nothing since.
+    pub(super) is_only_turned_off: bool,
     /// Whether the session is no longer the one that was checked out.
     #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
     pub(super) is_replaced: bool,
@@ -145,6 +147,7 @@ impl RecoveringSession {
             lost_session_state: false,
             settings: None,
             left_foreign_keys: None,
+            is_only_turned_off: false,
             is_replaced: false,
             answer,
             waited: Duration::ZERO,

@@ -598,7 +598,7 @@ pub unsafe extern "C" fn quorate_rows_close(
 }
 
 /// Frees rows, and stops reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement
-/// has written may be undone, and no error says so: call `quorate_rows_close` first.
+/// has written may be undone. Its transaction then fails, or else a warning is logged: call `quorate_rows_close` first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_free(rows: *mut quorate_rows) {
     free(rows)

@@ -35,11 +35,49 @@ pub(crate) fn names(sql: &str, word: &str) -> bool {
 /// Reports whether PostgreSQL may read a literal of a text as the time at which it prepares that ("Special Date/Time Inputs").
 pub(crate) fn names_present(sql: &str, dialect: Dialect) -> bool {
     const WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
+    // Any other word before it could only be the name of a zone, which nobody writes there. So `'due_today'` is no time.
+    let is_time = |part: &str| {
+        let mut words = part.split(|c: char| !c.is_ascii_alphabetic());
+        let is_among =
+            |word: &str, all: &[&str]| all.iter().any(|one| one.eq_ignore_ascii_case(word));
+        let first = words.find(|word| {
+            !is_among(
+                word,
+                &["", "am", "pm", "at", "on", "t", "allballs", "utc", "z"],
+            )
+        });
+        first.is_some_and(|word| is_among(word, &WORDS))
+    };
     WORDS.iter().any(|word| names(sql, word))
         && Tokens::new(sql, dialect)
             .filter(|token| token.kind == TokenKind::Text)
-            .flat_map(|token| token.text(sql).split(|c: char| !c.is_ascii_alphabetic()))
-            .any(|word| WORDS.iter().any(|one| one.eq_ignore_ascii_case(word)))
+            // The parts of an array, a range or a record.
+            .flat_map(|token| token.text(sql).split(['\'', '"', '$', ',', '(', '[', '{']))
+            .any(is_time)
+}
+
+/// Reports whether a text is one SET LOCAL, or one SELECT that only calls `set_config` with literals and parameters.
+pub(crate) fn sets_by_its_words(sql: &str, dialect: Dialect) -> bool {
+    let mut all = each_statement(sql, dialect);
+    let (Some(one), None) = (all.next(), all.next()) else {
+        return false;
+    };
+    let is_plain = |at: usize| {
+        one.tokens[at].kind != TokenKind::QuotedName
+            && (one.tokens[at].kind != TokenKind::Word
+                || one.is_word(at, &["select", "pg_catalog", "set_config", "true", "text"]))
+    };
+    one.is_word(0, &["set"]) && one.is_word(1, &["local"]) || (0..one.tokens.len()).all(is_plain)
+}
+
+/// Reports whether a text of PostgreSQL has a locking clause, such as FOR UPDATE.
+pub(crate) fn locks_rows(sql: &str, dialect: Dialect) -> bool {
+    let is_clause = |one: &Statement<'_>, at| {
+        one.is_word(at, &["for"]) && one.is_word(at + 1, &["update", "no", "share", "key"])
+    };
+    names(sql, "for")
+        && each_statement(sql, dialect)
+            .any(|one| (0..one.tokens.len()).any(|at| is_clause(&one, at)))
 }
 
 /// The tokens of one statement.

@@ -59,5 +59,10 @@ def test_each_kind_of_error_has_a_row():
 def test_the_table_lets_statements_run_after_the_codes_that_the_node_does():
     mask = int(re.search(r"#define OWN_FAULTS (\w+)", (ROOT / "engine/src/extensions.h").read_text())[1], 16)
     # The quota ends its transaction.
-    listed = {int(code) for row in ROWS if row[3].startswith("run") and not row[0].startswith(QUOTA) for code in re.findall(r"\d+", row[1])}
+    listed = {
+        int(code)
+        for row in ROWS
+        if row[3].startswith("run") and not row[0].startswith(QUOTA)
+        for code in re.findall(r"\d+", row[1])
+    }
     assert listed == {code for code in range(32) if mask >> code & 1}

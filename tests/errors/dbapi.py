@@ -1,4 +1,4 @@
-"""A runner for interfaces with DB-API's shape: SQLAlchemy, quorate.sqlite3 and psycopg. ../conformance/protocol.py has its lines."""
+"""A runner for SQLAlchemy, quorate.sqlite3 and psycopg. ../conformance/protocol.py describes what it reads and prints."""
 
 from __future__ import annotations
 
@@ -37,7 +37,9 @@ class Runner(logging.Handler):
             return quorate.sqlite3.connect(self.url, isolation_level=None if autocommit else "DEFERRED")
         level = {"isolation_level": "AUTOCOMMIT"} if autocommit else {}
         arguments = {"log": self.log}
-        return sqlalchemy.create_engine(f"quorate+{self.url}", poolclass=sqlalchemy.NullPool, connect_args=arguments, **level).connect()
+        return sqlalchemy.create_engine(
+            f"quorate+{self.url}", poolclass=sqlalchemy.NullPool, connect_args=arguments, **level
+        ).connect()
 
     def execute(self, sql: str) -> Any:
         return self.connection.exec_driver_sql(sql) if self.interface == "sqlalchemy" else self.connection.execute(sql)

@@ -14,7 +14,9 @@ REFUSALS = ("lock", "deadline", "cancel", "memory", "quota", "size", "message", 
 def faults(program: Program, story: Story, marks: set[int]) -> Iterator[str]:
     """Yield each broken rule, as its name and the details."""
     errors, commit = story.errors, story.commit
-    sent = ({call.step for call in story.calls if call.step} | story.unanswered) - ({VICTIM} if not program.victim_writes else set())
+    sent = ({call.step for call in story.calls if call.step} | story.unanswered) - (
+        {VICTIM} if not program.victim_writes else set()
+    )
     failed = {call.step: call.reply for call in errors}
     succeeded = sent - set(failed) - story.undone - (story.unanswered if errors or story.is_logged else set())
     if program.cause == "none" and (errors or story.is_logged):
@@ -30,7 +32,7 @@ def faults(program: Program, story: Story, marks: set[int]) -> Iterator[str]:
     if program.interface in PEERS:
         return
     # The error behind a victim's rows may come with any later call, or in the log if it has no transaction.
-    is_excused = bool(errors) or story.is_logged and commit is None
+    is_excused = bool(errors) or (story.is_logged and commit is None)
     if not is_excused and (lost := succeeded - marks):
         yield f"lost error: {lost} vanished, and no call has failed"
     is_committed = not commit.reply.is_error if commit else not program.is_transaction
@@ -60,6 +62,6 @@ def reached(program: Program, story: Story) -> str:
     if not story.errors:
         return "log" if story.is_logged else "no failure"
     first = story.errors[0]
-    if first.step == VICTIM or story.unanswered and first is not story.commit and not program.form.endswith("post"):
+    if first.step == VICTIM or (story.unanswered and first is not story.commit and not program.form.endswith("post")):
         return "own call"
     return "commit" if first is story.commit else "later call"

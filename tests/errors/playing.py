@@ -48,7 +48,9 @@ class Story:
 class Player:
     """`locked` gives a block at whose beginning another connection has the lock."""
 
-    def __init__(self, runner: Runner, program: Program, number: int, locked: Callable[[], AbstractContextManager[object]]) -> None:
+    def __init__(
+        self, runner: Runner, program: Program, number: int, locked: Callable[[], AbstractContextManager[object]]
+    ) -> None:
         self.runner, self.program, self.number, self.locked = runner, program, number, locked
         self.story = Story()
 
@@ -67,7 +69,11 @@ class Player:
         if program.scope == "savepoint":
             victim = [("SAVEPOINT s", 0), *victim, ("RELEASE SAVEPOINT s", 0)]
         is_first = program.scope == "first" or (program.database, program.cause) == ("dqlite", "lock")
-        return [(program.mark(self.number, BEFORE), BEFORE)] * (not is_first) + victim + [(program.mark(self.number, AFTER), AFTER)]
+        return (
+            [(program.mark(self.number, BEFORE), BEFORE)] * (not is_first)
+            + victim
+            + [(program.mark(self.number, AFTER), AFTER)]
+        )
 
     def play(self, url: str) -> Story:
         program = self.program
@@ -101,14 +107,16 @@ class Player:
                     verb, values = ("exec", "") if program.victim == "write" else ("leave", f"{count}, '{program.rest}'")
                     is_done = self.call(verb, sql, step, values)
             if not is_done and program.is_transaction and program.reaction == "undo":
-                if not (program.scope == "savepoint" and (step == VICTIM or "RELEASE" in sql) and self.call("exec", "ROLLBACK TO s")):
+                if not (
+                    program.scope == "savepoint" and (step == VICTIM or "RELEASE" in sql) and self.call("exec", "ROLLBACK TO s")
+                ):
                     return False
                 self.story.undone.add(VICTIM)
         return True
 
     def at_once(self) -> bool:
         program, statements = self.program, self.statements()
-        is_whole = "whole" in program.form or program.form == "script" and program.is_transaction
+        is_whole = "whole" in program.form or (program.form == "script" and program.is_transaction)
         if is_whole:
             statements = [("BEGIN", 0), *statements, ("COMMIT", 0)]
         steps = {step for _, step in statements if step}

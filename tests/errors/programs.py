@@ -95,12 +95,12 @@ class Program:
 
     @property
     def victim_writes(self) -> bool:
-        return self.victim != "query" or self.database == "postgres" and self.cause != "misuse"
+        return self.victim != "query" or (self.database == "postgres" and self.cause != "misuse")
 
     def is_possible(self) -> bool:
         """Report whether the database has this failure, and the interface these calls."""
         is_dqlite, is_calls, has_pool = self.database == "dqlite", self.form == "calls", self.interface in OURS[:4]
-        is_at_commit = self.cause == "quota" and is_dqlite or self.place == "commit"
+        is_at_commit = (self.cause == "quota" and is_dqlite) or self.place == "commit"
         impossible = [
             self.database == "picodata"
             and not (has_pool and not self.is_transaction and self.victim == "write" and self.cause in ("none", "sql")),
@@ -114,9 +114,11 @@ class Program:
             self.form not in ("calls", "script") and self.interface == "go",
             "post" in self.form and self.interface == "python",
             self.form == "batch" and self.interface == "python" and self.scope != "pool",
-            self.cause == "cancel" and (not is_calls or self.scope == "pool" or self.interface == "go" and self.rest == "keep"),
+            self.cause == "cancel"
+            and (not is_calls or self.scope == "pool" or (self.interface == "go" and self.rest == "keep")),
             self.rest == "drop" and self.interface == "go",
-            self.rest == "keep" and (self.scope == "pool" or self.interface == "rust" or self.interface == "go" and not self.is_transaction),
+            self.rest == "keep"
+            and (self.scope == "pool" or self.interface == "rust" or (self.interface == "go" and not self.is_transaction)),
             # A program that makes one call can only read all.
             (not is_calls or self.victim == "write") and (self.size, self.read, self.rest) != ("small", "all", "close"),
             self.size == "huge" and is_dqlite,
@@ -125,7 +127,9 @@ class Program:
             is_at_commit and (self.place != "commit" or self.cause not in ("sql", "quota") or not self.victim_writes),
             is_at_commit and self.cause == "quota" and not is_dqlite,
             # A transaction that has written has the lock.
-            is_dqlite and self.cause == "lock" and (self.scope == "later" or not self.victim_writes or self.place != "first row"),
+            is_dqlite
+            and self.cause == "lock"
+            and (self.scope == "later" or not self.victim_writes or self.place != "first row"),
             is_dqlite and self.cause == "role" and (not self.victim_writes or self.place != "first row" or self.options),
         ]
         return not any(impossible)

@@ -22,7 +22,7 @@ import servers
 from dqlite_testing import DqliteNodes, default_program
 from not_run import report
 from playing import Player, Story
-from programs import AXES, MAX_MESSAGE, PEERS, QUOTA, SCHEMAS, Program, draw
+from programs import AFTER, AXES, MAX_MESSAGE, PEERS, QUOTA, SCHEMAS, Program, draw
 from protocol import COMMANDS, ROOT, Failure, Runner
 
 HERE = Path(__file__).resolve().parent
@@ -84,7 +84,10 @@ class Site:
             for more in ([], ["--name", "reader", "--role", "read", "--database", "test"]):
                 subprocess.run([program, "certificates", tls, *more], check=True, capture_output=True)
             arguments = [f"--ca={tls}/ca.crt", f"--cert={tls}/node.crt", f"--key={tls}/node.key"]
-            logins = [f"sslrootcert={tls}/ca.crt&sslmode=verify-ca&sslcert={tls}/{n}.crt&sslkey={tls}/{n}.key" for n in ("client", "reader")]
+            logins = [
+                f"sslrootcert={tls}/ca.crt&sslmode=verify-ca&sslcert={tls}/{n}.crt&sslkey={tls}/{n}.key"
+                for n in ("client", "reader")
+            ]
         node = Node(self.folder / name, servers.HOST, 1, arguments=arguments, program=program)
         node.first_port = 9001 + len(self.urls)
         self.stack.enter_context(node)
@@ -122,7 +125,9 @@ class Site:
         if program.interface not in PEERS:
             options += ["report_values=off", program.options, *[f"max_message={MAX_MESSAGE}"] * (program.cause == "message")]
             options += [f"timeout={limit}ms"] * (program.cause in ("deadline", "cancel"))
-            options += ["transaction_mode=deferred", f"busy_timeout={BUSY_TIMEOUT * 1000:.0f}ms"] * (program.database == "dqlite")
+            options += ["transaction_mode=deferred", f"busy_timeout={BUSY_TIMEOUT * 1000:.0f}ms"] * (
+                program.database == "dqlite"
+            )
         runner = self.runner(program.interface)
         try:
             story = Player(runner, program, number, lambda: self.locked(program)).play("&".join(filter(None, options)))
@@ -153,7 +158,9 @@ def trial(site: Site, program: Program, limit: int, counts: Counter[str]) -> lis
         their_story, their_marks = site.play(theirs, limit)
         counts[f"also through {peer}"] += 1
         faults += [f"{peer}: {fault}" for fault in judge.faults(theirs, their_story, their_marks)]
-        if marks != their_marks:
+        # Outside of a transaction, Python's next call raises the error of a large result in place of running.
+        spent = {call.step for call in story.errors if call.step == AFTER and not program.is_transaction}
+        if marks != their_marks - spent:
             faults.append(f"differs: {peer} leaves {their_marks or 'nothing'}\n{their_story}\n    ours:")
     if not faults:
         way = judge.reached(program, story)
@@ -194,9 +201,15 @@ def main() -> int:
         os.chmod(folder, 0o755)
         site = Site(Path(folder), stack, arguments.release)
         broken = run(site, range(arguments.first, arguments.first + arguments.programs), counts)
-    print("programs with a failure, and how they have learnt of it:", *(f"{n:6} {name}" for name, n in sorted(counts.items())), sep="\n")
+    print(
+        "programs with a failure, and how they have learnt of it:",
+        *(f"{n:6} {name}" for name, n in sorted(counts.items())),
+        sep="\n",
+    )
     wanted = {f"{axis}={value}" for axis, values in AXES.items() for value in values} - {"cause=none"}
-    wanted |= {f"{database}: {way}" for database in ("postgres", "dqlite") for way in ("own call", "later call", "commit", "log")}
+    wanted |= {
+        f"{database}: {way}" for database in ("postgres", "dqlite") for way in ("own call", "later call", "commit", "log")
+    }
     wanted |= {"dqlite: not run behind a refusal", *(f"also through {peer}" for peer in PEERS)}
     if arguments.programs >= parser.get_default("programs") and not arguments.release:
         broken.update(f"never reached: {name}" for name in wanted if not counts[name])

@@ -17,14 +17,25 @@ LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 20) FROM generate_series(1, 90) i
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, {} FROM n"
 
 
-def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str) -> None:
+@pytest.mark.parametrize("wait", ["NOWAIT", ""])
+def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str, wait: str) -> None:
     engine = sa.create_engine(f"quorate+{picodata}", poolclass=sa.NullPool)
     with quorate.connect(picodata) as holder, engine.connect() as other:
-        holder.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 3) AS id")
+        holder.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 3) AS id, repeat('x', 9000)")
         holder.commit()
         holder.execute(f"SELECT FROM {table} WHERE id = 3 FOR UPDATE")
-        with pytest.raises(sa.exc.OperationalError, match="could not obtain lock"):
-            other.exec_driver_sql(f"SELECT id FROM {table} FOR UPDATE NOWAIT").first()
+        other.exec_driver_sql("SET LOCAL lock_timeout = '1.2s'")
+        with pytest.raises(sa.exc.OperationalError, match="lock"):
+            other.exec_driver_sql(f"SELECT * FROM {table} FOR UPDATE {wait}").first()
+
+
+def test_an_unseen_error_undoes_only_a_savepoint_of_sqlalchemy(picodata: str, table: str) -> None:
+    with sa.create_engine(f"quorate+{picodata}", poolclass=sa.NullPool).connect() as db:
+        db.exec_driver_sql(f"CREATE TABLE {table} (id int)")
+        with pytest.raises(sa.exc.DataError), db.begin_nested():
+            db.exec_driver_sql(SMALL).first()
+        db.commit()
+        assert db.exec_driver_sql(f"TABLE {table}").all() == []
 
 
 @pytest.mark.parametrize("query", [SMALL, LARGE])
@@ -41,7 +52,9 @@ def test_the_fetch_that_reaches_an_error_raises_it(picodata: str, query: str) ->
 @pytest.mark.parametrize(("query", "is_first"), [(SMALL, False), (SMALL, True), (LARGE, True)])
 @pytest.mark.parametrize("rows", ["kept", "closed", "dropped", "arrow"])
 @pytest.mark.parametrize("then", ["statement", "many", "begin", "commit"])
-def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, query: str, is_first: bool, rows: str, then: str) -> None:
+def test_an_unseen_error_fails_the_transaction(
+    picodata: str, table: str, query: str, is_first: bool, rows: str, then: str
+) -> None:
     with quorate.connect(picodata) as db:
         db.execute(f"CREATE TABLE {table} (id int)")
         if is_first:
@@ -54,7 +67,7 @@ def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, query:
         elif rows == "arrow":
             cursors[0].__arrow_c_stream__()
         calls = {"statement": lambda: db.execute(insert, (1,)), "many": lambda: db.executemany(insert, [(1,), (2,)])}
-        with pytest.raises(quorate.Error, match="division by zero|transaction is open") as caught:
+        with pytest.raises(quorate.Error, match=r"division by zero|transaction is open") as caught:
             (calls.get(then) or getattr(db, then))()
         if then == "statement":
             assert caught.value.sqlstate == "25P02" and isinstance(caught.value.__cause__, quorate.DataError)
@@ -70,7 +83,7 @@ def test_an_unseen_error_fails_the_transaction(picodata: str, table: str, query:
 def test_an_unseen_error_undoes_only_its_nested_block(picodata: str, table: str) -> None:
     with quorate.connect(picodata) as db:
         db.execute(f"CREATE TABLE {table} (id int)")
-        with pytest.raises(quorate.DatabaseError, match="division by zero"), db.transaction():
+        with pytest.raises(quorate.DataError), db.transaction():
             db.execute(SMALL)
         db.commit()
         assert db.execute(f"TABLE {table}").fetchall() == []

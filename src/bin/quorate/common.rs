@@ -245,7 +245,12 @@ impl Warnings {
         let warnings = Warnings::default();
         let told = warnings.clone();
         config.set_log(move |level, text| {
-            if text.starts_with("slow statement: ") || text.starts_with("this node runs dqlite ") {
+            let shown = [
+                "slow statement: ",
+                "this node runs dqlite ",
+                "`PRAGMA foreign_keys",
+            ];
+            if shown.iter().any(|start| text.starts_with(start)) {
                 // These matter whether or not anything fails.
                 tell(&format!("quorate: {text}"));
             } else if level <= LogLevel::Warn {

@@ -19,7 +19,7 @@ use crate::value::row::{Columns, Row};
 const SMALL_REST: usize = 1024 * 1024;
 /// Rows come slowly if fewer bytes arrive in this time. The program then wants the first ones now.
 const SLOW_BYTES: usize = 64 << 10;
-const SLOW_TIME: Duration = Duration::from_millis(200);
+const SLOW_TIME: Duration = Duration::from_millis(500);
 /// The longest wait for it.
 const SMALL_REST_TIME: Duration = Duration::from_secs(1);
 /// How long a call that is cancelled waits for the server to park the rows, which may share its cancel handle.
@@ -101,13 +101,14 @@ impl State {
         })
     }
 
-    /// Receives rows until they end, take `max_bytes`, come slowly or `deadline` passes, with as little memory as when they are set aside.
-    /// They can be read on afterwards, unless the call was cancelled.
+    /// Receives rows until they end, take `max_bytes`, come slowly unless the call `is_patient`, or `deadline` passes. They take as
+    /// little memory as when they are set aside, and can be read on afterwards, unless the call was cancelled.
     pub(super) fn receive_early(
         &mut self,
         columns: &Columns,
         max_bytes: usize,
         deadline: Deadline,
+        is_patient: bool,
         bounds: &Bounds<'_>,
     ) -> FfiResult<()> {
         if self.has_received_all() {
@@ -119,7 +120,7 @@ impl State {
             let stop = self.store_rows(max_bytes.saturating_sub(before), soon, bounds.cancel)?;
             let is_quick = self.kept.stored() >= before + SLOW_BYTES;
             match stop.map(|error| error.kind()) {
-                Some(ErrorKind::Timeout) if is_quick && !deadline.has_passed() => {}
+                Some(ErrorKind::Timeout) if (is_quick || is_patient) && !deadline.has_passed() => {}
                 // The read fails, and knows what that means for the statement.
                 Some(ErrorKind::Cancelled) => return self.read_ahead(columns, SMALL_REST, bounds),
                 // Without room for the file, too, the rest stays with the server.

@@ -182,7 +182,9 @@ class Runner:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
         if verb == "leave":
-            return self.leave(connection.execute(text) if connection else self.pool.query(text, timeout=timeout), *parameters(words))
+            return self.leave(
+                connection.execute(text) if connection else self.pool.query(text, timeout=timeout), *parameters(words)
+            )
         if verb in self.kept:
             return self.take(verb, text)
         if verb == "open" and "report_values" in text:

@@ -20,6 +20,7 @@ const READ_AHEAD: usize = 1 << 20;
 /// the program should not wait for.
 const WHOLE_RESULT: usize = 64 << 20;
 const WHOLE_RESULT_TIME: Duration = Duration::from_secs(2);
+const LOCKED_RESULT_TIME: Duration = Duration::from_secs(15);
 /// The most rows that come with the answer to a query whose last result was dropped among those.
 const FEW_ROWS: usize = 32;
 /// How long a signal handler waits for a fetch in a transaction that has written.
@@ -46,6 +47,8 @@ pub(in crate::ffi) struct Started {
     pub(super) changes_rows: bool,
     /// Whether it is all that the open transaction of PostgreSQL has done.
     pub(super) is_alone: bool,
+    /// Whether it has FOR UPDATE or the like. The program may act on those locks as soon as its call returns.
+    pub(super) locks_rows: bool,
 }
 
 /// The rows that are on the connection.
@@ -132,7 +135,12 @@ impl<'a> Turn<'_, 'a> {
         let may_write = unread.outcome == Outcome::Unknown;
         let commits = may_write && !self.connection().in_transaction();
         let is_whole = may_write && !self.is_dqlite;
-        let soon = is_whole.then(|| self.deadline.half().min(Deadline::after(WHOLE_RESULT_TIME)));
+        let time = if statement.locks_rows {
+            LOCKED_RESULT_TIME
+        } else {
+            WHOLE_RESULT_TIME
+        };
+        let soon = is_whole.then(|| self.deadline.half().min(Deadline::after(time)));
         if commits {
             let limit = if statement.changes_rows {
                 usize::MAX
@@ -147,7 +155,13 @@ impl<'a> Turn<'_, 'a> {
         }
         if let Some(soon) = soon {
             let bounds = self.bounds();
-            (self.inside).receive_early(&unread.columns, WHOLE_RESULT, soon, &bounds)?;
+            (self.inside).receive_early(
+                &unread.columns,
+                WHOLE_RESULT,
+                soon,
+                statement.locks_rows,
+                &bounds,
+            )?;
             let kind = self.inside.cursor.unseen().map(Error::kind);
             if matches!(kind, Some(ErrorKind::Busy | ErrorKind::Cancelled)) {
                 (self.inside.close_rows()).inspect_err(|_| self.rows_failed(statement))?;

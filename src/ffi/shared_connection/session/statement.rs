@@ -137,6 +137,8 @@ impl Turn<'_, '_> {
         Ok(Some(Started {
             changes_rows: kind.changes_rows,
             is_alone,
+            locks_rows: !self.is_dqlite
+                && crate::sql::locks_rows(sql, crate::sql::Dialect::Postgres),
         }))
     }
 

@@ -14,8 +14,10 @@ from weakref import WeakSet
 
 from sqlalchemy import types as sqltypes
 from sqlalchemy.dialects.postgresql import base, json
-from sqlalchemy.engine import URL, Dialect
+from sqlalchemy.engine import URL, Connection, Dialect
+from sqlalchemy.exc import DBAPIError
 
+from quorate import Error
 from quorate.sqlalchemy.common import OverQuorate, connection_string
 from quorate.sqlalchemy.containers import RANGES, Array
 from quorate.sqlalchemy.postgres_casts import CastCompiler
@@ -172,6 +174,17 @@ class PostgresDialect(OverQuorate, base.PGDialect):
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         self.do_execute(cursor, statement, ())
+
+    def do_release_savepoint(self, connection: Connection, name: str) -> None:
+        try:
+            super().do_release_savepoint(connection, name)
+        except DBAPIError as error:
+            # A query of the block has failed behind the rows that were read. SQLAlchemy would not roll back to the savepoint.
+            unseen = error.orig and error.orig.__cause__
+            if getattr(error.orig, "sqlstate", None) != "25P02" or not isinstance(unseen, Error):
+                raise
+            self.do_rollback_to_savepoint(connection, name)
+            raise DBAPIError.instance(None, None, unseen, Error) from unseen
 
     def do_commit(self, dbapi_connection: Any) -> None:
         dbapi_connection.commit()
