@@ -274,10 +274,13 @@ impl PostgresSession {
             });
             *response = queued.map_err(Failure::unsendable)?;
         }
-        self.note_sent(&prepared.kind);
+        let values = matches!(run.given, StatementParams::Values(_)).then(|| run.given.values());
+        let local = self.note_run(run.sql, prepared.kind, values);
         let first = response.next(&mut self.channel, call);
         let first = first.map_err(|failure| self.failed_request(failure, response))?;
         self.note_bound(prepared, 1);
+        self.doubts
+            .note_local(local, self.channel.transactions_ended);
         if let Err(error) = prepared.check_columns(&response.columns) {
             // The statement has run, but its rows cannot be read.
             self.finish(response, call)?;
@@ -306,10 +309,14 @@ impl PostgresSession {
         if kind.facts.has_several() {
             self.finish_reset(call)?;
         }
-        self.note_sent(&kind);
+        let local = self.note_run(sql, kind, Some(ParamsRef::Positional(&[])));
         let response = self.send_text(sql).map_err(|failure| failure.error)?;
         let mut response = response.of(kind.evidence());
         let finished = self.finish(&mut response, call);
+        if self.in_transaction() {
+            self.doubts
+                .note_local(local, self.channel.transactions_ended);
+        }
         if self.is_picodata() {
             match &finished {
                 Ok(count) => self.note_success(sql, &kind, *count, call),

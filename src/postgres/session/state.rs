@@ -1,6 +1,7 @@
 //! What a session remembers between calls, by the concern that changes it.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use crate::postgres::kind::Kind;
 use crate::sql::{Effect, Facts, SessionEffect};
@@ -111,6 +112,10 @@ pub(super) struct Doubts {
     pub(super) opaque: u64,
     /// The transaction that has last changed how names are found. Its end may change that back.
     pub(super) renamed_in: Option<u64>,
+    /// A transaction, and a hash of the local settings with which it has changed how names are found. They are not among `renames`.
+    local: Option<(u64, u64)>,
+    /// The transaction of the last of `opaque`.
+    opaque_in: Option<u64>,
     /// Whether the transaction that is due runs again by itself if its first statement is outdated.
     pub(super) is_repeated: bool,
     /// The `runs` of the statements that the current call is about to prepare.
@@ -130,8 +135,29 @@ impl Doubts {
             self.renamed_in = Some(transaction);
             self.renames += 2;
         }
-        if kind.facts.renames || kind.rolls_back() {
+        if kind.is_opaque() {
+            self.opaque_in = Some(transaction);
+        }
+        let may_outdate = !kind.facts.is_rollback() || self.opaque_in == Some(transaction);
+        if kind.facts.renames || kind.rolls_back() && may_outdate {
             self.add();
+            // A rollback to a savepoint may have undone some of them.
+            self.note_local(self.local_in(transaction).map(|_| self.count), transaction);
+        }
+    }
+
+    #[inline]
+    pub(super) fn local_in(&self, transaction: u64) -> Option<u64> {
+        (self.local).and_then(|(its, hash)| (its == transaction).then_some(hash))
+    }
+
+    /// Adds the hash of a local setting to those of its transaction.
+    #[inline]
+    pub(super) fn note_local(&mut self, hash: Option<u64>, transaction: u64) {
+        if let Some(hash) = hash {
+            let all = BuildHasherDefault::<DefaultHasher>::new()
+                .hash_one((self.local_in(transaction), hash));
+            self.local = Some((transaction, all));
         }
     }
 }
