@@ -96,6 +96,8 @@ setters! {
     group_commit: &str,
     consistency: &str,
     max_staleness: Duration,
+    rewrite: bool,
+    read_ahead: bool,
     convert_types: bool,
     max_message: u32,
     refresh: bool,

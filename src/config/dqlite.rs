@@ -26,6 +26,9 @@ pub(crate) struct DqliteConfig {
     pub(crate) transaction_mode: TransactionMode,
     pub(crate) group_commit: GroupCommit,
     pub(crate) max_staleness: Option<Duration>,
+    pub(crate) rewrite: bool,
+    /// Only Python looks at it.
+    pub(crate) read_ahead: bool,
     pub(crate) convert_types: bool,
     pub(crate) max_message: u32,
     /// Whether the list of nodes is read from the leader.
@@ -107,6 +110,8 @@ impl fmt::Debug for DqliteConfig {
             .field("transaction_mode", &self.transaction_mode)
             .field("group_commit", &self.group_commit)
             .field("max_staleness", &self.max_staleness)
+            .field("rewrite", &self.rewrite)
+            .field("read_ahead", &self.read_ahead)
             .field("convert_types", &self.convert_types)
             .field("max_message", &self.max_message)
             .field("refresh", &self.refresh)
@@ -195,6 +200,8 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     ),
     field!("group_commit", dqlite.group_commit, group_commit),
     field!("max_staleness", dqlite.max_staleness, limit),
+    field!("rewrite", dqlite.rewrite, switch),
+    field!("read_ahead", dqlite.read_ahead, switch),
     field!("convert_types", dqlite.convert_types, switch),
     field!("max_message", dqlite.max_message, message_size),
     field!("refresh", dqlite.refresh, switch),

@@ -39,6 +39,14 @@ use crate::sql;
 use crate::sql::{Dialect, Placeholders, TransactionMode};
 use crate::topology::BalanceStrategy;
 
+/// The release whose behaviour a program asks for. Only Python differs for 0.4.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compatibility {
+    Current,
+    V0_3,
+    V0_4,
+}
+
 /// The database that a pool connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -184,8 +192,7 @@ pub struct Config {
     pub(crate) pool: PoolConfig,
     pub(crate) statement_cache: usize,
     pub(crate) placeholders: Placeholders,
-    /// Whether `compatibility` is 0.3.
-    pub(crate) is_as_0_3: bool,
+    pub(crate) compatibility: Compatibility,
     pub(crate) refresh_interval: Duration,
     pub(crate) tls: TlsConfig,
     pub(crate) dial_timeout: Duration,
@@ -232,7 +239,7 @@ impl Config {
             },
             statement_cache: 128,
             placeholders: Placeholders::Native,
-            is_as_0_3: false,
+            compatibility: Compatibility::Current,
             refresh_interval: match database {
                 Database::Dqlite => Duration::from_secs(30),
                 Database::Picodata => Duration::from_millis(500),
@@ -251,6 +258,8 @@ impl Config {
                 transaction_mode: TransactionMode::Immediate,
                 group_commit: GroupCommit::Pool,
                 max_staleness: None,
+                rewrite: true,
+                read_ahead: false,
                 convert_types: true,
                 max_message: 64 * 1024 * 1024,
                 refresh: true,
@@ -581,7 +590,7 @@ impl fmt::Debug for Config {
             .field("pool", &self.pool)
             .field("statement_cache", &self.statement_cache)
             .field("placeholders", &self.placeholders)
-            .field("is_as_0_3", &self.is_as_0_3)
+            .field("compatibility", &self.compatibility)
             .field("refresh_interval", &self.refresh_interval)
             .field("tls", &self.tls)
             .field("dial_timeout", &self.dial_timeout)

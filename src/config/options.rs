@@ -63,7 +63,11 @@ const SHARED: &[OptionEntry] = &[
         "numbered" => Placeholders::Numbered,
         "pyformat" => Placeholders::Pyformat
     ]),
-    words!("compatibility", is_as_0_3, "current or 0.3", ["current" => false, "0.3" => true]),
+    words!("compatibility", compatibility, "current, 0.4 or 0.3", [
+        "current" => super::Compatibility::Current,
+        "0.4" => super::Compatibility::V0_4,
+        "0.3" => super::Compatibility::V0_3
+    ]),
     entry(
         "sslmode",
         |c, v| match TlsMode::from_str(&word(v)) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use crate::config::Compatibility;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::confirmation::Confirmations;
@@ -41,6 +42,7 @@ pub(crate) struct Prober {
     attempt_timeout: Duration,
     busy_timeout: Duration,
     placeholders: Placeholders,
+    rewrite: bool,
     convert_types: bool,
     is_as_0_3: bool,
     is_embedded: bool,
@@ -92,8 +94,9 @@ impl Prober {
             attempt_timeout: config.dqlite.lookup.attempt_timeout,
             busy_timeout: config.dqlite.busy_timeout,
             placeholders: config.placeholders,
+            rewrite: config.dqlite.rewrite,
             convert_types: config.dqlite.convert_types,
-            is_as_0_3: config.is_as_0_3,
+            is_as_0_3: config.compatibility == Compatibility::V0_3,
             is_embedded: config.is_embedded(),
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
@@ -431,7 +434,7 @@ impl Prober {
         .with_dialer(self.dialer.clone())
         .with_busy_timeout(self.busy_timeout)
         .with_shared_commits(Arc::clone(&self.shared_commits))
-        .with_forms(self.placeholders, self.convert_types)
+        .with_forms(self.placeholders, self.rewrite, self.convert_types)
         .with_compatibility(self.is_as_0_3, self.is_embedded)
         .with_schema_changes(Arc::clone(&self.schema_changes));
         // An embedded database without a port meets no other cluster.

@@ -4,7 +4,7 @@
 //! (`run`, `exchange`), and processes what the statement has changed (`effects`). If the call ends first, the node is asked
 //! to stop (`stopping`, `draining`). The driver has transactions of its `own`, also for writes that are sent `together`. A `script` has
 //! several statements. A request says how long it may be `waiting` for the write lock.
-//! The rest of a result may wait on the node meanwhile (`parking`).
+//! Times and decimal numbers may make it `rewrite` a statement. The rest of a result may wait on the node meanwhile (`parking`).
 //!
 //! The engine speaks the native protocol (`engine/src/requests/PROTOCOL.md`). For what `others` lack, the driver has
 //! workarounds, which a native session never enters.
@@ -18,22 +18,19 @@ mod draining;
 mod effects;
 mod exchange;
 mod files;
-mod form_keys;
-mod form_lookup;
-mod form_plan;
 mod forms;
 mod hazards;
 mod kind;
 mod local;
 pub(super) mod local_state;
 mod name;
-mod operands;
 mod others;
 mod own;
 mod parking;
 mod pending;
 mod pipeline;
 mod pragmas;
+mod rewrite;
 mod rows;
 mod run;
 mod script;
@@ -42,7 +39,6 @@ mod setup;
 mod statements;
 mod stop_state;
 mod stopping;
-mod stored_forms;
 mod tables;
 mod term;
 mod together;

@@ -106,6 +106,23 @@ def test_a_uuid_that_finds_its_row_is_accepted(db, sql):
     assert db.execute(sql, [ID]).fetchall() == [(1,)]
 
 
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "tenant = ? AND (at, n) > (?, ?)",
+        "(at, n) > (?, ?) AND tenant = ?",
+        "(at, n) > (?, ?) AND tenant = 7",
+        "(at, n) > ($1, $2) AND tenant = $3",
+    ],
+)
+def test_a_page_takes_the_form_of_its_own_rows_without_an_index(db, condition):
+    db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, tenant INT, at DATETIME)")
+    db.execute("CREATE INDEX by_tenant ON t (tenant)")
+    db.executemany("INSERT INTO t (tenant, at) VALUES (?, ?)", [(7, SHORT[1]), (7, SHORT[1]), (2, DAY)])
+    values = [7] * condition.startswith("tenant") + [DAY, 1] + [7] * condition.endswith(("?", "$3"))
+    assert db.execute(f"SELECT n FROM t WHERE {condition} ORDER BY n LIMIT 5", values).fetchall() == [(2,)]
+
+
 def test_a_column_with_several_forms_of_a_time(db):
     db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
     db.executemany("INSERT INTO t (at) VALUES (?)", zip([DAY, *SHORT[:2]] * 2))

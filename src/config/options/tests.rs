@@ -248,6 +248,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("multiplexing", "off"),
     ("consistency", "linearizable"),
     ("max_staleness", "2s"),
+    ("rewrite", "off"),
+    ("read_ahead", "on"),
     ("convert_types", "off"),
     ("max_message", "8192"),
     ("refresh", "off"),

@@ -6,9 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::session::form_lookup::has_forms;
 use crate::dqlite::session::kind::{Kind, is_conditional};
-use crate::dqlite::session::operands::adapted_items;
 use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;
 use crate::dqlite::session::statements::{Statement, one_statement};
@@ -39,54 +37,20 @@ impl DqliteSession {
         }
         let items = self.native_items(items)?;
         let items = self.answered_items(&items);
-        let mut items = adapted_items(&items, &self.texts)?;
-        for (index, sql) in self.check_forms_of(&items, call)? {
-            if let Some(item) = items.to_mut().get_mut(index) {
-                item.sql = sql.into();
-            }
-        }
-        then(self, &items)
-    }
-
-    /// See [`check_forms`](Self::check_forms).
-    fn check_forms_of(
-        &mut self,
-        items: &[BatchItem],
-        call: &Call<'_>,
-    ) -> Result<Vec<(usize, String)>> {
         if self.has_old_schema() {
             self.read_schema(call)?;
         }
-        let mut all = Vec::new();
+        let mut rewrites = false;
         for (index, item) in items.iter().enumerate() {
-            let unchecked = item.params.with_values(|params| {
-                if !params.any(has_forms) {
-                    return Ok(None);
-                }
-                let kind = self.kind_of(&item.sql)?;
-                let statement = self.statement_of(item, kind, false, params)?;
-                Ok(self.unchecked(&item.sql, &statement, params))
-            });
-            if let Some(mut one) = unchecked.map_err(|error| error.with_item(index))? {
-                one.item = Some(index);
-                all.push(one);
-            }
+            let checked = (item.params)
+                .with_values(|params| self.check_plain(params).map(|()| self.rewrites(params)));
+            rewrites |= checked.map_err(|error| error.with_item(index))?;
         }
-        if all.is_empty() {
-            return Ok(Vec::new());
+        if !rewrites {
+            return then(self, &items);
         }
-        self.check_usable()?;
-        let is_write = |kind: Kind| kind.has_counts() || kind.facts.defines;
-        let writes = items
-            .iter()
-            .any(|item| self.kind_of(&item.sql).is_ok_and(is_write));
-        let params = || {
-            items
-                .iter()
-                .flat_map(|item| item.params.clone().into_values())
-                .collect()
-        };
-        self.check_forms(&all, &params, writes, call)
+        let items = self.rewritten_items(&items, call)?;
+        then(self, &items)
     }
 
     /// Sends all statements of a batch at once. Those that are not prepared yet are prepared in a round trip before.
@@ -291,7 +255,7 @@ impl DqliteSession {
         Ok(savepoints)
     }
 
-    fn kind_of(&mut self, sql: &str) -> Result<Kind> {
+    pub(super) fn kind_of(&mut self, sql: &str) -> Result<Kind> {
         match self.statements.get(sql) {
             Some(prepared) => Ok(prepared.kind),
             None => Kind::of(sql, self.texts.facts_of(sql)),
@@ -299,7 +263,7 @@ impl DqliteSession {
     }
 
     /// Returns a statement of a batch, with what the server has prepared for it by now, unless that `is_outdated`.
-    fn statement_of<'a>(
+    pub(super) fn statement_of<'a>(
         &mut self,
         item: &'a BatchItem,
         kind: Kind,

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::dqlite::session::operands::adapted;
 use crate::dqlite::session::others::guard::may_crash_server;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::Statement;
@@ -233,7 +232,11 @@ impl DqliteSession {
         {
             return None;
         }
-        let sql = adapted(self.native(sql).ok()?, params, &self.texts).ok()?;
+        self.check_plain(params).ok()?;
+        let sql = match self.rewrites(params) {
+            true => self.rewritten_at_once(self.native(sql).ok()?, params)?,
+            false => self.native(sql).ok()?,
+        };
         let prepared = self.statements.get(&sql).copied()?;
         let kind = prepared.kind;
         let statement = Statement::new(sql, kind, Some(&prepared), params, &self.texts).ok()?;
@@ -250,7 +253,6 @@ impl DqliteSession {
             || self.may_need_settings(kind)
             || !is_native && kind.has_counts() && may_crash_server(params) && !self.tables.needs_no_guard(prepared.id)
             || self.would_open_reader(&statement)
-            || self.unchecked(&statement.sql, &statement, params).is_some()
             // Before the end of a transaction, the connection is checked.
             || kind.facts.effect == Effect::End;
         // The call itself must find that a connection is closed, because it knows of the transaction that is lost.

@@ -1,18 +1,25 @@
-//! The forms in which a program writes parameters and reads values: the options `placeholders`, `convert_types` and `compatibility`.
+//! The forms in which a program writes parameters and reads values: the options `placeholders`, `rewrite`, `convert_types` and `compatibility`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::error::Result;
+use crate::error::{Error, ErrorKind, Result};
 use crate::sql::{self, Dialect, Placeholders, Text};
-use crate::value::params::BatchItem;
+use crate::value::ValueRef;
+use crate::value::params::{BatchItem, ParamsRef};
 
 /// The most bytes of a statement that a warning shows.
 const SHOWN_SQL: usize = 200;
 
 impl DqliteSession {
-    pub(crate) fn with_forms(mut self, placeholders: Placeholders, convert_types: bool) -> Self {
+    pub(crate) fn with_forms(
+        mut self,
+        placeholders: Placeholders,
+        rewrite: bool,
+        convert_types: bool,
+    ) -> Self {
+        self.setup.set_plain(!rewrite);
         self.setup.set_placeholders(placeholders);
         self.reading.set_as_stored(!convert_types);
         self
@@ -22,6 +29,16 @@ impl DqliteSession {
         self.is_as_0_3 = is_as_0_3;
         self.reading.is_coerced = is_as_0_3 && !is_embedded;
         self
+    }
+
+    /// With `rewrite=off`, refuses a decimal number. SQLite would compare its text as a string with any expression.
+    #[inline]
+    pub(super) fn check_plain(&self, params: ParamsRef<'_>) -> Result<()> {
+        if self.setup.is_plain() && params.any(|value| matches!(value, ValueRef::Decimal(_))) {
+            let text = "SQLite has no decimal numbers, and the option rewrite is off: pass a string, a float, or an integer such as cents";
+            return Err(Error::new(ErrorKind::Misuse, text));
+        }
+        Ok(())
     }
 
     /// Returns a text with SQLite's own placeholders.

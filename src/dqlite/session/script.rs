@@ -11,9 +11,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::has_forms;
 use crate::dqlite::session::kind::{Kind, SAFE_STATEMENTS, is_conditional};
-use crate::dqlite::session::operands::may_be_adapted;
 use crate::dqlite::session::statements::{Statement, check_no_returning, shares};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
@@ -73,10 +71,9 @@ pub(super) fn was_turned_away(error: &Error) -> bool {
     error.outcome() == Outcome::Rejected && matches!(error.kind(), Busy | NotLeader | Cancelled)
 }
 
-/// Reports whether a statement with these values does the same within a text as by itself.
-fn fits_into_text((sql, values): &(&str, Vec<ValueRef<'_>>)) -> bool {
+/// Reports whether a statement does the same within a text as by itself, unless it is rewritten.
+fn fits_into_text(sql: &str) -> bool {
     Facts::of(sql, Dialect::Sqlite).work == Work::Rows { returning: false }
-        && !(values.iter()).any(|value| has_forms(value) || may_be_adapted(value))
 }
 
 /// Reports whether a statement may be refused for the write lock.
@@ -199,7 +196,8 @@ impl DqliteSession {
             && self.is_sent_whole(script.kind)
             && script.kind.hazard.is_none()
             && !self.setup.has_attached()
-            && writes.iter().all(fits_into_text)
+            && !self.rewrites(params)
+            && writes.iter().all(|(sql, _)| fits_into_text(sql))
         {
             let values: Vec<_> = writes
                 .iter()

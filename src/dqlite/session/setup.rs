@@ -7,6 +7,7 @@ use crate::sql::{Facts, Placeholders};
 #[derive(Default)]
 pub(super) struct Setup {
     placeholders: Placeholders,
+    is_plain: bool,
     busy_timeout: Duration,
     has_settings: bool,
     has_attached: bool,
@@ -20,6 +21,15 @@ impl Setup {
 
     pub(super) fn set_placeholders(&mut self, placeholders: Placeholders) {
         self.placeholders = placeholders;
+    }
+
+    /// Reports whether the option `rewrite` is off.
+    pub(super) fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
+    pub(super) fn set_plain(&mut self, is_plain: bool) {
+        self.is_plain = is_plain;
     }
 
     /// Returns the pool's option, until `PRAGMA busy_timeout` changes it.

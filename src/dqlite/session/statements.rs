@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::operands::adapted;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -22,7 +21,7 @@ use crate::net::call::Call;
 use crate::sql::statement_cache::Cached;
 use crate::sql::{self, Dialect, Facts, Keyword, ParameterList, Text, Texts};
 use crate::value::ValueRef;
-use crate::value::params::{OwnedParams, ParamsRef, by_position, check_count};
+use crate::value::params::{ParamsRef, by_position, check_count};
 
 /// A statement that the server keeps prepared for this session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -197,26 +196,17 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<Statement<'a>> {
-        let sql = adapted(self.native(text)?, params, &self.texts)?;
-        let statement = self.find(text, sql, params, call)?;
-        let Some(unchecked) = self.unchecked(&statement.sql, &statement, params) else {
-            return Ok(statement);
-        };
-        let all = || OwnedParams::from(params).into_values();
-        let writes = statement.kind.has_counts() || statement.kind.facts.defines;
-        let other = self.check_forms(&[unchecked], &all, writes, call)?.pop();
-        // The lookups may have taken its place among the prepared statements.
-        self.find(
-            text,
-            other.map_or(statement.sql, |(_, sql)| sql.into()),
-            params,
-            call,
-        )
+        self.check_plain(params)?;
+        let sql = self.native(text)?;
+        match self.rewrites(params) {
+            true => self.find_rewritten(text, sql, params, call),
+            false => self.find(text, sql, params, call),
+        }
     }
 
     /// Returns the statement of `sql`, which the server gets for `text`.
     #[inline]
-    fn find<'a>(
+    pub(super) fn find<'a>(
         &mut self,
         text: &Text<'_>,
         sql: Cow<'a, str>,
@@ -228,7 +218,9 @@ impl DqliteSession {
         {
             return Statement::new(sql, prepared.kind, Some(prepared), params, &self.texts);
         }
-        self.check_numbers(text);
+        if matches!(params, ParamsRef::Positional(_)) {
+            self.check_numbers(text);
+        }
         let facts = self.facts_of(text, &sql);
         self.look_up_new(sql, facts, params, call)
     }

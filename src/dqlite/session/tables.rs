@@ -1,11 +1,10 @@
 //! What a session has learned of the tables that it uses, and the queries of the driver's own that ask for it.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::session::form_lookup::Lookup;
 use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::rewrite::Plans;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
@@ -57,8 +56,7 @@ pub(super) struct Tables {
     pub(super) columns: HashMap<String, Vec<Column>>,
     /// The guarded parameters, by the id of the statement. The list of a statement that needs no guard is empty.
     pub(super) statements: HashMap<u32, Vec<Guarded>>,
-    /// Where the UUIDs and times of a statement are looked up, by its hash.
-    pub(super) lookups: HashMap<u64, Arc<[Lookup]>>,
+    pub(super) plans: Plans,
 }
 
 impl Tables {
@@ -76,7 +74,7 @@ impl Tables {
     pub(super) fn clear(&mut self) {
         self.columns.clear();
         self.statements.clear();
-        self.lookups.clear();
+        self.plans = Plans::default();
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) fn check_not_data_directory(config: &Config) -> Result<()> {
          name of another database in it",
         whole.display()
     );
-    if config.is_as_0_3 {
+    if config.compatibility == crate::config::Compatibility::V0_3 {
         config.logger.warn(format_args!("{message}"));
         return Ok(());
     }

@@ -55,10 +55,12 @@ enum Class {
     Json,
     /// The function that adds to a time the form in which dqlite stores it.
     StoredTime,
+    /// The same for a date in a column of dates.
+    StoredDay,
 }
 
 /// The module and the name of each [`Class`].
-const NAMES: [(&str, &str); 9] = [
+const NAMES: [(&str, &str); 10] = [
     ("datetime", "datetime"),
     ("datetime", "date"),
     ("datetime", "timezone"),
@@ -68,6 +70,7 @@ const NAMES: [(&str, &str); 9] = [
     ("decimal", "Decimal"),
     ("json", "loads"),
     ("quorate._stored_time", "stored_time"),
+    ("quorate._stored_time", "stored_day"),
 ];
 
 /// PostgreSQL's number for the type `numeric[]`, in its `pg_type`.
@@ -216,7 +219,14 @@ impl<'b> Pickle<'b> {
                             && (!is_usual_time(row.span(span))
                                 || is_short_time(row.span(span))) =>
                     {
-                        self.class(Class::StoredTime);
+                        let is_date = |name: &str| name.eq_ignore_ascii_case("date");
+                        let is_day = row.span(span).len() == "2024-03-01".len()
+                            && row.columns().declared_type(column).is_none_or(is_date);
+                        self.class(if is_day {
+                            Class::StoredDay
+                        } else {
+                            Class::StoredTime
+                        });
                         self.timestamp(time, has_zone);
                         self.out.sized(TEXT, row.span(span));
                         self.out.put([TUPLE2, REDUCE]);
@@ -318,7 +328,7 @@ impl<'b> Pickle<'b> {
 }
 
 /// Reports whether Python's `datetime` holds all of the text of a time, and every comparison with it finds that text
-/// (`dqlite/session/operands`).
+/// (`dqlite/session/rewrite`).
 fn is_usual_time(text: &[u8]) -> bool {
     let end = text.get("2024-03-01 10:00:00".len()..).unwrap_or_default();
     let fraction = end.strip_prefix(b".").unwrap_or(end);

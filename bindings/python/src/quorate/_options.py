@@ -82,6 +82,7 @@ class Options(TypedDict, total=False):
     probe_delay: Duration
     probe_limit: int | str
     quota: Value
+    read_ahead: bool | str
     refresh: bool | str
     refresh_interval: Duration
     report_values: bool | str
@@ -89,6 +90,7 @@ class Options(TypedDict, total=False):
     requirepeer: Value
     requiressl: Value
     retry_limit: int | str
+    rewrite: bool | str
     role: Value
     role_management: bool | str
     roles_interval: Duration

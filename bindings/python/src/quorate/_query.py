@@ -12,7 +12,7 @@ from marshal import dumps, loads
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._decode import MAKERS, MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
+from quorate._decode import MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
 from quorate._documents import Unparsed
 from quorate._interrupt import check_call
 from quorate._library import library
@@ -81,7 +81,7 @@ class _Call:
 class Query:
     """Runs the statements of a connection. Only one thread at a time may use it."""
 
-    def __init__(self) -> None:
+    def __init__(self, makers: Makers) -> None:
         self.count = 0
         """How many statements were run."""
         self.is_cancelled = False
@@ -90,11 +90,11 @@ class Query:
         """The texts for `_local`, each as it is marshalled before its parameters."""
         self.calls: list[_Call] = []
         self._spare: Spare = []
-        self._makers = MAKERS
+        self._makers = makers
 
     def keep_documents(self) -> None:
         """Leave the JSON of later results unparsed."""
-        self._makers, self.calls, self._spare = {**MAKERS, ("json", "loads"): Unparsed}, [], []
+        self._makers, self.calls, self._spare = {**self._makers, ("json", "loads"): Unparsed}, [], []
 
     def run(self, session: Any, operation: str, values: Any, begin: int) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number

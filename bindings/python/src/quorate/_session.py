@@ -86,7 +86,7 @@ class Session(Owner):
         # The time by which all calls have to end, by the monotonic clock.
         self._until: float | None = None
         self._autocommit = autocommit or not pool.has_transactions
-        self._query = Query()
+        self._query = Query(pool._makers)
         # Without transactions, only a call that is cancelled tells a handler's exception which rows were written.
         self._turn = ConnectionLock(self._limit, self, _GRACE if pool.has_transactions else 0)
         self._converters: Converters | None = None
@@ -216,10 +216,13 @@ class Session(Owner):
             elif not force_rollback:
                 self.commit()
         except BaseException as first:
-            # PostgreSQL refuses RELEASE after an error in the block. A signal handler may raise before the commit is sent, or the rollback.
+            # PostgreSQL refuses RELEASE after an error in the block.
             is_refused = isinstance(first, errors.Error) and first.sqlstate == _FAILED_TRANSACTION
+            # A signal handler may raise before the commit is sent, or the rollback.
             if is_ending and (not is_refused if savepoint else not self._has_open(number)):
                 raise
+            if is_ending and is_refused:
+                self._note_failure(first)
             try:
                 try:
                     self._undo(savepoint)
@@ -233,6 +236,8 @@ class Session(Owner):
                 # The original exception is raised, unless the writes of the block could still be committed.
                 if savepoint and (error.kind not in ("closed", "database", "disconnected") or error.code in _NO_MEMORY):
                     raise
+            if is_ending and is_refused and first.__cause__:
+                raise first.__cause__ from None
             raise
 
     def _undo(self, savepoint: str | None) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from ctypes import byref
 from typing import Any
 
+from quorate._decode import MAKERS, Makers
 from quorate._ending import Closable, end
 from quorate._interrupt import cancel_handle, invoke_interruptible
 from quorate._library import library
@@ -38,7 +39,9 @@ class Source(Owner):
     _reports: bool
     """Whether a hook gets a report of each statement."""
     _adapters: Mapping[type, Callable[[Any], Any]] | None = None
-    """What `parameter_types=value` converts, if it is set."""
+    """What the options convert among the parameters."""
+    _makers: Makers = MAKERS
+    _reads_ahead = False
     _ends_early: bool
     """Whether the pool and its connections have to be closed when the interpreter ends."""
 

@@ -6,7 +6,6 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool, c_uint64, c_void_p, py_object, pythonapi
-from datetime import datetime
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -24,7 +23,7 @@ from quorate._callbacks import (
 )
 from quorate._closing import Closing
 from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
-from quorate._decode import Buffer
+from quorate._decode import Buffer, makers_of
 from quorate._ending import LastCall, end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._hook import set_reporting
@@ -37,7 +36,7 @@ from quorate._retry import run
 from quorate._rows import Reader
 from quorate._source import Source
 from quorate._statements import read
-from quorate._stored_time import without_form
+from quorate._stored_time import OF_RELEASES, PLAIN
 from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
@@ -142,9 +141,12 @@ class Pool(Source, Closing):
                 self._rows_in_flight = None if self._is_dqlite else int(option_of(config, "rows_in_flight"))
                 if not self._is_dqlite and option_of(config, "parameter_types") == "value":
                     self._adapters = ADAPTERS
-                self._is_as_0_3 = option_of(config, "compatibility") == "0.3"
-                if self._is_dqlite and self._is_as_0_3:
-                    self._adapters = {datetime: without_form}
+                release = option_of(config, "compatibility")
+                self._is_as_0_3 = release == "0.3"
+                if self._is_dqlite:
+                    self._reads_ahead = release == "0.4" or option_of(config, "read_ahead") == "on"
+                    if forms := OF_RELEASES.get(release) if option_of(config, "rewrite") == "on" else PLAIN:
+                        self._adapters, self._makers = forms.adapters, makers_of(forms)
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))
@@ -201,7 +203,7 @@ class Pool(Source, Closing):
         rows, or all rows of an INSERT, UPDATE or DELETE, and raises any commit error itself. For a larger result, the
         error is raised after the last row, or by `close`.
         """
-        reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer())
+        reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer(self._makers))
         rows = Rows(reader, row_factory, read(sql, self._is_dqlite).writes, self._log)
         raise_pending()
         return rows
@@ -225,7 +227,7 @@ class Pool(Source, Closing):
         Raise NotSupportedError on dqlite and PostgreSQL, whose queries have no such limit.
         """
         handle = self._send(library.quorate_pool_scan, sql, parameters, timeout, RowsHandle())
-        return Rows(Reader(handle, Buffer()), row_factory)
+        return Rows(Reader(handle, Buffer(self._makers)), row_factory)
 
     def query_row(
         self,
@@ -240,7 +242,7 @@ class Pool(Source, Closing):
         first = self._send(library.quorate_pool_query_first, sql, parameters, timeout, RowsHandle())
         if not first:
             return None
-        with Rows(Reader(first, Buffer()), row_factory) as rows:
+        with Rows(Reader(first, Buffer(self._makers)), row_factory) as rows:
             return next(rows, None)
 
     def send_batch(
@@ -249,7 +251,8 @@ class Pool(Source, Closing):
         """Send several statements in one round trip. Return the result of each, in order: its rows, or a Result if it
         has none, or its error.
 
-        This is not a transaction: a statement that fails does not stop the later ones.
+        This is not a transaction: a statement that fails does not stop the later ones, unless it was refused within a
+        transaction of the batch; see docs/transactions.md.
         """
 
         def checked(one: Any) -> tuple[str, Parameters]:
@@ -261,7 +264,7 @@ class Pool(Source, Closing):
         send = library.quorate_pool_send_batch
         invoke_interruptible(send, self._handle, batch, milliseconds(timeout), cancel_handle(), byref(results))
         try:
-            return answers_of(results)
+            return answers_of(results, self._makers)
         finally:
             results.free()
             raise_pending()

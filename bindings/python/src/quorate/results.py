@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from quorate import _declarations as c
 from quorate._callbacks import LogFunction
 from quorate._closing import Closing
-from quorate._decode import Buffer
+from quorate._decode import MAKERS, Buffer, Makers
 from quorate._ending import end
 from quorate._errors import Error, InterfaceError, Outcome
 from quorate._interrupt import check_call, invoke_interruptible
@@ -49,7 +49,9 @@ class Rows(Owner, ArrowRows, Closing):
 
     _awaits_commit = False
 
-    def __init__(self, reader: Reader, row_factory: RowFactory | None, writes: bool | None = None, log: LogFunction | None = None) -> None:
+    def __init__(
+        self, reader: Reader, row_factory: RowFactory | None, writes: bool | None = None, log: LogFunction | None = None
+    ) -> None:
         self._reader: Reader = reader
         self._log = log
         if writes is not None:
@@ -143,11 +145,11 @@ class Rows(Owner, ArrowRows, Closing):
                 self._log(logging.WARNING, f"a query whose rows were dropped has failed: {error}")
 
 
-def answers_of(results: ResultsHandle) -> list[Result | list[tuple[Any, ...]] | Error]:
+def answers_of(results: ResultsHandle, makers: Makers = MAKERS) -> list[Result | list[tuple[Any, ...]] | Error]:
     """Return the result of each statement of a batch, in order. A row that Python cannot represent is replaced by its
     error."""
     answers: list[Result | list[tuple[Any, ...]] | Error] = []
-    buffer = Buffer()
+    buffer = Buffer(makers)
     while library.quorate_results_left(results):
         rows = RowsHandle()
         try:

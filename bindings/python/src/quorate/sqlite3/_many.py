@@ -1,7 +1,8 @@
 """The `executemany` of sqlite3, which keeps the rows before an error and runs none after it.
 
 An iterator is asked for a row only when the one before has run, and while the connection is free. The program can see how far
-it has got, and its code may use the connection. Where `_lookahead` rules out both, it counts as a list.
+it has got, and its code may use the connection. Where `_lookahead` rules out both, or with the option `read_ahead`, it
+counts as a list.
 
 The rows of a list are sent many at once, and the server goes on after one that fails. So such a part is undone, and its rows
 are run one by one. So are all rows that may call a function of the program, which must not be called twice, and all
@@ -14,7 +15,7 @@ interrupted one, so these are run again.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import length_hint
 from typing import Any
@@ -47,6 +48,7 @@ class Many:
         self._interrupted: list[Parameters] = []
         # Whether the current part has only tuples of built-in values.
         self._are_plain = False
+        self._is_adapted = False
         self._rest: object = ()
 
     def run(self, sets: Iterable[Parameters], is_alone: bool) -> None:
@@ -56,7 +58,10 @@ class Many:
         if self._session._progress is not None:
             self._session._progress.restart()
         try:
-            if type(sets) in COLLECTIONS or (is_alone and not self._session._callbacks.are_defined and is_unseen(sets)):
+            if type(sets) not in COLLECTIONS and self._cursor.connection.pool._reads_ahead:
+                sets, self._is_adapted = self._adapted(sets), True
+            is_list = self._is_adapted or type(sets) in COLLECTIONS
+            if is_list or (is_alone and not self._session._callbacks.are_defined and is_unseen(sets)):
                 self._run_collection(sets)
                 if not self._has_run:
                     self._session._promise_transaction()
@@ -110,10 +115,18 @@ class Many:
     def _adapt(self, part: list[Parameters]) -> None:
         """Replace each set with what is sent for it. After an error, only those before it are left."""
         self._are_plain = _many.are_plain(part) and not any(kind in PLAIN for kind, _ in adapters)
-        if part and not self._are_plain:
-            sql, given, part[:] = self._text.sql, part[:], []
-            sets = (constant_set(self._cursor._adapted(self._check(one), sql), sql, True) for one in given)
-            _many.read_ahead(self._cursor.connection, part, partial(part.extend, sets), self._write, False)
+        if part and not self._are_plain and not self._is_adapted:
+            given, part[:] = part[:], []
+            _many.read_ahead(self._cursor.connection, part, partial(part.extend, self._adapted(given)), self._write, False)
+
+    def _adapted(self, sets: Iterable[Parameters]) -> Iterator[Parameters]:
+        """Yield what is sent for each set, as it is now. An iterator may go on to change it."""
+        sql = self._text.sql
+        for one in sets:
+            if (type(one) is tuple or type(one) is list) and not adapters and PLAIN.issuperset(map(type, one)):
+                yield tuple(one)
+            else:
+                yield constant_set(self._cursor._adapted(self._check(one), sql), sql, True)
 
     def _write(self, part: list[Parameters]) -> bool:
         self._has_tried = True

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::dqlite::session::operands::times::Time;
+use crate::dqlite::session::rewrite::operands::times::Time;
 use crate::error::{Error, ErrorKind};
 use crate::value::{Value, ValueRef};
 
@@ -45,6 +45,8 @@ pub(super) struct Lookup {
     pub(super) covers_key: bool,
     /// Whether no index serves it. It then reads the table once for all values.
     pub(super) scans: bool,
+    /// Whether it is not run: no index has its column, so the statement can test the forms itself, on the rows that it reads anyway.
+    pub(super) is_inline: bool,
 }
 
 /// Another column that narrows the search.
@@ -203,6 +205,32 @@ impl Lookup {
             "WITH quorate_given AS (VALUES {rows}) {}",
             selects.join(" UNION ALL ")
         )
+    }
+
+    /// Returns the condition under which a statement that tests the forms itself lets another one stand for a time: the column lacks
+    /// the one that is sent, behind which a page has to go on. That search runs only if a row has another form.
+    ///
+    /// `placeholders` has those of the statement's parameters, by their indexes.
+    pub(super) fn lacks_sent(&self, index: usize, placeholders: &[String]) -> String {
+        let value = |index: usize| match index.checked_sub(placeholders.len()) {
+            None => placeholders[index].clone(),
+            Some(literal) => match self.literals.get(literal) {
+                Some(Value::Int(number)) => number.to_string(),
+                Some(Value::Text(text)) => format!("'{}'", text.replace('\'', "''")),
+                _ => "NULL".to_owned(),
+            },
+        };
+        let narrowing = self
+            .narrowed_by
+            .iter()
+            .filter(|one| !one.is_time && one.values.len() == 1);
+        let terms = narrowing
+            .map(|one| (&one.column, one.values[0]))
+            .chain([(&self.column, index)]);
+        let terms =
+            terms.map(|(column, index)| format!("quorate_own.{}={}", quoted(column), value(index)));
+        let (table, terms) = (quoted(&self.table), Vec::from_iter(terms).join(" AND "));
+        format!(" AND NOT EXISTS (SELECT 1 FROM {table} AS quorate_own WHERE {terms})")
     }
 
     /// Reports whether a step of its plan may read many rows with other values.

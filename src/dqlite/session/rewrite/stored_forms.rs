@@ -12,10 +12,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::{Lookup, Role, has_forms, quoted};
-use crate::dqlite::session::operands::as_other_side;
-use crate::dqlite::session::operands::edits::Edits;
-use crate::dqlite::session::operands::times::Time;
+use crate::dqlite::session::rewrite::form_lookup::{Lookup, Role, has_forms, quoted};
+use crate::dqlite::session::rewrite::operands::as_other_side;
+use crate::dqlite::session::rewrite::operands::edits::Edits;
+use crate::dqlite::session::rewrite::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
@@ -79,7 +79,8 @@ impl DqliteSession {
             let key = key(sql, values);
             let is_needed = self
                 .tables
-                .lookups
+                .plans
+                .0
                 .get(&key)
                 .is_none_or(|all| !all.is_empty());
             let values = || values.iter().map(ValueRef::to_owned).collect();
@@ -131,6 +132,18 @@ impl DqliteSession {
         let (mut found, mut new_keys) = (BTreeMap::new(), HashMap::new());
         for (statements, lookups) in &planned {
             for lookup in lookups.iter() {
+                if lookup.is_inline {
+                    for one in *statements {
+                        let (_, flows) = found.entry(one.item).or_insert((*one, Found::new()));
+                        flows.extend(
+                            lookup
+                                .parameters
+                                .iter()
+                                .map(|(_, flow)| (*flow, (lookup, Vec::new()))),
+                        );
+                    }
+                    continue;
+                }
                 self.lock_before_reading(writes, call)?;
                 for (one, position, mut forms) in self.forms_in(lookup, statements, call)? {
                     let (index, flow) = lookup.parameters[position];
@@ -197,8 +210,20 @@ impl DqliteSession {
             Keyword::Insert | Keyword::Replace
         );
         let mut lengthened = HashMap::new();
+        let has_inline = found.values().any(|(lookup, _)| lookup.is_inline);
+        let mut placeholders = vec![String::new(); one.values.len()];
+        for flow in scanned.flows().iter().filter(|_| has_inline) {
+            placeholders[flow.index] = edits.name(flow);
+        }
         for (flow, (lookup, forms)) in found {
             let flow = &scanned.flows()[*flow];
+            if let Some(time) = one.time(flow.index).filter(|_| lookup.is_inline) {
+                let more = lookup.lacks_sent(flow.index, &placeholders);
+                if let Some(text) = as_other_side(&time, flow, &edits, &more) {
+                    edits.replace(flow, text);
+                }
+                continue;
+            }
             let (Some(time), Some(first)) = (one.time(flow.index), forms.first()) else {
                 continue;
             };
@@ -209,7 +234,7 @@ impl DqliteSession {
             let is_exact = flow.path.row.is_some() && lookup.covers_key && forms.contains(&sent);
             let misses_some =
                 lookup.role == Role::Equal && has_several && !is_exact && !time.is_odd();
-            let text = match misses_some.then(|| as_other_side(&time, flow, &edits)) {
+            let text = match misses_some.then(|| as_other_side(&time, flow, &edits, "")) {
                 None if forms.contains(&sent) => continue,
                 // Nothing tells which of them a page has ended with.
                 None if has_several && lookup.role == Role::Ordered => continue,
@@ -254,6 +279,10 @@ impl DqliteSession {
             {
                 edits.replace(flow, text.clone());
             }
+        }
+        // Such a test may name a later parameter, after which a `?` would get another number.
+        for flow in scanned.flows().iter().filter(|_| has_inline) {
+            edits.replace(flow, edits.name(flow));
         }
         Ok(edits.apply())
     }
@@ -326,15 +355,15 @@ impl DqliteSession {
         writes: bool,
         call: &Call<'_>,
     ) -> Result<Arc<[Lookup]>> {
-        if let Some(known) = self.tables.lookups.get(&one.key) {
+        if let Some(known) = self.tables.plans.0.get(&one.key) {
             return Ok(Arc::clone(known));
         }
         let found = self.plan_lookups(one.sql, &one.values, writes, call)?;
-        if self.tables.lookups.len() >= MOST_TEXTS {
-            self.tables.lookups.clear();
+        if self.tables.plans.0.len() >= MOST_TEXTS {
+            self.tables.plans.0.clear();
         }
         Ok(Arc::clone(
-            self.tables.lookups.entry(one.key).or_insert(found.into()),
+            self.tables.plans.0.entry(one.key).or_insert(found.into()),
         ))
     }
 }

@@ -1,8 +1,8 @@
 //! A decimal number is sent as a text, so that a TEXT column keeps its digits. SQLite sorts every text after every number, so the
 //! statement casts it where it is compared. It also does where SQLite would divide it as an integer.
 
-use crate::dqlite::session::operands::edits::{Edits, Layer};
-use crate::dqlite::session::operands::ties::{self, Ties, is_long};
+use crate::dqlite::session::rewrite::operands::edits::{Edits, Layer};
+use crate::dqlite::session::rewrite::operands::ties::{self, Ties, is_long};
 use crate::error::{Error, ErrorKind, Result};
 use crate::sql::{Comparison, Fate, Flow, Function, Path};
 use crate::value::ValueRef;

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::{Lookup, Narrowing, Role, scanned_table};
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::operands::times::Time;
+use crate::dqlite::session::rewrite::form_lookup::{Lookup, Narrowing, Role, scanned_table};
+use crate::dqlite::session::rewrite::operands::as_other_side;
+use crate::dqlite::session::rewrite::operands::edits::Edits;
+use crate::dqlite::session::rewrite::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::tables::{Column, Key};
 use crate::error::Result;
@@ -216,12 +218,35 @@ impl DqliteSession {
                 .filter(|_| scanned_table(step).is_none());
             search.is_some_and(|(_, index)| steps.iter().any(|own| own.ends_with(index)))
         };
+        // The statement may stop early, as for a LIMIT, and a lookup would not.
+        let scanned_text = self.texts.get(statement.sql);
+        let edits = Edits::new(statement.sql, scanned_text.flows());
+        let can_test = |(index, flow): &(usize, usize)| {
+            let flow = &scanned_text.flows()[*flow];
+            let time = Time::of_any(&statement.values[*index].as_ref());
+            // A name that moves ahead would take another argument.
+            let is_later = |other: &usize| (*index + 1..statement.values.len()).contains(other);
+            let mut others = narrowed.narrowed_by.iter().flat_map(|one| &one.values);
+            let has_names =
+                || (scanned_text.flows().iter()).any(|one| !edits.name(one).starts_with('?'));
+            flow.path.row.is_some()
+                && !(others.any(is_later) && has_names())
+                && time.is_some_and(|time| as_other_side(&time, flow, &edits, "").is_some())
+        };
+        let is_inline = narrowed.role == Role::Ordered && narrowed.parameters.iter().all(can_test);
         if !narrowed.is_uuid && costly.iter().all(is_shared) {
-            return Ok(Some(narrowed));
+            return Ok(Some(Lookup {
+                is_inline,
+                ..narrowed
+            }));
         }
         let mut own = steps.iter().filter_map(|step| scanned_table(step));
         let scans = own.any(|name| scanned.contains(&name) || names.contains(&&name));
-        Ok(alone.filter(|_| scans).map(|one| Lookup { scans, ..one }))
+        Ok(alone.filter(|_| scans).map(|one| Lookup {
+            scans,
+            is_inline,
+            ..one
+        }))
     }
 
     fn plan_of(
@@ -287,6 +312,7 @@ fn lookups_in(
                 is_narrowed_by_key: false,
                 covers_key: false,
                 scans: false,
+                is_inline: false,
             };
             let narrowed = |key: i64| {
                 let narrows = |(other, its): &&Met<'_>| {

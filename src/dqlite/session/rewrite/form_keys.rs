@@ -1,8 +1,8 @@
 //! What the lookup of a time needs of a unique key besides the values that its statement gives.
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::form_lookup::{Lookup, Narrowing};
 use crate::dqlite::session::kind::Kind;
+use crate::dqlite::session::rewrite::form_lookup::{Lookup, Narrowing};
 use crate::dqlite::session::statements::Statement;
 use crate::error::Result;
 use crate::net::call::Call;

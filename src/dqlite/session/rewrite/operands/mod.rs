@@ -8,10 +8,12 @@ pub(super) mod times;
 use std::borrow::Cow;
 use std::ops::Range;
 
-use crate::dqlite::session::operands::decimals::{as_number, is_number, keep_exact_quotient};
-use crate::dqlite::session::operands::edits::{Edits, Layer};
-use crate::dqlite::session::operands::ties::Ties;
-use crate::dqlite::session::operands::times::{Spellings, Time};
+use crate::dqlite::session::rewrite::operands::decimals::{
+    as_number, is_number, keep_exact_quotient,
+};
+use crate::dqlite::session::rewrite::operands::edits::{Edits, Layer};
+use crate::dqlite::session::rewrite::operands::ties::Ties;
+use crate::dqlite::session::rewrite::operands::times::{Spellings, Time};
 use crate::error::Result;
 use crate::sql::{Comparison, Fate, Flow, Texts, Wrapping};
 use crate::value::ValueRef;
@@ -152,15 +154,20 @@ fn split_between(time: &Spellings, flow: &Flow, edits: &mut Edits<'_>) {
 }
 
 /// Returns an expression for a time that equals the other side of its comparison in any form, if that side is known. No index
-/// serves it.
-pub(super) fn as_other_side(time: &Time<'_>, flow: &Flow, edits: &Edits<'_>) -> Option<String> {
+/// serves it. `more` is added to its condition.
+pub(super) fn as_other_side(
+    time: &Time<'_>,
+    flow: &Flow,
+    edits: &Edits<'_>,
+    more: &str,
+) -> Option<String> {
     let path = &flow.path;
     let other = &path.sides.iter().find(|one| one.is_opposite_text)?.bytes;
     let is_plain = !path.is_selected && path.functions.is_empty() && path.arithmetic.is_empty();
     (is_plain && edits.within(other.clone()).is_empty()).then(|| {
         let (other, name) = (edits.part(other), edits.name(flow));
         let all = Spellings::of(time, &name).all();
-        format!("CASE WHEN ({other}) IN ({all}) THEN {other} ELSE {name} END")
+        format!("CASE WHEN ({other})<>{name} AND ({other}) IN ({all}){more} THEN {other} ELSE {name} END")
     })
 }
 

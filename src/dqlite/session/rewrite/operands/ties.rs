@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::dqlite::session::operands::edits::{Edits, Layer};
+use crate::dqlite::session::rewrite::operands::edits::{Edits, Layer};
 use crate::sql::{Comparison, Fate, Flow, Path};
 use crate::value::decimal::Decimal;
 

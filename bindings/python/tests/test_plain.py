@@ -1,0 +1,111 @@
+"""`rewrite=off`, judged by sqlite3, and the options that give the behaviour of 0.4."""
+
+from __future__ import annotations
+
+import copy
+import csv
+import os
+import pickle
+import random
+import sqlite3
+import uuid
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import date, datetime, timedelta, timezone
+
+import pytest
+import quorate
+import quorate.sqlite3
+
+SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY, a DATETIME UNIQUE, b DATE, c TEXT, d); CREATE INDEX by_b ON t (b, id)"
+MOMENT = datetime(2024, 3, 1, tzinfo=timezone.utc)
+ID = uuid.UUID(int=0xABC)
+# Each value with the text that the manual says is sent. The strings are other forms of the same ones.
+VALUES = [
+    (MOMENT, "2024-03-01 00:00:00+00:00"),
+    (MOMENT + timedelta(hours=10, milliseconds=500), "2024-03-01 10:00:00.5+00:00"),
+    (MOMENT.astimezone(timezone(timedelta(hours=2))), "2024-03-01 02:00:00+02:00"),
+    (date(2024, 3, 1), "2024-03-01"),
+    (ID, str(ID)),
+    ([1], "[1]"),
+    *((one, one) for one in ("2024-03-01 00:00:00", "2024-03-01T00:00:00Z", 1709251200, ID.hex, ID.bytes, None)),
+]
+STATEMENTS = [
+    "INSERT OR IGNORE INTO t (a, b, c, d) VALUES (?, ?, ?, ?)",
+    "INSERT INTO t (a) VALUES (?) ON CONFLICT (a) DO UPDATE SET d = ?",
+    "UPDATE OR IGNORE t SET {c} = ? WHERE {c} = ?",
+    "DELETE FROM t WHERE {c} = ? AND id % 3 = 0",
+    "SELECT id FROM t WHERE {c} {compares} ? ORDER BY id",
+    "SELECT id FROM t WHERE ({c}, id) {compares} (?, 5) ORDER BY id",
+    "SELECT id FROM t WHERE {c} IN (?, ?, ?, ?, ?, ?, ?, ?, ?) ORDER BY id",
+    "SELECT id FROM t WHERE ? BETWEEN a AND b OR {c} NOT IN (?) ORDER BY id",
+    "SELECT CASE {c} WHEN ? THEN 1 END, typeof(?), hex(?) FROM t ORDER BY id",
+]
+ON_THE_ENGINE = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+
+
+@ON_THE_ENGINE
+@pytest.mark.parametrize("seed", range(3))
+def test_sqlite_judges_the_rows_the_bytes_and_the_texts(dqlite: str, seed: int) -> None:
+    chance, sent, found = random.Random(seed), set(), 0
+    with quorate.connect(dqlite, autocommit=True, rewrite="off") as db, closing(sqlite3.connect(":memory:")) as judge:
+        for one in (db, judge):
+            one.executescript(SCHEMA)
+        for _ in range(400):
+            sql = chance.choice(STATEMENTS).format(
+                c=chance.choice("abcd"), compares=chance.choice(["=", "<>", "<", ">=", "IS"])
+            )
+            values, texts = zip(*chance.choices(VALUES, k=sql.count("?")))
+            ours, theirs = db.execute(sql, values), judge.execute(sql, texts)
+            rows = theirs.fetchall()
+            assert (ours.fetchall() if ours.description else [], ours.rowcount) == (rows, theirs.rowcount), (sql, values)
+            # The plan is judged on the same version of SQLite.
+            plans = [db.execute(f"EXPLAIN QUERY PLAN {sql}", given).fetchall() for given in (values, texts)]
+            assert plans[0] == plans[1]
+            found += bool(rows)
+            sent |= {sql, f"EXPLAIN QUERY PLAN {sql}"}
+        stored = "SELECT id, quote(a), quote(b), quote(c), quote(d) FROM t"
+        assert db.execute(stored).fetchall() == judge.execute(stored).fetchall() and found > 100
+        prepared = {sql for (sql,) in db.execute("SELECT sql FROM sqlite_stmt") if "?" in sql}
+        assert len(prepared) > 20 and prepared <= sent
+
+
+@ON_THE_ENGINE
+def test_a_plain_pool_reads_dates_and_remembers_nothing(dqlite: str) -> None:
+    with quorate.Pool(dqlite) as usual, quorate.Pool(dqlite, rewrite="off") as plain, plain.connection() as db:
+        usual.exec("CREATE TABLE t (day DATE, at DATETIME, odd DATETIME)")
+        usual.exec("INSERT INTO t VALUES ('2024-03-01', '2024-03-01', '2024-03-01T00:00:00Z')")
+        query = "SELECT * FROM t"
+        for row in (plain.query_row(query), db.execute(query).fetchone(), plain.send_batch([(query, ())])[0][0]):
+            assert [(type(one), one) for one in row] == [(date, MOMENT.date()), (datetime, MOMENT), (datetime, MOMENT)]
+        assert plain.query_row("SELECT ?, ?, ?", usual.query_row(query)) == (str(MOMENT),) * 3
+
+
+@pytest.mark.parametrize("stored", ["2024-03-01", "2024-03-01 10:00:00", "2024-03-01 10:00:00.250000", "2024-03-01T10:00:00Z"])
+def test_with_compatibility_a_copy_of_a_time_keeps_its_form(dqlite: str, stored: str) -> None:
+    with quorate.connect(dqlite, compatibility="0.4") as db:
+        db.execute("CREATE TABLE t (day DATE)")
+        db.execute("INSERT INTO t VALUES (?)", (stored,))
+        (time,) = db.execute("SELECT day FROM t").fetchone()
+        copies = (time, copy.deepcopy(time), pickle.loads(pickle.dumps(time)))
+        assert db.execute("SELECT ?, ?, ?", copies).fetchone() == (stored,) * 3
+
+
+def reusing() -> Iterator[list[int]]:
+    row = [0, 0]
+    for row[0], row[1] in ((1, 2), (2, 3), (3, 1)):
+        yield row
+
+
+@pytest.mark.parametrize("option", ["", "read_ahead=on", "compatibility=0.4"])
+@pytest.mark.parametrize("rows", [reusing, lambda: csv.reader(["1,2", "2,3", "3,1"])])
+def test_rows_that_are_read_ahead_may_refer_to_later_ones(dqlite: str, option: str, rows) -> None:
+    with closing(quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}{option}", isolation_level=None)) as db:
+        db.execute("PRAGMA foreign_keys = ON")
+        db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, next INT REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
+        if not option:
+            with pytest.raises(quorate.sqlite3.IntegrityError):
+                db.executemany("INSERT INTO t VALUES (?, ?)", rows())
+            return
+        assert db.executemany("INSERT INTO t VALUES (?, ?)", rows()).rowcount == 3
+        assert db.execute("SELECT * FROM t").fetchall() == [(1, 2), (2, 3), (3, 1)]
