@@ -60,6 +60,19 @@ CORRECTED = [
     ("Go binaries of 0.3 failed", OF_0_4 + "columns tcp c like-go-0.3 " + COERCED, "", "kind [01]"),
     ("a function required a new argument", OF_0_4 + "signatures sqlalchemy/picodata_operands", r"\w+, dialect$", r"\w+$"),
 ]
+# Counts that have grown, each with the most that it may be.
+COSTS = OF_0_4 + "costs python "
+COSTLIER = [
+    ("a row value asks for the stored form", COSTS + r"(round trips|statements) of .*\(at, id\) .* with values", "1$", "2$"),
+    ("a row value or a key finds other forms", COSTS + r"steps of .*(, id\) [<>]|ON CONFLICT).* with values", "", r"\d{3}$"),
+    ("'today' is read again in each transaction", COSTS + "(round trips|statements) of the literal today$", "", r"7\d$"),
+    (
+        "an iterator is not ahead of its rows, unless by `read_ahead`",
+        COSTS + "round trips of executemany from (a gen|csv)",
+        "",
+        "52$",
+    ),
+]
 # Both are right. The combination `option` has to show what the release did.
 BY_OPTION = [
     (
@@ -90,7 +103,7 @@ BY_OPTION = [
 
 
 def reason_for(*seen: str) -> str | None:
-    for kind, entries in (("corrected", CORRECTED), ("option", BY_OPTION)):
+    for kind, entries in (("corrected", CORRECTED), ("option", BY_OPTION), ("cost", COSTLIER)):
         for reason, *patterns in entries:
             if all(map(re.match, patterns, seen)):
                 return f"{kind}: {reason}"

@@ -21,7 +21,7 @@ from dqlite_testing import DqliteNodes
 from sources import SOURCES, World
 
 RECORDINGS = Path(__file__).parent / "recordings"
-RECORDED = ["times", "columns", "parameters", "wrappers", "shell", "signatures"]
+RECORDED = ["times", "columns", "parameters", "wrappers", "shell", "signatures", "costs"]
 # Those whose inputs are the release's own.
 OF_RELEASE = ["values", "conformance", "examples"]
 ON_A_NODE = ["times", "columns", "values", "conformance", "sessions"]
@@ -34,6 +34,9 @@ def combinations(old: Build, new: Build, is_recorded: bool) -> dict[str, tuple[S
     """Return the sides that have to do what the release does alone, each with the sources that it can affect."""
     found = {"rebuilt": (Side(new, new, new, new), RECORDED if is_recorded else list(SOURCES))}
     releases = [line.split()[:2] for line in (ROOT / "tests/released/releases.txt").read_text("utf-8").splitlines()]
+    if [old.name, "0.3.0"] in releases:
+        # Costs are judged from 0.4 on.
+        found["rebuilt"] = found["rebuilt"][0], [source for source in found["rebuilt"][1] if source != "costs"]
     if new.name == TODAY and [old.name, "0.3.0"] in releases:
         found["option"] = (
             Side(new, new, new, new, AS_0_3),
@@ -68,7 +71,8 @@ def judge(old: Build, new: Build, asked: argparse.Namespace, postgres: servers.P
 
     recording, alone = RECORDINGS / f"{old.name}.json.xz", Side(old, old, old, old)
     if asked.record:
-        recording.write_bytes(lzma.compress(json.dumps({one: seen(one, alone) for one in RECORDED}, indent=0).encode()))
+        sources = combinations(old, new, is_recorded=True)["rebuilt"][1]
+        recording.write_bytes(lzma.compress(json.dumps({one: seen(one, alone) for one in sources}, indent=0).encode()))
     recorded = json.loads(lzma.decompress(recording.read_bytes())) if asked.recorded else {}
     compared, faults, listed = Counter[str](), 0, Counter[str]()
     for name, (side, sources) in combinations(old, new, asked.recorded).items():
@@ -82,7 +86,12 @@ def judge(old: Build, new: Build, asked: argparse.Namespace, postgres: servers.P
                     continue
                 compared[name] += 1
                 now = after.get(key, MISSING)
-                is_still_wrong = now.startswith("wrong") and source in RECORDED and side.bindings.name == TODAY
+                is_still_wrong = (
+                    now.startswith("wrong") and source in RECORDED and (side.bindings.name == TODAY or source == "costs")
+                )
+                # A count may shrink, and differ by a tenth with the version of SQLite.
+                if source == "costs" and (now == "right" or (now.isdigit() and int(now) <= 1.1 * int(was))):
+                    continue
                 if now == was and (not is_still_wrong or LIMITS.match(key)):
                     continue
                 if reason := now not in (MISSING, was) and reason_for(f"{old.name} {name} {source} {key}", was, now):

@@ -114,6 +114,10 @@ def columns(world: World) -> Observations:
             yield from world.probe(f"{place} python", sys.executable, PROBES / "columns.py", url, *queries)
 
 
+def costs(world: World) -> Observations:
+    yield from world.probe("python", sys.executable, PROBES / "costs.py", world.url("tcp", "costs"), world.url("postgres", ""))
+
+
 def go_probe(world: World) -> str:
     return compiled(
         world.side.bindings, "probe", *sorted(PROBES.glob("go/*.go")), ROOT / "bindings/go/compat/matrix/values_test.go"
@@ -222,5 +226,5 @@ def examples(world: World) -> Observations:
 
 SOURCES: dict[str, Callable[[World], Observations]] = {
     one.__name__: one
-    for one in (times, columns, parameters, wrappers, shell, signatures, values, conformance, sessions, examples)
+    for one in (times, columns, parameters, wrappers, shell, signatures, costs, values, conformance, sessions, examples)
 }
