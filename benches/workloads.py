@@ -234,18 +234,18 @@ def migration(side: Side, n: int) -> object:
     return db.execute("SELECT count(*) FROM sqlite_master").fetchone()
 
 
-def load(side: Side, n: int) -> object:
-    with transaction(db := side.shop):
-        insert = "INSERT INTO log (n, message) VALUES (?, ?)"
-        count = db.executemany(insert, ((k, f"message {k}") for k in range(20_000))).rowcount
-    return count, db.execute("SELECT n, message FROM log ORDER BY id DESC LIMIT 1").fetchone()
+def messages() -> Iterator[tuple[int, str]]:
+    for k in range(20_000):
+        yield k, "message " + str(k)
 
 
-def load_one_by_one(side: Side, n: int) -> object:
-    """Load from an iterator whose position the program could look at."""
-    rows = ((k, f"message {k}") for k in range(2000))
-    with transaction(db := side.shop):
-        return db.executemany("INSERT INTO log (n, message) VALUES (?, ?)", rows).rowcount
+def load(rows: Callable[[], Iterable[Any]]) -> Callable[[Side, int], object]:
+    def run(side: Side, n: int) -> object:
+        with transaction(db := side.shop):
+            count = db.executemany("INSERT INTO log (n, message) VALUES (?, ?)", rows()).rowcount
+        return count, db.execute("SELECT n, message FROM log ORDER BY id DESC LIMIT 1").fetchone()
+
+    return run
 
 
 @dataclass(frozen=True)
@@ -275,7 +275,7 @@ WORKLOADS = (
     Workload("blob-1-mb-read", read_blob, 10),
     Workload("blob-1-mb-write", write_blob, 3, has_native=False),
     Workload("python-function-20000-rows", python_function, 1, rounds=3, has_native=False),
-    Workload("executemany-20000-from-a-generator", load, 1, rounds=5),
+    Workload("executemany-20000-from-a-generator", load(messages), 1, rounds=5),
     Workload("migration-100-ddl", migration, 1, rounds=5, has_native=False),
     Workload("connect-query-close", request("site"), 15),
     Workload("memory-database-per-test", fresh_database, 2, rounds=5, has_native=False),
@@ -283,7 +283,7 @@ WORKLOADS = (
     Workload("cold-open-100-mb", request("large", 100, "?node_linger=0"), 1, rounds=3, has_native=False),
 )
 # These two are no part of the mean.
-ONE_BY_ONE = Workload("executemany-2000-from-a-kept-iterator", load_one_by_one, 1, rounds=5, has_native=False)
+FROM_A_LIST = Workload("executemany-20000-from-a-list", load(lambda: list(messages())), 1, rounds=5)
 UNDER_GEVENT = Workload("point-read-under-gevent-cpu", point_read, 3000, clock=process_time)
 
 
@@ -362,8 +362,8 @@ def main(wanted: Sequence[str]) -> None:
         ratios = [measure(workload, sides) for workload in WORKLOADS if is_wanted(workload.name)]
         if not wanted:
             print(f"{'geometric-mean':<68}{geometric_mean(ratios):>10.2f}", flush=True)
-        if is_wanted(ONE_BY_ONE.name):
-            measure(ONE_BY_ONE, sides)
+        if is_wanted(FROM_A_LIST.name):
+            measure(FROM_A_LIST, sides)
         if is_wanted(UNDER_GEVENT.name):
             subprocess.run([sys.executable, "-m", "gevent.monkey", __file__], check=True)
         if is_wanted("one-row"):

@@ -66,7 +66,7 @@ WORKLOADS = {
     "cold-open-small": "first open, small",
     "cold-open-100-mb": "first open, 100 MB",
     "geometric-mean": "**geometric mean**",
-    "executemany-2000-from-a-kept-iterator": "`executemany` of 2,000 rows from an iterator that the program keeps",
+    "executemany-20000-from-a-list": "`executemany` of 20,000 rows from a list",
     "point-read-under-gevent-cpu": "point read under gevent, processor time",
 }
 
