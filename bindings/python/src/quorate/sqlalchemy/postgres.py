@@ -177,13 +177,13 @@ class PostgresDialect(OverQuorate, base.PGDialect):
 
     def do_release_savepoint(self, connection: Connection, name: str) -> None:
         try:
-            super().do_release_savepoint(connection, name)
+            super().do_release_savepoint(connection, name)  # type: ignore[no-untyped-call]
         except DBAPIError as error:
             # A query of the block has failed behind the rows that were read. SQLAlchemy would not roll back to the savepoint.
             unseen = error.orig and error.orig.__cause__
             if getattr(error.orig, "sqlstate", None) != "25P02" or not isinstance(unseen, Error):
                 raise
-            self.do_rollback_to_savepoint(connection, name)
+            self.do_rollback_to_savepoint(connection, name)  # type: ignore[no-untyped-call]
             raise DBAPIError.instance(None, None, unseen, Error) from unseen
 
     def do_commit(self, dbapi_connection: Any) -> None:
