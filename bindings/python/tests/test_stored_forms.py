@@ -123,6 +123,13 @@ def test_a_page_takes_the_form_of_its_own_rows_without_an_index(db, condition):
     assert db.execute(f"SELECT n FROM t WHERE {condition} ORDER BY n LIMIT 5", values).fetchall() == [(2,)]
 
 
+def test_the_plan_for_the_forms_of_a_time_expects_several_rows(db):
+    db.execute("CREATE TABLE t (day DATETIME NOT NULL, k INT NOT NULL, v INT, UNIQUE (day, k))")
+    db.executemany("INSERT INTO t VALUES (?, 1, ?)", zip([SHORT[0], SHORT[1], str(DAY)], [0, 2, 1]))
+    assert db.execute("SELECT v FROM t WHERE day = ? AND k = 1 ORDER BY v DESC", [DAY]).fetchall() == [(2,), (1,), (0,)]
+    assert db.execute("UPDATE t SET v = 9 WHERE day = ? AND k = 1", [DAY]).rowcount == 3
+
+
 def test_a_column_with_several_forms_of_a_time(db):
     db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
     db.executemany("INSERT INTO t (at) VALUES (?)", zip([DAY, *SHORT[:2]] * 2))

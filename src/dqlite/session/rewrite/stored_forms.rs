@@ -281,7 +281,12 @@ impl DqliteSession {
             }
         }
         // Such a test may name a later parameter, after which a `?` would get another number.
-        for flow in scanned.flows().iter().filter(|_| has_inline) {
+        let names_later = found.iter().any(|(flow, (lookup, _))| {
+            let later = scanned.flows()[*flow].index + 1..one.values.len();
+            let mut others = lookup.narrowed_by.iter().flat_map(|one| &one.values);
+            lookup.is_inline && others.any(|other| later.contains(other))
+        });
+        for flow in scanned.flows().iter().filter(|_| names_later) {
             edits.replace(flow, edits.name(flow));
         }
         Ok(edits.apply())
