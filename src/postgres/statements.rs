@@ -54,7 +54,6 @@ pub(crate) struct Prepared {
     pub(crate) is_quick: AtomicBool,
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
-    pub(crate) trusted_naming: AtomicU64,
     pub(crate) naming: u64,
     pub(crate) level: u64,
     pub(crate) opaque: u64,
@@ -240,7 +239,6 @@ impl Prepared {
             names: asked.names,
             is_quick: AtomicBool::new(false),
             trust: AtomicU64::new(0),
-            trusted_naming: AtomicU64::new(0),
             naming: 0,
             level: 0,
             opaque: 0,

@@ -35,25 +35,17 @@ pub(crate) fn names(sql: &str, word: &str) -> bool {
 /// Reports whether PostgreSQL may read a literal of a text as the time at which it prepares that ("Special Date/Time Inputs").
 pub(crate) fn names_present(sql: &str, dialect: Dialect) -> bool {
     const WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
-    // Any other word before it could only be the name of a zone, which nobody writes there. So `'due_today'` is no time.
-    let is_time = |part: &str| {
-        let mut words = part.split(|c: char| !c.is_ascii_alphabetic());
-        let is_among =
-            |word: &str, all: &[&str]| all.iter().any(|one| one.eq_ignore_ascii_case(word));
-        let first = words.find(|word| {
-            !is_among(
-                word,
-                &["", "am", "pm", "at", "on", "t", "allballs", "utc", "z"],
-            )
-        });
-        first.is_some_and(|word| is_among(word, &WORDS))
-    };
+    // `'due_today'` is a name, and no time.
+    let is_gap = |c: char| !c.is_ascii_alphabetic() && c != '_';
     WORDS.iter().any(|word| names(sql, word))
         && Tokens::new(sql, dialect)
             .filter(|token| token.kind == TokenKind::Text)
-            // The parts of an array, a range or a record.
-            .flat_map(|token| token.text(sql).split(['\'', '"', '$', ',', '(', '[', '{']))
-            .any(is_time)
+            .flat_map(|token| token.text(sql).split(is_gap))
+            .any(|word| {
+                WORDS
+                    .iter()
+                    .any(|one| one.eq_ignore_ascii_case(word.trim_matches('_')))
+            })
 }
 
 /// Reports whether a text is one SET LOCAL, or one SELECT that only calls `set_config` with literals and parameters.

@@ -230,7 +230,7 @@ impl PostgresSession {
         });
         let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
-        (prepared.naming, prepared.trusted_naming) = (self.naming(), self.naming().into());
+        prepared.naming = self.naming();
         prepared.runs = self.doubts.runs.remove(sql).unwrap_or(1).into();
         prepared.names_present = !self.is_picodata() && names_present(sql, self.dialect);
         prepared.level = self.level();
@@ -354,7 +354,7 @@ impl PostgresSession {
     pub(super) fn is_of_transaction(&self, known: &Prepared) -> bool {
         // A rollback to a savepoint frees locks, and raises the level.
         self.in_transaction()
-            && (known.level, known.naming) == (self.level(), self.naming())
+            && known.level == self.level()
             && (known.opaque == self.doubts.opaque || known.kind.is_opaque())
             && known.narrow.transaction == Some(self.transactions_ended())
     }

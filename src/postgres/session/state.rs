@@ -113,9 +113,7 @@ pub(super) struct Doubts {
     /// The transaction that has last changed how names are found. Its end may change that back.
     pub(super) renamed_in: Option<u64>,
     /// A transaction, and a hash of the local settings with which it has changed how names are found. They are not among `renames`.
-    local: Option<(u64, u64)>,
-    /// The transaction of the last of `opaque`.
-    opaque_in: Option<u64>,
+    pub(super) local: Option<(u64, u64)>,
     /// Whether the transaction that is due runs again by itself if its first statement is outdated.
     pub(super) is_repeated: bool,
     /// The `runs` of the statements that the current call is about to prepare.
@@ -124,7 +122,7 @@ pub(super) struct Doubts {
 
 impl Doubts {
     pub(super) fn add(&mut self) {
-        // One is for the end of `renamed_in`.
+        // One is for the end of `renamed_in`, or of `local`.
         self.count += 2;
     }
 
@@ -135,11 +133,7 @@ impl Doubts {
             self.renamed_in = Some(transaction);
             self.renames += 2;
         }
-        if kind.is_opaque() {
-            self.opaque_in = Some(transaction);
-        }
-        let may_outdate = !kind.facts.is_rollback() || self.opaque_in == Some(transaction);
-        if kind.facts.renames || kind.rolls_back() && may_outdate {
+        if kind.facts.renames || kind.rolls_back() {
             self.add();
             // A rollback to a savepoint may have undone some of them.
             self.note_local(self.local_in(transaction).map(|_| self.count), transaction);
@@ -158,6 +152,7 @@ impl Doubts {
             let all = BuildHasherDefault::<DefaultHasher>::new()
                 .hash_one((self.local_in(transaction), hash));
             self.local = Some((transaction, all));
+            self.add();
         }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! The server finds out that a statement is outdated when it binds it, and that error aborts the transaction. So the statement is
 //! *checked*: bound inside a savepoint, which is released before it runs. That takes no further round trip and no transaction id, but
-//! two commands. A statement is spared them once it has run [`RUNS`] times since the session's last reason for doubt: a rollback to a
-//! savepoint or of what may have changed a table, an outdated statement, or a change of the schemas in which names are found.
+//! two commands. A statement is spared them once it has run [`RUNS`] times since the session's last reason for doubt: a rollback, an
+//! outdated statement, or a change of the schemas in which names are found. Only from then on would psycopg reuse one.
 //!
 //! That check cannot serve a batch, whose later statements run after an error. Nor does it see a string that is read as the old type of
 //! its column, and then cast to the new one. For those, a text is prepared again for each of its first runs, in a round trip.
@@ -23,7 +23,7 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::{RELEASE, UNDO};
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::Prepared;
-use crate::sql::{Keyword, Writes, sets_by_its_words};
+use crate::sql::sets_by_its_words;
 use crate::value::params::ParamsRef;
 
 const RUNS: u64 = 6;
@@ -42,21 +42,22 @@ impl PostgresSession {
     /// Returns the trust of a statement that is prepared now.
     #[inline]
     pub(super) fn level(&self) -> u64 {
-        LEVEL * (self.doubts.count - self.doubts.renames + self.lasting_naming())
+        LEVEL
+            * (self.doubts.count - self.doubts.renames
+                + self.lasting_naming()
+                + self.has_left_local())
     }
 
     /// Returns a number that stays the same for as long as names are found in the same schemas. It is also the same in each
     /// transaction that has made the same local settings.
     #[inline]
     pub(super) fn naming(&self) -> u64 {
-        match self.doubts.local_in(self.channel.transactions_ended) {
-            Some(local) => local.wrapping_add(self.lasting_naming()),
-            None => self.lasting_naming(),
-        }
+        let local = self.doubts.local_in(self.channel.transactions_ended);
+        self.lasting_naming().wrapping_add(local.unwrap_or(0))
     }
 
     /// Records a statement that is sent. Returns a hash if its text and values alone say how it changes the schemas for the rest of the
-    /// transaction. That is for [`Doubts::note_local`](super::state::Doubts::note_local), once it has succeeded.
+    /// transaction. That is for `note_local`, once it has succeeded.
     #[inline]
     pub(super) fn note_run(
         &mut self,
@@ -64,18 +65,22 @@ impl PostgresSession {
         mut kind: Kind,
         given: Option<ParamsRef<'_>>,
     ) -> Option<u64> {
-        let may_set = kind.facts.renames || kind.facts.keyword == Keyword::Other;
-        let only_sets = may_set && !kind.facts.marks && sets_by_its_words(sql, self.dialect);
-        if only_sets {
-            kind.facts.writes = Writes::Nothing;
-        }
+        let is_told =
+            |_: &_| kind.facts.renames && !kind.facts.marks && sets_by_its_words(sql, self.dialect);
         let hash = |params| {
             BuildHasherDefault::<DefaultHasher>::new().hash_one(format!("{sql} {params:?}"))
         };
-        let local = given.filter(|_| only_sets && kind.facts.renames).map(hash);
+        let local = given.filter(is_told).map(hash);
         kind.facts.renames &= local.is_none();
         self.note_sent(&kind);
         local
+    }
+
+    /// The end of local settings is a reason for doubt too.
+    #[inline]
+    fn has_left_local(&self) -> u64 {
+        let has_ended = |(transaction, _)| transaction != self.channel.transactions_ended;
+        u64::from(self.doubts.local.is_some_and(has_ended))
     }
 
     #[inline]
@@ -87,11 +92,6 @@ impl PostgresSession {
     #[inline]
     pub(super) fn note_bound(&self, prepared: &Prepared, runs: usize) {
         let (level, trust) = (self.level(), prepared.trust.load(Ordering::Relaxed));
-        let is_same = prepared
-            .trusted_naming
-            .swap(self.naming(), Ordering::Relaxed)
-            == self.naming();
-        let trust = if is_same { trust } else { 0 };
         let trust = (trust.max(level) + runs as u64).min(level + RUNS);
         prepared.trust.store(trust, Ordering::Relaxed);
     }
@@ -99,8 +99,7 @@ impl PostgresSession {
     /// Reports whether a statement of the cache has to be checked.
     #[inline]
     pub(super) fn needs_check(&self, known: &Prepared) -> bool {
-        (known.trust.load(Ordering::Relaxed) < self.level() + RUNS
-            || known.trusted_naming.load(Ordering::Relaxed) != self.naming())
+        known.trust.load(Ordering::Relaxed) < self.level() + RUNS
             && known.name.is_some()
             && self.checks(known)
             && match self.transaction.is_due() {

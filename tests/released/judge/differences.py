@@ -65,7 +65,14 @@ COSTS = OF_0_4 + "costs python "
 COSTLIER = [
     ("a row value asks for the stored form", COSTS + r"(round trips|statements) of .*\(at, id\) .* with values", "1$", "2$"),
     ("a row value or a key finds other forms", COSTS + r"steps of .*(, id\) [<>]|ON CONFLICT).* with values", "", r"\d{3}$"),
-    ("'today' is read again in each transaction", COSTS + "(round trips|statements) of the literal today$", "", r"7\d$"),
+    ("a literal may be the present time", COSTS + "(round trips|statements) of the literal (today|not now)$", "", r"7\d$"),
+    # They are two more commands in the same round trip. psycopg does not fail after a rollback either.
+    (
+        "a savepoint keeps another session's migration from failing the transaction",
+        r"\w+ \S+ costs python statements of (one rollback|SET LOCAL|set_config)",
+        "",
+        r"1[0-6]\d$",
+    ),
     (
         "an iterator is not ahead of its rows, unless by `read_ahead`",
         COSTS + "round trips of executemany from (a gen|csv)",
