@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::rewrite::Plans;
+use crate::dqlite::session::rewrite::form_lookup::Plans;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;

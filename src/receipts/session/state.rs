@@ -137,16 +137,16 @@ impl Parts {
     /// Follows the rules of `engine/src/requests/gaps.c`. `in_transaction` says whether one is open after the failure.
     pub(super) fn note_failed(&mut self, error: &Error, in_transaction: bool) {
         let index = self.answered().saturating_sub(1);
+        let is_turned_away = matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader);
         let is_refused =
-            error.is_refusal() || matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader);
-        let is_refused = is_refused && !Span::is_undone(&self.undone, index);
+            (error.is_refusal() || is_turned_away) && !Span::is_undone(&self.undone, index);
         let is_commit = || self.spans.iter().any(|span| span.commit == index);
         match Span::around(&self.spans, index).filter(|span| span.begin.is_some()) {
             _ if error.ends_call() => {
                 let message = "an earlier statement of the batch was stopped";
                 self.stopped_by = Some(Error::new(error.kind(), message));
             }
-            Some(span) if is_refused => self.broken = Some((span, error.kind())),
+            Some(span) if is_refused || is_turned_away => self.broken = Some((span, error.kind())),
             _ if in_transaction && (is_refused || is_commit()) => {
                 let kind = match error.kind() {
                     ErrorKind::Constraint => ErrorKind::Database,

@@ -1,5 +1,6 @@
 //! The query that finds the forms in which a column has UUIDs or times. `stored_forms` runs it, and acts on its rows.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::dqlite::session::rewrite::operands::times::Time;
@@ -48,6 +49,10 @@ pub(super) struct Lookup {
     /// Whether it is not run: no index has its column, so the statement can test the forms itself, on the rows that it reads anyway.
     pub(super) is_inline: bool,
 }
+
+/// Where the UUIDs and times of a statement are looked up, by its hash. They hold until the schema changes.
+#[derive(Default)]
+pub(in crate::dqlite::session) struct Plans(pub(super) HashMap<u64, Arc<[Lookup]>>);
 
 /// Another column that narrows the search.
 #[derive(Clone)]

@@ -5,28 +5,22 @@
 //! on what this does, so it stays the default. It learns no further form or position.
 
 mod form_keys;
-mod form_lookup;
+pub(super) mod form_lookup;
 mod form_plan;
 mod operands;
 mod stored_forms;
 
 use std::borrow::Cow;
-use std::collections::HashMap;
-use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
-use crate::dqlite::session::rewrite::form_lookup::{Lookup, has_forms};
+use crate::dqlite::session::rewrite::form_lookup::has_forms;
 use crate::dqlite::session::rewrite::operands::{adapted, adapted_items, may_be_adapted};
 use crate::dqlite::session::statements::Statement;
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::sql::Text;
 use crate::value::params::{BatchItem, OwnedParams, Params, ParamsRef};
-
-/// Where the UUIDs and times of a statement are looked up, by its hash. They hold until the schema changes.
-#[derive(Default)]
-pub(super) struct Plans(HashMap<u64, Arc<[Lookup]>>);
 
 impl DqliteSession {
     /// Reports whether a statement with these values may have to be rewritten.

@@ -12,15 +12,18 @@ import socket
 import sys
 import threading
 import uuid
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from functools import partial
+from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[4] / "bindings/testing"))
 
 import quorate
 import quorate.sqlite3
+from dqlite_testing.wire import count_messages
 
 START = datetime(2024, 3, 1, tzinfo=timezone.utc)
 SIZES = (3_000, 12_000)
@@ -63,7 +66,8 @@ class Relay:
     def __init__(self, url: str) -> None:
         self.server = re.split("[/@]", url)[-2]
         host, port = self.server.split(":")
-        self.target, self.is_dqlite, self.counts = (host, int(port)), url.startswith("dqlite"), Counter[str]()
+        self.target, self.is_dqlite = (host, int(port)), url.startswith("dqlite")
+        self.round_trips, self.sent = 0, b""
         # dqlite names its leader, so the two addresses are equally long.
         self.listener = socket.create_server((host, int(port) + 100))
         self.address = "{}:{}".format(*self.listener.getsockname())
@@ -78,27 +82,25 @@ class Relay:
         with client, socket.create_connection(self.target) as server:
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            unread, is_answered, has_begun = b"", True, False
+            is_answered = True
             while data := (source := select.select([client, server], [], [])[0][0]).recv(1 << 22):
                 if source is server:
-                    is_answered = True
                     client.sendall(data.replace(self.server.encode(), self.address.encode()))
-                    continue
-                self.counts["round trips"] += is_answered
-                # What begins a connection has no header.
-                unread += data if has_begun else data[8:] * self.is_dqlite
-                unread, is_answered, has_begun = self.count(unread), False, True
-                server.sendall(data)
+                else:
+                    self.round_trips, self.sent = self.round_trips + is_answered, self.sent + data
+                    server.sendall(data)
+                is_answered = source is server
 
-    def count(self, data: bytes) -> bytes:
-        """Count the whole messages, and return the rest."""
-        while len(data) >= 5:
-            size = 8 + 8 * int.from_bytes(data[:4], "little") if self.is_dqlite else 1 + int.from_bytes(data[1:5], "big")
-            if size > len(data):
-                break
-            self.counts["statements"] += self.is_dqlite or data[:1] in b"PEQ"
-            data = data[size:]
-        return data
+    def count(self, work: Callable[[], object]) -> dict[str, int]:
+        """The counts are right unless the work opens a connection."""
+        self.round_trips, self.sent = 0, b""
+        work()
+        tags, place = b"", 0
+        while not self.is_dqlite and place < len(self.sent):
+            tags += self.sent[place : place + 1]
+            place += 1 + int.from_bytes(self.sent[place + 1 : place + 5], "big")
+        statements = count_messages(self.sent) if self.is_dqlite else sum(tag in b"PEQ" for tag in tags)
+        return {"round trips": self.round_trips, "statements": statements}
 
 
 def measure(name: str, relay: Relay, work: Callable[[], object], steps: Callable[[], int] | None = None) -> int:
@@ -106,9 +108,7 @@ def measure(name: str, relay: Relay, work: Callable[[], object], steps: Callable
     runs = []
     for _ in range(10):
         before = steps() if steps else 0
-        relay.counts.clear()
-        work()
-        runs.append({**relay.counts, **({"steps": steps() - before} if steps else {})})
+        runs.append({**relay.count(work), **({"steps": steps() - before} if steps else {})})
     least = {what: min(run[what] for run in runs[-3:]) for what in runs[-1]}
     for what, count in least.items():
         print(f"{what} of {name}\t{count}")
