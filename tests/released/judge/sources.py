@@ -21,6 +21,12 @@ from proxy import Proxy
 from trial import Meeting, Trial
 
 PROBES = Path(__file__).parent / "probes"
+# Some cases create schemas of their own.
+EMPTY = """DO $$ DECLARE name text; BEGIN
+    FOR name IN SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema)' LOOP
+        EXECUTE format('DROP SCHEMA %I CASCADE', name);
+    END LOOP;
+END $$; CREATE SCHEMA public"""
 Observations = Iterator[tuple[str, str]]
 
 
@@ -37,7 +43,7 @@ class World:
     def url(self, place: str, name: str) -> str:
         """Return the connection string of a new database, which ends where an option can follow."""
         if place == "postgres":
-            self.postgres.servers.psql(0, "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+            self.postgres.servers.psql(0, EMPTY)
             return f"postgres://postgres@{self.postgres.addresses[0]}/postgres?{self.side.options}"
         return f"dqlite://{self.node if place == 'tcp' else self.folder / name}/{name}?{self.side.options}"
 
