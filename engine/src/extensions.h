@@ -186,6 +186,19 @@
 /* The bytes of a call of a program's function, or of its answer, that fit a mailbox (mailbox.c). */
 #define MAILBOX_SIZE 16376
 
+/* The memory that a client shares for a statement that it repeats (repeats.c). It has the size of an answer, a word that the node sets
+ * once, the answer, a state, an unused word, and a request. The words have 32 bits. Each side polls a cache line of its own. */
+#define REPEATS_SIZE 16384
+#define REPEATS_ANSWER_SIZE 120
+/* The states: the node does not look for a request; it will after its current answer; there is one. */
+#define REPEAT_NONE 0
+#define REPEAT_EXPECTED 1
+#define REPEAT_POSTED 2
+/* In place of the size, while the client waits here for the answer. */
+#define REPEAT_AWAITED 0xffffffff
+/* Nanoseconds for which a thread polls before it sleeps. The other side may have to wake up first. */
+#define POLLING_TIME 50000
+
 /* Between nodes. */
 
 /* Terms that differ by this much are of different clusters (src/embedded/node/storage/terms.rs). */

@@ -216,6 +216,7 @@ static void free_client(void *argument)
 	}
 	quorate_parking_end(client);
 	quorate_callbacks_end(client);
+	quorate_repeats_end(&client->repeats);
 	quorate_memory_end(client);
 	free(client->request.error.long_message);
 	free(client);

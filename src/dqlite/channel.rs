@@ -1,6 +1,7 @@
 //! A channel to one dqlite node: requests go out and responses come in, in order.
 
 mod owed;
+mod repeats;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -107,6 +108,7 @@ pub(crate) struct Channel {
     checked_reads: u64,
     /// The beginning of the last statement, if there is a `watch`, and the number of statements that were sent with it.
     statement: (String, usize),
+    repeats: repeats::Repeats,
 }
 
 impl Channel {
@@ -144,6 +146,7 @@ impl Channel {
             watch,
             checked_reads: 0,
             statement: Default::default(),
+            repeats: Default::default(),
         }
     }
 
@@ -381,6 +384,9 @@ impl Channel {
 
     /// Sends what is queued, for a response that is awaited elsewhere. Never blocks.
     pub(crate) fn submit(&mut self) -> Submission {
+        if self.repeat() {
+            return Submission::Answered;
+        }
         let sent = self.stream.submit();
         self.break_on_error(sent).unwrap_or(Submission::Part)
     }

@@ -7,7 +7,7 @@
 //! Responses are read while a batch is being sent. Otherwise two full socket buffers would wait for each other.
 
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use rustix::event::PollFlags;
@@ -18,6 +18,7 @@ use crate::net::deadline::Deadline;
 use crate::net::early_reads::EarlyReads;
 use crate::net::socket::{Idle, READ_SLEEP_MARGIN, Socket, disconnected};
 use crate::net::traffic::{Traffic, Weight};
+use crate::platform::shared_memory::send_with;
 use crate::system;
 
 /// The most that the first read takes, in bytes. An idle connection that has received only short responses needs no more
@@ -196,6 +197,26 @@ impl Stream {
     pub(crate) fn skip_to(&mut self, position: u64) {
         self.output.clear();
         (self.base, self.written) = (position, 0);
+    }
+
+    /// Returns what is queued and has not been sent.
+    pub(crate) fn unsent(&self) -> &[u8] {
+        &self.output[self.written..]
+    }
+
+    /// Sends some of the queued bytes over a Unix socket, with a file. After a failure, the next flush sends them without it.
+    pub(crate) fn send_with(&mut self, file: BorrowedFd<'_>) {
+        if !self.owes_check && !self.socket.is_encrypted() {
+            self.written += send_with(self.socket.as_fd(), self.unsent(), file).unwrap_or(0);
+        }
+    }
+
+    /// Records that what is queued has reached the server on another way, by which `answer` has come back.
+    pub(crate) fn note_exchange(&mut self, answer: &[u8]) {
+        self.skip_to(self.queued());
+        self.supply(answer);
+        (self.is_silent, self.owes_check) = (false, false);
+        self.note(Traffic::note_received);
     }
 
     /// Sets how the server will write its responses.

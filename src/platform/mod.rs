@@ -8,6 +8,7 @@
 mod apple;
 pub(crate) mod certificates;
 mod event;
+pub(crate) mod shared_memory;
 pub(crate) mod socket;
 pub(crate) mod user;
 

@@ -5,6 +5,7 @@
 #include "common.h"
 #include "requests/mailbox.h"
 #include "requests/parked.h"
+#include "requests/repeats.h"
 #include "requests/request.h"
 #include "requests/sessions.h"
 #include "requests/writers.h"
@@ -106,6 +107,7 @@ struct client {
 	struct parking parking;
 	struct memory memory;
 	struct callbacks callbacks;
+	struct repeats repeats;
 };
 
 #endif

@@ -20,11 +20,14 @@ struct unsent {
 
 void quorate_settle(struct outbox *outbox)
 {
+	struct repeats *repeats = &outbox->client->repeats;
 	outbox->settled = quorate_now();
 	outbox->flow = outbox->output_size > 0 && !quorate_may_answer(outbox->client) ? IS_WITHHELD : FLOWS;
 	if (outbox->output_size > 0 && outbox->flow == FLOWS) {
 		quorate_mailbox_dismiss(outbox->client->callbacks.mailbox);
-		ssize_t sent = send(outbox->socket, outbox->output, outbox->output_size, MSG_NOSIGNAL | MSG_DONTWAIT);
+		ssize_t sent = quorate_repeats_answer(repeats, outbox->output, outbox->output_size)
+				       ? (ssize_t)outbox->output_size
+				       : send(outbox->socket, outbox->output, outbox->output_size, MSG_NOSIGNAL | MSG_DONTWAIT);
 		if (sent < 0 && errno != EAGAIN && errno != EINTR) {
 			quorate_hang_up(outbox->client);
 		}
@@ -34,7 +37,7 @@ void quorate_settle(struct outbox *outbox)
 		outbox->flow = outbox->output_size > 0 ? IS_CONGESTED : FLOWS;
 	}
 	while (outbox->taken < outbox->next && !outbox->client->is_gone) {
-		ssize_t count = recv(outbox->socket, outbox->input + outbox->taken, outbox->next - outbox->taken, MSG_DONTWAIT);
+		ssize_t count = quorate_repeats_receive(repeats, outbox->socket, outbox->input + outbox->taken, outbox->next - outbox->taken);
 		if (count > 0) {
 			outbox->taken += (size_t)count;
 		} else if (count == 0 || errno != EINTR) {

@@ -27,6 +27,7 @@
 #define FULL_OUTPUT (OUTPUT_SIZE - LONGEST_ANSWER - (4 + MOST_REPORTED) * sizeof(uint64_t))
 /* The milliseconds for which a thread waits for the next request. */
 #define LINGER 5
+_Static_assert(INPUT_SIZE >= REPEATS_SIZE, "a posted request fits the input");
 
 struct run {
 	struct client *client;
@@ -35,6 +36,8 @@ struct run {
 	struct outbox outbox;
 	/* The messages of rows that the current request has had from this run. */
 	unsigned parts;
+	/* Whether the input is a request of repeats.c, and not from the socket. */
+	bool is_posted;
 };
 
 /* Reports whether the run may go on, and has room for one more answer. */
@@ -149,14 +152,20 @@ static bool await_request(struct run *run, struct message *header)
 		return true;
 	}
 	quorate_settle(&run->outbox);
-	struct pollfd socket = { .fd = run->outbox.socket, .events = POLLIN };
-	if (run->outbox.flow == IS_CONGESTED || run->client->is_gone ||
-	    (run->outbox.next == run->outbox.end &&
-	     poll(&socket, 1, run->outbox.flow == FLOWS && quorate_threads_linger(run->client) ? LINGER : 0) <= 0)) {
+	if (run->outbox.flow == IS_CONGESTED || run->client->is_gone) {
 		return false;
 	}
-	ssize_t count = recv(run->outbox.socket, run->outbox.input, INPUT_SIZE, MSG_PEEK | MSG_DONTWAIT);
-	run->outbox.taken = run->outbox.next = 0;
+	bool is_empty = run->outbox.next == run->outbox.end;
+	bool lingers = is_empty && run->outbox.flow == FLOWS && quorate_threads_linger(run->client);
+	size_t posted = lingers && run->client->has_lock ? quorate_repeats_peek(&run->client->repeats, run->outbox.input) : 0;
+	struct pollfd socket = { .fd = run->outbox.socket, .events = POLLIN };
+	run->is_posted = posted > 0;
+	if (!run->is_posted && is_empty && poll(&socket, 1, lingers ? LINGER : 0) <= 0) {
+		return false;
+	}
+	ssize_t count = run->is_posted ? (ssize_t)posted : recv(run->outbox.socket, run->outbox.input, INPUT_SIZE, MSG_PEEK | MSG_DONTWAIT);
+	run->outbox.taken = posted;
+	run->outbox.next = 0;
 	run->outbox.end = count < 0 ? 0 : (size_t)count;
 	run->outbox.settled = quorate_now();
 	return has_request(run, header);
@@ -217,7 +226,8 @@ static bool take(struct run *run, struct handle *request)
 	case DQLITE_REQUEST_EXEC:
 	case DQLITE_REQUEST_QUERY:
 		named = named_statement(run, request);
-		if (named == NULL || !(client->has_lock || sqlite3_stmt_readonly(named->stmt)) || !find_parameters(request)) {
+		if (named == NULL || !(client->has_lock || sqlite3_stmt_readonly(named->stmt)) || !find_parameters(request) ||
+		    (run->is_posted && !quorate_repeats_claim(&client->repeats))) {
 			return false;
 		}
 		run->exec->tail = NULL;

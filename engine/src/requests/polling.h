@@ -7,13 +7,23 @@
 
 #include "common.h"
 
-/* Nanoseconds. The other side may have to wake up first. */
-#define POLLING_TIME 50000
 #define LONGEST_POLLING_PAUSE 255
+/* Reading the clock takes longer than a look. */
+#define LOOKS_PER_TIME 32
 
 struct polling {
 	unsigned left_out, next_pause;
 };
+
+/* Leaves the core to its other hardware thread, which may be the one that is awaited. */
+static inline void quorate_relax(void)
+{
+#if defined(__x86_64__) || defined(__i386__)
+	__builtin_ia32_pause();
+#elif defined(__aarch64__)
+	__asm__ volatile("yield");
+#endif
+}
 
 /* Reports whether `is_ready` has returned true. */
 static inline bool quorate_poll_briefly(struct polling *polling, bool (*is_ready)(void *), void *context)
@@ -23,9 +33,11 @@ static inline bool quorate_poll_briefly(struct polling *polling, bool (*is_ready
 		return false;
 	}
 	for (uint64_t end = uv_hrtime() + POLLING_TIME; uv_hrtime() < end;) {
-		if (is_ready(context)) {
-			polling->next_pause /= 2;
-			return true;
+		for (int i = 0; i < LOOKS_PER_TIME; i++, quorate_relax()) {
+			if (is_ready(context)) {
+				polling->next_pause /= 2;
+				return true;
+			}
 		}
 	}
 	polling->left_out = polling->next_pause;

@@ -135,6 +135,7 @@ impl DqliteSession {
 
     /// Sends what is left of the request that ends at `end`, and receives its answer.
     fn await_answer(&mut self, end: u64, stake: Stake, call: &Call<'_>) -> Result<()> {
+        self.channel.repeat();
         let answered = (self.channel.flush(call)).and_then(|()| self.receive(call));
         let answered = answered.or_else(|error| self.stop_or_break(error, stake, end, call));
         self.channel.stream.expect(ResponsePattern::One);
