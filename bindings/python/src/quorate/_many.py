@@ -10,7 +10,7 @@ from ctypes import byref, c_bool
 from functools import partial
 from io import BytesIO
 from itertools import chain, islice, repeat
-from operator import itemgetter, length_hint
+from operator import length_hint
 from pickle import Pickler
 from typing import Any, Union
 
@@ -24,7 +24,7 @@ from quorate._owner import BatchHandle
 from quorate._query import PLAIN
 from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._session import Session
-from quorate._statements import parameters, read
+from quorate._statements import getter_of, read
 from quorate._values import Parameters, as_given
 
 # How many statements are sent to dqlite at once. Other databases have the option `rows_in_flight`.
@@ -218,10 +218,9 @@ class Many:
         """Return dicts as tuples, in the order in which SQLite numbers the names. What is wrong is left to `encode`."""
         if not self.connection.pool._is_dqlite or set(map(type, sets)) != {dict}:
             return sets
-        with suppress(Error, KeyError):
-            marks = dict.fromkeys(self._text[place].decode() for place in parameters(self.operation, is_dqlite=True))
-            if marks and "%" not in self.operation and all(mark[0] in ":@$" for mark in marks):
-                return list(zip(*(list(map(itemgetter(mark[1:]), sets)) for mark in marks)))
+        with suppress(KeyError):
+            if getter := getter_of(self.operation):
+                return list(map(getter, sets))
         return sets
 
     def _queued(self, sets: list[Parameters]) -> BatchHandle:

@@ -18,6 +18,7 @@ from quorate._interrupt import check_call
 from quorate._library import library
 from quorate._owner import CursorHandle
 from quorate._rows import CursorReader, Reader, Spare, abandon, whole_of
+from quorate._statements import getter_of
 
 # The maximum number of rows that are returned with a result.
 FIRST_ROWS = 128
@@ -34,8 +35,10 @@ PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 def marshalled(operation: object, parameters: object) -> bytes | None:
     """Return a statement in one buffer, if its parameters are small, have no names, and can be sent as they are. Any other
     one needs `encode`, which also says what is wrong with it."""
-    if type(parameters) is not tuple:
-        return marshalled(operation, tuple(parameters)) if type(parameters) is list else None
+    if type(parameters) is list:
+        parameters = tuple(parameters)
+    elif type(parameters) is not tuple:
+        return None
     if type(operation) is not str or not (operation.isascii() or _is_utf8(operation)) or len(parameters) > _LARGE:
         return None
     for value in parameters:
@@ -49,6 +52,15 @@ def marshalled(operation: object, parameters: object) -> bytes | None:
         elif not (value is None or kind is float or kind is bool or (kind is bytes and len(value) <= _LARGE)):
             return None
     return dumps((operation, parameters), 2)
+
+
+def by_position(operation: str, given: dict[str, Any]) -> Any:
+    """For dqlite, return a tuple in place of a dict of built-in values, which takes a quicker way. Any other dict stays."""
+    try:
+        values = getter(given) if (getter := getter_of(operation)) else ()
+    except KeyError:
+        return given
+    return values if values and PLAIN.issuperset(map(type, values)) else given
 
 
 def _is_utf8(text: str) -> bool:
@@ -149,3 +161,22 @@ class Query:
         call.renew(Buffer.USUAL)
         calls.append(call)
         return reader, reader.first, reader.rows_affected, reader.last_insert_id
+
+    def write(self, session: Any, exchange: list[Any]) -> None:
+        """Like `run`, for a marshalled statement without a result, which begins no transaction. `exchange` has it, and then
+        ends with the number of affected rows and the last row id. It stays as it is if `run` has to do the work."""
+        calls, values = self.calls, exchange[0]
+        try:
+            call = calls.pop()
+        except IndexError:
+            return
+        memory, rest, query, out_rest, out_error = call.places
+        timeout = c.TIMEOUT_DEFAULT if session.timeout is None else session._timeout()
+        is_ready = call.cancel is session._turn.handle and call.timeout == timeout and session._until is None
+        if is_ready and session._handle is not None and len(values) <= len(memory):
+            self.count, self.is_cancelled, memory.raw = self.count + 1, False, values
+            if status := library.quorate_session_query(session._handle, query, c.BEGIN_NEVER, out_rest, out_error):
+                check_call(status, call.error)
+            exchange += loads(memory)
+        if not rest:
+            calls.append(call)

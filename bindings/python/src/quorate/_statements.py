@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from ctypes import byref, c_bool, c_size_t
 from functools import lru_cache
+from operator import itemgetter
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._errors import invoke
+from quorate._errors import Error, invoke
 from quorate._library import library
 
 RECEIPTS_TABLE = "quorate_receipts"
@@ -80,6 +81,21 @@ def names(operation: str, is_dqlite: bool) -> frozenset[str]:
     if "%(" in operation and (found := parameters(operation, is_dqlite, is_pyformat=True)):
         return frozenset(text[place][2:-2].decode() for place in found)
     return frozenset(text[place][1:].decode() for place in parameters(operation, is_dqlite))
+
+
+@lru_cache(maxsize=256)
+def getter_of(operation: str) -> Callable[[Any], tuple[Any, ...]] | None:
+    """Return what takes the values from a dict in the order in which SQLite numbers their names, if all parameters have one."""
+    text = _encode(operation)
+    try:
+        marks = dict.fromkeys(text[place].decode() for place in parameters(operation, is_dqlite=True))
+    except Error:
+        return None
+    bare = [mark[1:] for mark in marks]
+    # With a percent sign, the option `placeholders` may find others.
+    if not marks or "%" in operation or not all(mark[0] in ":@$" and not mark[1:].isdigit() for mark in marks):
+        return None
+    return itemgetter(*bare) if len(bare) > 1 else lambda given: (given[bare[0]],)
 
 
 def with_texts(operation: str, places: Iterable[slice], texts: Iterable[str | None]) -> str:

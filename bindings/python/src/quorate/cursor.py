@@ -21,7 +21,7 @@ from quorate._local import read_locally
 from quorate._many import BATCH as BATCH
 from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
-from quorate._query import FIRST_ROWS, marshalled
+from quorate._query import FIRST_ROWS, by_position, marshalled
 from quorate._rows import MAX_ROWS, CursorReader, Reader, Whole, is_of_row
 from quorate._session import attempting
 from quorate._settings import Refused
@@ -167,6 +167,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         if self._was_used:
             self._forget()
         self._was_used = True
+        if type(parameters) is dict and type(operation) is str and connection.pool._is_dqlite:
+            parameters = by_position(operation, parameters)
         is_simple: object = self._trace is None and connection._query.local
         if (converters := connection._converters) is not None or connection._parse_json is not None:
             self._make, is_simple = None, is_simple and not (converters and converters.detect_types)

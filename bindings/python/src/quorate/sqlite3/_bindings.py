@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from quorate._converters import as_sqlite_text
 from quorate._errors import Error
+from quorate._query import by_position
 from quorate._statements import parameters, with_texts
 
 
@@ -44,7 +45,9 @@ def _has(given: Mapping[str, Any], name: str) -> bool:
 
 def with_prefixes(sql: str, given: Any) -> Any:
     """Return named parameters by position if one name has two prefixes, as in `:a, @a`, which the library refuses."""
-    if not isinstance(given, Mapping):
+    if type(given) is dict:
+        given = by_position(sql, given)
+    if type(given) is tuple or not isinstance(given, Mapping):
         return given
     _, names, total = _bindings(sql)
     bare = [name[1:] for name in names.values()]

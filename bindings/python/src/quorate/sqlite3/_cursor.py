@@ -16,6 +16,7 @@ from quorate._description import CursorBase, described
 from quorate._errors import Error
 from quorate._library import shown
 from quorate._local import read_locally
+from quorate._query import by_position
 from quorate._rows import Whole
 from quorate._values import Parameters
 from quorate.rows import RowMaker, maker_of
@@ -88,10 +89,14 @@ class Cursor(CursorBase):
 
     def execute(self, sql: str, parameters: Parameters = (), /) -> Cursor:
         """Run one statement, and return the cursor."""
-        native = self.__open()
+        native, session = self.__open(), self.__connection._quorate
         native._trace, native._mode = None, BEGIN_NEVER
         self.__maker = _NO_MAKER
-        return self.__run(self.__connection._quorate, native, sql, parameters)
+        has_no_rest = native._reader is None or native._reader.is_whole
+        if has_no_rest and self.__read_locally(session, native._session, sql, parameters):
+            self.__native = None
+            return self
+        return self.__run(session, native, sql, parameters)
 
     @staticmethod
     def _quorate_execute(connection: Connection, sql: str, parameters: Parameters = (), /) -> Cursor:
@@ -99,14 +104,21 @@ class Cursor(CursorBase):
         cursor, session = _new(Cursor), connection._quorate
         cursor.__connection, cursor.row_factory = connection, connection.row_factory
         opened = session._open()
-        is_watched = session._trace or session._progress or session._owes_begin or session._is_promised
-        is_simple = not is_watched and session._converters.are_idle and not session._callbacks.is_cut_off
-        if is_simple and (found := read_locally(opened, sql, parameters)):
-            whole, rows, _ = found
-            cursor.__local, cursor.__column_names, cursor.__lastrowid = (whole, rows), whole.names, session._last_rowid
+        if cursor.__read_locally(session, opened, sql, parameters):
             return cursor
         cursor.__native = native = quorate.Cursor(opened)
         return cursor.__run(session, native, sql, parameters)
+
+    def __read_locally(self, session: Session, opened: Any, sql: str, parameters: Parameters) -> bool:
+        is_watched = session._trace or session._progress or session._owes_begin or session._is_promised
+        if is_watched or not session._converters.are_idle or session._callbacks.is_cut_off:
+            return False
+        if type(parameters) is dict and type(sql) is str:
+            parameters = by_position(sql, parameters)
+        if found := read_locally(opened, sql, parameters):
+            whole, rows, _ = found
+            self.__local, self.__column_names, self.__lastrowid = (whole, rows), whole.names, session._last_rowid
+        return found is not None
 
     def __run(self, session: Session, native: quorate.Cursor, sql: str, parameters: Parameters) -> Cursor:
         text = known_text(sql) if type(sql) is str else checked_text(sql)

@@ -1,4 +1,8 @@
-"""Which rows of an `executemany` can be read ahead, because no program can notice it."""
+"""Which rows of an `executemany` can be read ahead, because no program can notice it.
+
+Programs of 0.5 rely on this: outside of a transaction, such rows may refer to later ones by a deferred key. It learns no
+further case.
+"""
 
 from __future__ import annotations
 

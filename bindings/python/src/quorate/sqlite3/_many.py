@@ -24,13 +24,14 @@ from quorate import _many
 from quorate._adapters import adapters
 from quorate._declarations import BEGIN_NEVER
 from quorate._errors import Error, mark_unknown
-from quorate._query import PLAIN
+from quorate._query import PLAIN, by_position
 from quorate._session import attempting
 from quorate._statements import Statement
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._lookahead import COLLECTIONS, is_unseen
+from quorate.sqlite3._repeats import repeat
 from quorate.sqlite3._session import Session
 
 _PART = 1024
@@ -76,9 +77,12 @@ class Many:
         self._cursor._rowcount = self._rows
 
     def _run_iterator(self, sets: Iterable[Parameters]) -> None:
-        session, rest = self._session, map(self._check, sets)
+        # An iterator need not have `__iter__` itself.
+        session, rest = self._session, zip(sets)
         has_begun = session._promise_transaction()
-        for one in rest:
+        item = next(rest, None)
+        while item is not None:
+            one = self._check(item[0])
             try:
                 session._send(self._run_one, self._text, one)
             except Error as error:
@@ -86,6 +90,8 @@ class Many:
                     session._is_promised = False
                     session._take_back_begin(error)
                 raise
+            rows, item = repeat(self._cursor, session, self._text, rest)
+            self._rows += rows
 
     def _run_collection(self, sets: Iterable[Parameters]) -> None:
         session, cursor = self._session, self._cursor
@@ -123,6 +129,7 @@ class Many:
         """Yield what is sent for each set, as it is now. An iterator may go on to change it."""
         sql = self._text.sql
         for one in sets:
+            one = by_position(sql, one) if type(one) is dict else one
             if (type(one) is tuple or type(one) is list) and not adapters and PLAIN.issuperset(map(type, one)):
                 yield tuple(one)
             else:
