@@ -1,8 +1,10 @@
 """A statement that a transaction repeats takes the socket or shared memory, and a row of an iterator a short or a long way
 through the module. Their judge is sqlite3."""
 
+import itertools
 import os
 import random
+import signal
 import sqlite3
 import time
 from contextlib import closing, suppress
@@ -106,3 +108,37 @@ def test_names_on_a_cursor_that_is_used_again(columns):
             return found
 
     assert results(quorate.sqlite3) == results(sqlite3)
+
+
+def test_an_error_of_a_signal_handler_is_not_taken_for_that_of_a_row():
+    def misuse(*_):
+        other.execute("SELECT ?")
+
+    def rows():
+        for n in itertools.count():
+            if n == 40:
+                signal.setitimer(signal.ITIMER_VIRTUAL, 0.001)
+            assert n < 50_000, "the error was lost"
+            yield (n,)
+
+    before = signal.signal(signal.SIGVTALRM, misuse)
+    with closing(quorate.sqlite3.connect(":memory:")) as db, closing(quorate.sqlite3.connect(":memory:")) as other:
+        cursor = db.execute("CREATE TABLE t (n UNIQUE)")
+        try:
+            for _ in range(10):
+                with pytest.raises(quorate.sqlite3.ProgrammingError, match="bindings"):
+                    cursor.executemany("INSERT INTO t VALUES (?)", rows())
+                db.rollback()
+        finally:
+            signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+            signal.signal(signal.SIGVTALRM, before)
+
+
+def test_errors_of_later_rows_and_of_names():
+    with closing(quorate.sqlite3.connect(":memory:")) as db:
+        cursor = db.execute("CREATE TABLE t (n UNIQUE)")
+        with pytest.raises(quorate.sqlite3.IntegrityError):
+            cursor.executemany("INSERT INTO t VALUES (?)", ((int(n % 60),) for n in range(70)))
+        assert cursor.rowcount == -1
+    with quorate.connect(":memory:") as db, pytest.raises(quorate.DataError, match="parameter b:"):
+        db.execute("SELECT :a, :b", {"a": 1, "b": 2**70})

@@ -14,6 +14,7 @@ from typing import Any
 from quorate import _declarations as c
 from quorate._decode import MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
 from quorate._documents import Unparsed
+from quorate._errors import Outcome, take
 from quorate._interrupt import check_call
 from quorate._library import library
 from quorate._owner import CursorHandle
@@ -176,7 +177,12 @@ class Query:
         if is_ready and session._handle is not None and len(values) <= len(memory):
             self.count, self.is_cancelled, memory.raw = self.count + 1, False, values
             if status := library.quorate_session_query(session._handle, query, c.BEGIN_NEVER, out_rest, out_error):
-                check_call(status, call.error)
+                if status != c.STATUS_MISUSE:
+                    check_call(status, call.error)
+                if (failure := take(call.error, status)).outcome != Outcome.NOT_SENT:
+                    raise failure
+                # The usual way says what is wrong with a value.
+                return
             exchange += loads(memory)
         if not rest:
             calls.append(call)

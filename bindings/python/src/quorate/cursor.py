@@ -167,6 +167,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         if self._was_used:
             self._forget()
         self._was_used = True
+        given = parameters
         if type(parameters) is dict and type(operation) is str and connection.pool._is_dqlite:
             parameters = by_position(operation, parameters)
         is_simple: object = self._trace is None and connection._query.local
@@ -183,6 +184,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         # Only an adapter of the program can apply to a value that marshal takes.
         values = None if adapters else marshalled(operation, parameters)
         if values is None:
+            # An error names the parameter as it was given.
+            parameters = given
             if not self._is_plain:
                 transaction = adapters and self._mode != c.BEGIN_NEVER and connection._state().transaction
                 parameters = self._adapted(parameters, operation)

@@ -155,6 +155,9 @@ class Cursor(CursorBase):
             raise ProgrammingError("executemany() can only execute DML statements.")
         with translated:
             Many(native, session, text, _checked_set).run(sets, is_alone)
+        if self.__local is not None:
+            # The iterator has read on this cursor.
+            self.__native, self.__local = native, None
         return self
 
     def executescript(self, sql_script: str, /) -> Cursor:

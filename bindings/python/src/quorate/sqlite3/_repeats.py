@@ -8,7 +8,7 @@ from marshal import dumps
 from typing import Any
 
 from quorate._adapters import adapters
-from quorate._errors import Error, Outcome
+from quorate._errors import Error
 from quorate._query import PLAIN, by_position
 from quorate._session import attempting
 from quorate._statements import Statement
@@ -38,9 +38,7 @@ def repeat(cursor: Cursor, session: Session, text: Statement, rest: Iterator[tup
         try:
             in_turn(write, connection, exchange)
         except BaseException as error:
-            # The usual way says what is wrong with a value.
-            if isinstance(error, Error) and error.kind == "misuse" and error.outcome == Outcome.NOT_SENT:
-                return total, item
+            cursor._forget()
             connection._note_failure(error)
             if isinstance(error, Error):
                 session._follow_rollback(error, sql)
