@@ -36,6 +36,7 @@ struct sqlite3_stmt;
 struct sqlite3_vfs;
 struct transport;
 struct tuple_encoder;
+struct uvSegmentInfo;
 struct uv_buf_t;
 struct uv_loop_s;
 struct uv_stream_s;
@@ -68,7 +69,8 @@ void quorate_before_close(struct gateway *gateway);
 
 /* The bytes that crowd.c counts for one holder. */
 struct share {
-	int64_t held, cached;
+	_Atomic int64_t held;
+	int64_t cached;
 };
 
 /* What is known of the other end of a connection. */
@@ -82,10 +84,16 @@ struct origin {
 	const char *refusal;
 	/* descriptors.c */
 	bool is_guest, lacks_memory;
-	/* crowd.c. The last is the size of a request that has not arrived in full. */
+	/* crowd.c */
 	bool is_counted;
 	struct share buffers;
-	int64_t awaited;
+	/* intake.c: the claim of a request that has not arrived in full; since when it waits for one, or 0; and how dqlite goes on then. */
+	int64_t claim;
+	uint64_t waits_since;
+	int (*read_request)(struct conn *);
+	bool is_upload;
+	/* relief.c has closed its database. */
+	bool has_lost_snapshot;
 	/* silence.c: since when it is probed, or 0, and the options that its socket had before. */
 	uint64_t probed_since;
 	int usual[PROBE_OPTIONS];
@@ -162,7 +170,22 @@ bool quorate_prepare(struct exec *request, void (*resume)(struct exec *));
 bool quorate_is_blank(struct sqlite3 *connection, const char *tail);
 
 /* refusals.c. Returns false unless it takes over the request whose header has arrived. */
-bool quorate_skip_large_request(struct conn *connection);
+bool quorate_skip_large_request(struct conn *connection, int (*read_request)(struct conn *));
+/* intake.c. For a message of raft whose header has arrived. The claim is ended by the second, once raft has the payload or it is dropped. */
+enum admission { ADMITTED, WAITS, NOT_ADMITTED };
+struct arrival {
+	int64_t claim;
+	uint64_t waits_since;
+};
+enum admission quorate_admit_payload(struct raft_io *io, const struct raft_message *message, size_t size, int socket, struct arrival *arrival);
+void quorate_end_claim(int64_t *claim);
+/* engine/changes/account.change. The first asks again for each message that waits. The second returns a code of raft. */
+void quorate_resume_payloads(struct raft_io *io);
+int quorate_take_snapshot(struct raft *raft);
+/* relief.c. Returns the index of the first closed segment that a starting node loads, from `first` to `last`. */
+size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *segments, size_t first, size_t last, uint64_t snapshot);
+/* temporary.c. Returns a code of SQLite. */
+int quorate_open_temporary(struct sqlite3_vfs *vfs, struct sqlite3_file *file);
 /* crowd.c, between two requests. */
 void quorate_shrink_buffers(struct conn *connection);
 
@@ -191,6 +214,11 @@ void quorate_free_databases(struct sqlite3_vfs *vfs);
 
 /* old_readers.inc. Frees the versions whose readers have ended. */
 void quorate_free_versions(struct sqlite3_vfs *vfs);
+/* Also checkpoints each WAL that nobody uses, and returns the bytes of their frames. */
+int64_t quorate_free_old_pages(struct sqlite3_vfs *vfs);
+bool quorate_has_old_versions(struct sqlite3_vfs *vfs);
+/* Returns what stands for the old version that the main file of an idle connection reads, or NULL. */
+const void *quorate_old_version(struct sqlite3_file *file);
 
 /* engine/changes/apply.change. Reports whether it has applied a commit, which it does if that needs no connection. */
 bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);
@@ -342,6 +370,7 @@ long quorate_snapshot_read(struct snapshot_file *file, char **piece);
 void quorate_snapshot_close(struct snapshot_file *file);
 
 /* snapshot_memory.c. `size` is that of the part of a payload which is done. If the second returns false, the payload is lost. */
+bool quorate_will_spool(const struct raft_io *io, size_t size);
 void *quorate_allocate_payload(const struct raft_io *io, const char *directory, bool is_snapshot, size_t size);
 bool quorate_note_received(void *payload, size_t size);
 void quorate_note_stored(void *payload, size_t size);

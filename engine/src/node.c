@@ -96,6 +96,7 @@ void quorate_engine_detach(struct patches *patches)
 	quorate_lease_end(patches);
 	quorate_watch_end(patches);
 	quorate_quota_end(patches);
+	quorate_end_claim(&patches->limits.intake.backlog);
 	patches->node->raft_io.time = patches->time;
 	patches->node->loop.data = patches->node->raft.patches = patches->node->config.vfs.patches = NULL;
 	quorate_copies_end(patches);

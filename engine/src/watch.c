@@ -3,13 +3,18 @@
  * The loop reports at each tick, and after a message that has changed its standing. No other thread reads the node, so a scrape cannot
  * delay it, and a report is the proof that the loop runs. engine/changes/watch.change calls this. */
 #include "node.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
 
 #define MILLISECOND UINT64_C(1000000)
+/* Reading the account takes a walk over the log. */
+#define ACCOUNT_PAUSE (500 * MILLISECOND)
 
 EXPORTED void quorate_engine_watch(struct patches *patches, const struct watch_calls *calls, const void *context, bool wants_totals);
 
@@ -30,6 +35,7 @@ struct observation {
 	struct page_totals pages;
 	uint64_t commits, commit_entries, lost_commits;
 	uint64_t data_limit;
+	uint64_t memory[FIGURES];
 };
 
 struct watch_calls {
@@ -112,6 +118,23 @@ static bool list_members(struct watch *watch, const struct raft *raft, uint64_t 
 	return true;
 }
 
+static void read_account(struct watch *watch, const struct raft *raft)
+{
+	uint64_t pages = watch->pages.data_size, all = quorate_arena_size(raft->patches->arena), least = pages + watch->pages.wal_size;
+	quorate_read_account(watch->memory);
+	watch->memory[OF_SQL] = watch->memory[OF_BUFFERS] = 0;
+	queue *item;
+	QUEUE_FOREACH (item, &raft->patches->node->conns) {
+		const struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		const struct client *client = quorate_client_of(&connection->gateway);
+		watch->memory[OF_SQL] += client == NULL ? 0 : (uint64_t)quorate_memory_held(client);
+		watch->memory[OF_BUFFERS] += (uint64_t)connection->origin.buffers.held;
+	}
+	watch->memory[OF_PAGES] = pages;
+	watch->memory[OF_OLD_PAGES] = (all > least ? all : least) - pages;
+	watch->memory[OF_LOG] = (uint64_t)quorate_log_size(raft, 0, logLastIndex(raft->log));
+}
+
 static void report(struct watch *watch, struct raft *raft, bool with_totals)
 {
 	uint64_t now = uv_hrtime();
@@ -148,6 +171,11 @@ static void report(struct watch *watch, struct raft *raft, bool with_totals)
 		count_sessions(raft->patches->node, &watch->sessions);
 		quorate_count_pages(&raft->patches->node->vfs, &watch->pages);
 	}
+	if (with_totals && now >= watch->next_account) {
+		watch->next_account = now + ACCOUNT_PAUSE;
+		read_account(watch, raft);
+	}
+	memcpy(observation.memory, watch->memory, sizeof watch->memory);
 	observation.sessions = watch->sessions;
 	observation.pages = watch->pages;
 	watch->calls->observe(watch->context, &observation);

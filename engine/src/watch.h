@@ -3,6 +3,7 @@
 #define QUORATE_WATCH_H
 
 #include "common.h"
+#include "limits/limits.h"
 #include "requests/sessions.h"
 
 /* Only the loop uses this. Times are nanoseconds of uv_hrtime. */
@@ -26,6 +27,7 @@ struct watch {
 	/* As of the last tick. */
 	struct session_totals sessions;
 	struct page_totals pages;
+	uint64_t memory[FIGURES], next_account;
 	/* The write to the log that is under way. It has no bytes if there is none. */
 	uint64_t write_began, write_size;
 	/* The functions of raft_io that were replaced. */

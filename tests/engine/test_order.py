@@ -11,7 +11,7 @@ ORDER = [
     *("text", "blobs", "mailbox", "repeats", "request", "errors", "stops", "turns", "gaps"),
     *("threads", "writers", "sessions", "outbox", "answers"),
     *("statements", "memory", "schema", "writes", "native_rows", "rows", "closing"),
-    *("spool", "results", "conflicts", "parked"),
+    *("nameless", "temporary", "spool", "results", "conflicts", "parked"),
     *("authorizer", "callbacks", "native", "shared_commits"),
     *("admission", "pipeline", "jobs", "prepare", "refusals", "arrivals"),
 ]

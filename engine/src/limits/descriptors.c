@@ -2,7 +2,7 @@
  *
  * Those are for the log, for calls to other nodes, for the monitor, and for a few guests: connections that open no database, as those of
  * other nodes and of an operator. The kernel gives out the lowest number that is free, so a number tells that all below it are taken.
- * A connection for which crowd.c has no memory is a guest too. */
+ * A connection for which account.c has no memory is a guest too. */
 #include "limits/limits.h"
 #include "node.h"
 #include "requests/requests.h"
@@ -66,12 +66,23 @@ static void warn(struct patches *patches, bool lacks_memory, char message[REFUSA
 	}
 }
 
+static uint64_t reserve_of(uint64_t limit)
+{
+	return limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
+}
+
+bool quorate_is_reserved(int descriptor)
+{
+	struct rlimit limit;
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && (uint64_t)descriptor + reserve_of(limit.rlim_cur) >= limit.rlim_cur;
+}
+
 void quorate_review_descriptors(struct conn *connection)
 {
 	struct patches *patches = connection->gateway.raft->patches;
 	int own = quorate_socket_of(&connection->gateway), outer = quorate_outer_socket(connection);
 	uint64_t number = (uint64_t)(own > outer ? own : outer), limit = quorate_most_descriptors(number + RESERVED_DESCRIPTORS);
-	uint64_t reserve = limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
+	uint64_t reserve = reserve_of(limit);
 	/* The programs of the node's own directory are turned away only for lack of memory, when they open a database. */
 	bool has_descriptor = number + reserve < limit;
 	if (outer < 0 || connection->origin.is_guest || (has_descriptor && !quorate_crowd_is_full())) {
@@ -90,6 +101,9 @@ void quorate_review_descriptors(struct conn *connection)
 bool quorate_descriptors_refuse(const struct request_call *call)
 {
 	const struct origin *origin = &CONTAINER_OF(call->gateway, struct conn, gateway)->origin;
+	if (call->type == DQLITE_REQUEST_OPEN) {
+		quorate_crowd_limit_socket(CONTAINER_OF(call->gateway, struct conn, gateway));
+	}
 	if (call->type != DQLITE_REQUEST_OPEN || !(origin->is_guest || quorate_crowd_is_full())) {
 		return false;
 	}

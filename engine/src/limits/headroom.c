@@ -1,7 +1,7 @@
-/* How much memory the process may use, and how much of that is left: by the machine, its cgroups, and its rlimits.
+/* What Linux says of the memory that the process may use, and of how much is left: by the machine, its cgroups, and its rlimits.
  *
- * Linux grants memory that it does not have, and kills the process when that is used. So large work asks here first. A file that cannot
- * be read sets no limit. The files are those of Linux's Documentation/admin-guide/cgroup-v2.rst and cgroup-v1/memory.rst. */
+ * account.c gives that out. A file that cannot be read sets no limit. The files are those of Linux's
+ * Documentation/admin-guide/cgroup-v2.rst and cgroup-v1/memory.rst. */
 #include "chores.h"
 #include "limits/limits.h"
 #include "node.h"
@@ -16,21 +16,16 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#define KIB INT64_C(1024)
-#define UNLIMITED (INT64_C(1) << 60)
-/* With a quota, this stays for the log, for small statements and for the kernel: so many bytes, and a fraction of the limit. */
-#define RESERVE (24 * KIB * KIB)
+/* With a quota, the addresses that stay for the log and for small statements: so many, and a fraction of the limit. That fraction of the
+ * memory stays for the lists of pages. */
+#define RESERVE (24 * MIB)
 #define RESERVE_FRACTION 64
 /* What the commit that deletes all data needs beside its entry: the padding of its copy, and the stacks of threads that start meanwhile. */
 #define BESIDE_COMMIT (LARGE_WORK + INT64_C(3) * STACK_SIZE)
-/* Without one, work is refused only where it would end the process. A cgroup is also charged for the code that runs, and for the page
- * tables of the heap and of the shared pages. */
-#define LEAST_RESERVE (KIB * KIB)
-#define FOR_CODE (KIB * KIB)
+/* A cgroup is also charged for the code that runs, for the page tables of the heap and of the shared pages, and for each socket. */
+#define FOR_CODE MIB
 #define TABLE_FRACTION 256
-/* A fraction of the room is given out without another look, for so many milliseconds. */
-#define CREDIT_FRACTION 8
-#define CREDIT_TIME 100
+#define FOR_SOCKET (16 * KIB)
 #define TEXT_SIZE 4096
 
 struct amounts {
@@ -45,8 +40,7 @@ static const struct hierarchy {
 	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes" },
 };
 
-static _Atomic int64_t claimed, credit, kept_addresses, room_for_data;
-static _Atomic uint64_t credit_until;
+static _Atomic int64_t kept_addresses, room_for_data;
 
 /* Each line of the text follows a line feed. */
 static const char *read_text(const char *folder, const char *name, char text[TEXT_SIZE])
@@ -68,41 +62,60 @@ static int64_t number_after(const char *text, const char *label, int64_t otherwi
 	return isdigit((unsigned char)*rest) ? quorate_least(strtoll(rest, NULL, 10), UNLIMITED) : otherwise;
 }
 
-static void narrow(struct amounts *amounts, int64_t size, int64_t left)
+static void narrow(struct memory_amounts *amounts, int64_t size, int64_t used, int64_t spare)
 {
+	int64_t left = size - used + spare - (quorate_has_quota() ? size / RESERVE_FRACTION : 0);
 	amounts->size = quorate_least(amounts->size, size);
-	amounts->left = quorate_least(amounts->left, left);
-	amounts->room = quorate_least(amounts->room, left - (kept_addresses > 0 ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE));
+	if (left < amounts->left) {
+		amounts->left = left;
+		amounts->used = used;
+	}
 }
 
-static void narrow_by_group(struct amounts *amounts, const struct hierarchy *kind, const char *folder, int64_t swap)
+/* Returns what the kernel holds for a group and cannot take back. Only version 2 tells that. */
+static int64_t held_by_kernel(const char *statistics, int64_t otherwise)
+{
+	int64_t sum = 0;
+	for (const char *const *label = (const char *[]){ "\nsock ", "\nkernel_stack ", "\npagetables ", "\nslab_unreclaimable ", NULL };
+	     *label != NULL; label++) {
+		sum += number_after(statistics, *label, 0);
+	}
+	return sum > otherwise && quorate_has_quota() ? sum : otherwise;
+}
+
+static void narrow_by_group(struct memory_amounts *amounts, const struct hierarchy *kind, const char *folder, int64_t swap, int64_t sockets)
 {
 	char text[TEXT_SIZE];
 	int64_t limit = number_after(read_text(folder, kind->limit, text), "\n", UNLIMITED);
+	/* Above this, Linux all but stops the group. It kills nothing, so only a quota has work refused for it. */
+	int64_t high = kind == hierarchies ? number_after(read_text(folder, "memory.high", text), "\n", UNLIMITED) : UNLIMITED;
+	amounts->size = quorate_least(amounts->size, high);
+	limit = quorate_has_quota() ? quorate_least(limit, high) : limit;
 	if (limit == UNLIMITED) {
 		return;
 	}
 	/* The kernel takes back the pages of files. */
 	read_text(folder, "memory.stat", text);
-	int64_t used = number_after(text, kind->anonymous, 0) + number_after(text, kind->shared, 0);
+	int64_t used = number_after(text, kind->anonymous, 0) + number_after(text, kind->shared, 0) + FOR_CODE +
+		       held_by_kernel(text, limit / TABLE_FRACTION + sockets * FOR_SOCKET);
 	if (swap > 0) {
 		/* Version 1 has one limit for memory and swap. */
 		int64_t taken = kind == hierarchies ? number_after(read_text(folder, "memory.swap.current", text), "\n", 0)
 						    : limit + number_after(text, "\ntotal_swap ", 0);
 		swap = quorate_least(swap, number_after(read_text(folder, kind->swap_limit, text), "\n", UNLIMITED) - taken);
 	}
-	narrow(amounts, limit, limit - used + swap - FOR_CODE - limit / TABLE_FRACTION);
+	narrow(amounts, limit, used, swap);
 }
 
-static struct amounts measure_pages(void)
+struct memory_amounts quorate_measure_memory(int64_t sockets)
 {
-	struct amounts amounts = { UNLIMITED, UNLIMITED, UNLIMITED };
+	struct memory_amounts amounts = { UNLIMITED, 0, UNLIMITED };
 	char text[TEXT_SIZE], folder[TEXT_SIZE];
 	read_text("/proc", "meminfo", text);
 	int64_t swap = KIB * number_after(text, "\nSwapFree:", 0), total = KIB * number_after(text, "\nMemTotal:", UNLIMITED / KIB);
 	/* ZFS gives back its cache, which Linux does not count as available. */
 	bool has_zfs = access("/proc/spl/kstat/zfs", F_OK) == 0;
-	narrow(&amounts, total, swap + (has_zfs ? total : KIB * number_after(text, "\nMemAvailable:", total / KIB)));
+	narrow(&amounts, total, has_zfs ? 0 : total - KIB * number_after(text, "\nMemAvailable:", total / KIB), swap);
 	read_text("/proc/self", "cgroup", text);
 	for (const struct hierarchy *kind = hierarchies; kind < hierarchies + sizeof hierarchies / sizeof *hierarchies; kind++) {
 		const char *path = strstr(text, kind->line);
@@ -114,7 +127,7 @@ static struct amounts measure_pages(void)
 		/* Each group above has its limit too. A container may have its own at the top, whatever the path. */
 		for (char *end; (end = strrchr(folder + strlen(kind->mount), '/')) != NULL;) {
 			*end = '\0';
-			narrow_by_group(&amounts, kind, folder, swap);
+			narrow_by_group(&amounts, kind, folder, swap, sockets);
 		}
 	}
 	return amounts;
@@ -128,7 +141,10 @@ static struct amounts measure_addresses(void)
 		struct rlimit limit;
 		if (getrlimit(is_data ? RLIMIT_DATA : RLIMIT_AS, &limit) == 0 && limit.rlim_cur < (uint64_t)UNLIMITED) {
 			int64_t used = KIB * number_after(read_text("/proc/self", "status", text), is_data ? "\nVmData:" : "\nVmSize:", 0);
-			narrow(&amounts, (int64_t)limit.rlim_cur, (int64_t)limit.rlim_cur - used);
+			int64_t size = (int64_t)limit.rlim_cur, reserve = quorate_has_quota() ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE;
+			amounts.size = quorate_least(amounts.size, size);
+			amounts.left = quorate_least(amounts.left, size - used);
+			amounts.room = quorate_least(amounts.room, size - used - reserve);
 		}
 	}
 	return amounts;
@@ -136,7 +152,7 @@ static struct amounts measure_addresses(void)
 
 uint64_t quorate_memory_size(void)
 {
-	return (uint64_t)measure_pages().size;
+	return (uint64_t)quorate_measure_memory(0).size;
 }
 
 uint64_t quorate_address_size(void)
@@ -144,10 +160,22 @@ uint64_t quorate_address_size(void)
 	return (uint64_t)measure_addresses().size;
 }
 
+bool quorate_has_quota(void)
+{
+	return kept_addresses > 0;
+}
+
 void quorate_keep_addresses(uint64_t bytes)
 {
+#ifdef __GLIBC__
+	/* Otherwise the heap of each thread keeps up to 64 MiB at its end, which no trimming returns. */
+	if (kept_addresses == 0 && measure_addresses().size == UNLIMITED) {
+		mallopt(M_MMAP_THRESHOLD, LARGE_WORK);
+		mallopt(M_TRIM_THRESHOLD, LARGE_WORK / 2);
+	}
+#endif
 	kept_addresses = (int64_t)bytes;
-	room_for_data = RESERVE + quorate_least(kept_addresses, quorate_least(measure_pages().size, measure_addresses().size) / 4);
+	room_for_data = RESERVE + quorate_least(kept_addresses, quorate_least(quorate_measure_memory(0).size, measure_addresses().size) / 4);
 }
 
 int64_t quorate_room_for_data(void)
@@ -205,16 +233,6 @@ bool quorate_may_map(uint64_t bytes)
 	       (bytes <= limit.rlim_cur / 8 && (int64_t)bytes <= measure_addresses().room);
 }
 
-static int64_t room_for(int64_t wanted)
-{
-	int64_t room = measure_pages().room;
-	if (wanted <= room || quorate_running == NULL || quorate_is_on_loop(quorate_running)) {
-		return room;
-	}
-	quorate_trim_heap();
-	return measure_pages().room;
-}
-
 /* What the heap has freed and still has the addresses of. Half of it is taken to be in pieces that are too small. */
 static int64_t reusable(void)
 {
@@ -227,26 +245,19 @@ static int64_t reusable(void)
 #endif
 }
 
-static void *trim_heap(void *nothing)
+int64_t quorate_addresses_left(int64_t wanted, int64_t block)
 {
-	quorate_trim_heap();
-	return nothing;
-}
-
-int64_t quorate_memory_left(int64_t wanted, int64_t block, int64_t for_kernel)
-{
-	static _Atomic uint64_t next_trim;
-	int64_t pages = measure_pages().left - for_kernel;
-	if (pages < wanted && quorate_running != NULL && !quorate_is_on_loop(quorate_running)) {
-		quorate_trim_heap();
-		pages = measure_pages().left - for_kernel;
-	} else if (pages < wanted && quorate_now() >= next_trim && quorate_start_thread(NULL, trim_heap, NULL)) {
-		next_trim = quorate_now() + CREDIT_TIME;
-	}
 	struct amounts addresses = measure_addresses();
 	addresses.room = addresses.left - LEAST_RESERVE;
 	bool needs_heap = addresses.left < wanted + LARGE_WORK && block > 0;
-	return quorate_least(pages, addresses.left + (needs_heap && fits_addresses(addresses, block) ? reusable() : 0));
+	return addresses.left + (needs_heap && fits_addresses(addresses, block) ? reusable() : 0);
+}
+
+int64_t quorate_addresses_for_bulk(int64_t bytes)
+{
+	struct amounts addresses = measure_addresses();
+	addresses.room -= kept_addresses == 0 ? 0 : quorate_least(kept_addresses + BESIDE_COMMIT, addresses.size / 4);
+	return addresses.room < bytes && fits_addresses(addresses, bytes) ? bytes : addresses.room;
 }
 
 /* With less than a stack, the C library can only give that of a thread which has ended. */
@@ -254,43 +265,4 @@ bool quorate_has_room_for_stack(int64_t beside)
 {
 	int64_t left = measure_addresses().left;
 	return left < STACK_SIZE || left >= STACK_SIZE + LEAST_RESERVE + beside;
-}
-
-bool quorate_has_pages(uint64_t bytes)
-{
-	return bytes <= 2 * LARGE_WORK || (int64_t)bytes <= measure_pages().room;
-}
-
-bool quorate_claim_memory(int64_t bytes)
-{
-	/* Others may not have touched what they were given. */
-	int64_t wanted = atomic_fetch_add(&claimed, bytes) + bytes;
-	if (quorate_now() < credit_until && atomic_fetch_sub(&credit, bytes) >= bytes) {
-		return true;
-	}
-	int64_t room = room_for(wanted);
-	struct amounts addresses = measure_addresses();
-	addresses.room -= kept_addresses == 0 ? 0 : quorate_least(kept_addresses + BESIDE_COMMIT, addresses.size / 4);
-	credit = (quorate_least(room, addresses.room) - wanted) / CREDIT_FRACTION;
-	credit_until = quorate_now() + CREDIT_TIME;
-	bool fits = wanted <= room && fits_addresses(addresses, bytes);
-	if (!fits) {
-		quorate_end_claim(bytes);
-	}
-	return fits;
-}
-
-void quorate_end_claim(int64_t bytes)
-{
-	claimed -= bytes;
-}
-
-bool quorate_has_room(uint64_t bytes)
-{
-	if (bytes <= LARGE_WORK) {
-		return true;
-	}
-	bool fits = quorate_claim_memory((int64_t)bytes);
-	quorate_end_claim(fits ? (int64_t)bytes : 0);
-	return fits;
 }

@@ -6,12 +6,55 @@
 
 #include <sys/un.h>
 
+#define KIB INT64_C(1024)
+#define MIB (KIB * KIB)
+#define UNLIMITED (INT64_C(1) << 60)
+
+/* Who waits for memory. */
+enum urgency { AHEAD_OF_NEED, FOR_READ, FOR_WRITE };
+
+/* The state of relief.c. */
+struct relief {
+	/* Statements ask the loop for a round, and it tells whether to go on waiting. */
+	_Atomic uint64_t asked, answered;
+	atomic_bool answer;
+	/* How often it has dropped entries. */
+	_Atomic uint64_t shortenings;
+	/* The statements that wait with the write lock, and those without it that are large. */
+	atomic_int waiting_writers, large_readers;
+	/* The rest belongs to the loop. */
+	enum urgency urgency;
+	bool has_hope;
+	uint64_t last_round, last_sweep, busy_until, next_warning;
+	/* Since when writers have waited for a part of the log that another still needs, or 0. */
+	uint64_t held_since;
+	/* The last snapshot that it has begun. */
+	uint64_t snapshot, snapshot_began;
+};
+
+/* The state of intake.c. */
+struct intake {
+	/* NULL unless something waits. */
+	uv_timer_t *timer;
+	bool has_waiters;
+	/* The large requests that are admitted and not answered, and when one last began or ended. */
+	unsigned uploads;
+	uint64_t last_upload;
+	/* Since when the request has waited that was last found not to fit, and the loop's time of that. */
+	uint64_t refused_since, refused_at;
+	/* The claim of the entries that a follower has yet to store or apply. */
+	int64_t backlog;
+	uint64_t next_warning;
+};
+
 /* The state of these files in a node. Times are those of quorate_now. */
 struct limits {
 	/* descriptors.c: the connections that have a descriptor of the reserve. */
 	unsigned guests;
 	/* headroom.c */
 	struct raft_io_async_work first_work;
+	struct relief relief;
+	struct intake intake;
 	/* silence.c: whether any connection may be probed. */
 	bool is_probing;
 	/* When a refused connection, and a request that a role lacks, are next logged; and how many of the latter were not. */
@@ -34,6 +77,8 @@ int quorate_outer_socket(struct conn *connection);
 void quorate_review_descriptors(struct conn *connection);
 bool quorate_descriptors_refuse(const struct request_call *call);
 uint64_t quorate_most_descriptors(uint64_t needed);
+/* For any thread. Whether a descriptor is one of the last, which nothing but the log and the guests may keep. */
+bool quorate_is_reserved(int descriptor);
 
 /* roles.c. The last returns false unless it has answered the request. */
 bool quorate_role_sends(const struct gateway *gateway, int type);
@@ -52,43 +97,83 @@ void quorate_start_pool(struct patches *patches);
 /* For any thread. These return the bytes that the process may use: of memory without swap, and of addresses by its rlimits. */
 uint64_t quorate_memory_size(void);
 uint64_t quorate_address_size(void);
-/* Has claims leave a reserve, and so many addresses: the heap keeps what a statement has taken, and may have no large gap. */
+/* Gives the process a quota, and has claims leave so many addresses: the heap keeps what a statement has taken, and may have no large gap. */
 void quorate_keep_addresses(uint64_t bytes);
-/* Reports whether it can take `bytes` more and live. If so, they count as taken until they are given to the next function. */
-bool quorate_claim_memory(int64_t bytes);
-void quorate_end_claim(int64_t bytes);
-/* For memory that is taken at once. */
-bool quorate_has_room(uint64_t bytes);
-/* The same, for memory that takes the place of other memory: only its addresses are new. */
+bool quorate_has_quota(void);
+/* `used` is of the machine or the cgroup that has the least left. */
+struct memory_amounts {
+	int64_t size, used, left;
+};
+struct memory_amounts quorate_measure_memory(int64_t sockets);
+/* These return the addresses that are left. The first tries harder below `wanted`, of which `block` is needed in one piece. The second
+ * is without those that are kept. */
+int64_t quorate_addresses_left(int64_t wanted, int64_t block);
+int64_t quorate_addresses_for_bulk(int64_t bytes);
+/* Reports whether a block fits the addresses, also those that are kept. */
 bool quorate_has_addresses(uint64_t bytes);
-/* And for memory whose addresses the heap has already. */
-bool quorate_has_pages(uint64_t bytes);
 /* For a shared mapping that stays. */
 bool quorate_may_map(uint64_t bytes);
 /* Reports whether the stack of a new thread leaves so many addresses. */
 bool quorate_has_room_for_stack(int64_t beside);
-/* Returns the bytes that are left, with no reserve. It tries harder below `wanted`, of which `block` is needed in one piece. */
-int64_t quorate_memory_left(int64_t wanted, int64_t block, int64_t for_kernel);
 /* Returns what the data of a quota and their log may need, or 0. */
 int64_t quorate_room_for_data(void);
-#define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"
+/* Without a quota, work is refused only where it would end the process. */
+#define LEAST_RESERVE MIB
 
-/* crowd.c, for any thread. A later demand is refused earlier. The second may use the room that is kept for the data. */
-enum demand { LIGHT_WORK, WORK_ON_DATA, OTHER_WORK, NEW_CONNECTION };
-#define CROWD_STEP (64 << 10)
+/* account.c, for any thread. README.md says which demand gives way to which. The last three are for more than LARGE_WORK. */
+enum demand { LAST_RESORT, LIGHT_WORK, WORK_ON_DATA, OTHER_WORK, NEW_CONNECTION, ANSWERS, MORE_DATA, LARGE_COMMIT, LARGE_WRITE, BULK, DEMANDS };
+#define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"
 #define CROWDED "the node is close to its memory limit; close connections (see .sessions), split large work, or give the node more memory"
-bool quorate_crowd_admits(enum demand demand, int64_t bytes);
-bool quorate_crowd_is_full(void);
-/* For the owner of a share. These set what it holds, and how much of that it could free; it does so if the second returns false. */
+/* Ends a claim, whose bytes must be filled or freed by now, and reports whether it has got `bytes` in their place. */
+bool quorate_claim(int64_t *claim, enum demand demand, int64_t bytes);
+/* For memory that cannot be refused, and for a claim that was too large. */
+void quorate_set_claim(int64_t *claim, int64_t bytes);
+/* For memory that is filled at once. */
+bool quorate_has_room(enum demand demand, int64_t bytes);
+/* As of the last look, or of a new one if that is old. */
+int64_t quorate_memory_left(void);
+bool quorate_is_short_of_memory(void);
+/* For the owner of a share: sets what it holds. The more connections hold, the more each demand leaves for those before it. */
 void quorate_crowd_count(struct share *share, int64_t bytes);
+/* What is counted for a connection beside its statements and buffers. */
+#define PER_CONNECTION (128 * KIB)
+void quorate_count_connections(int more);
+/* The bytes that a node reports, in the order of patches/watch.rs. This gives the first four. */
+enum figure { OF_LIMIT, OF_KERNEL, OF_CLAIMS, OF_CONNECTIONS, OF_SQL, OF_BUFFERS, OF_PAGES, OF_OLD_PAGES, OF_LOG, FIGURES };
+void quorate_read_account(uint64_t figures[FIGURES]);
+
+/* relief.c. The first is for the thread of a statement: like quorate_claim, but it waits while there is hope. */
+bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes);
+/* For the loop. The first reports whether more memory may be free in a moment. The last is for when a statement has woken it. */
+bool quorate_relieve(struct patches *patches, enum urgency urgency);
+void quorate_relief_tick(struct patches *patches);
+void quorate_answer_waiters(struct patches *patches);
+/* Returns the bytes of the entries in memory behind `after`, up to `last`. */
+int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last);
+#define LOST_SNAPSHOT                                                                                                                      \
+	"out of memory: the node has ended this transaction or result, which was idle and kept old versions of the data; begin again, and "  \
+	"keep transactions short"
+
+/* intake.c, for the loop. The first is called again for a request that waits. The last is for after raft has had a message or a tick. */
+enum admission quorate_admit_request(struct conn *connection, int64_t size);
+void quorate_end_upload(struct conn *connection);
+/* For each tick. What has arrived of a request needs no claim. */
+void quorate_review_uploads(struct patches *patches);
+void quorate_claim_backlog(struct patches *patches);
+
+/* crowd.c. Less is not counted, and a smaller cache or buffer is always kept. */
+#define CROWD_STEP (64 * KIB)
+bool quorate_crowd_is_full(void);
+/* For the owner of a share. Sets how much of it could be freed, which the owner does if this returns false. */
 bool quorate_crowd_may_cache(struct share *share, int64_t bytes);
 void quorate_crowd_forget(struct share *share);
-/* Reports whether one of its buffers may grow to `size`. Above LARGE_WORK, headroom.c decides. */
-bool quorate_crowd_may_buffer(struct conn *connection, const struct buffer *buffer, int64_t size);
-/* For the loop: a connection is accepted, has the whole of a request, or ends. */
+int64_t quorate_size_of_buffer(const struct buffer *buffer);
+/* For the loop: a connection is accepted, opens a database, or ends. */
 void quorate_crowd_join(struct conn *connection);
-void quorate_crowd_has_received(struct conn *connection);
+void quorate_crowd_limit_socket(struct conn *connection);
 void quorate_crowd_leave(struct conn *connection);
+/* For one without a request. */
+void quorate_free_idle_buffers(struct conn *connection);
 
 /* The state of quota.c. Sizes are bytes. */
 struct quota {
@@ -96,9 +181,11 @@ struct quota {
 	uint64_t option;
 	/* The limit of this node, and when it is next derived from the memory. */
 	uint64_t own, next_look, next_warning;
+	/* Whether the option was compared with the memory. */
+	bool is_judged;
 	/* What the other members have reported last. */
 	struct member_limit {
-		uint64_t id, features;
+		uint64_t id, features, heard;
 	} *members;
 	unsigned member_count;
 	/* The term in which `size` was counted, or 0 if a commit has made it too large. */
@@ -116,11 +203,13 @@ void quorate_quota_end(struct patches *patches);
 void quorate_quota_refresh(struct patches *patches);
 void quorate_quota_tick(struct patches *patches);
 void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features);
+/* Returns when a member has last reported its limit, or 0. */
+uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id);
 uint64_t quorate_quota_features(const struct patches *patches);
 /* For before each statement that may write. */
 void quorate_quota_note(struct client *client, sqlite3_stmt *statement);
 /* For the owner of the write lock. Reports whether its commit may leave so many pages, and otherwise explains OVER_LIMIT. */
-bool quorate_quota_admits(struct client *client, uint32_t pages);
+bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load);
 
 /* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns those that are counted for
  * one, and sets those that its writer has found. The third counts those of a commit. */

@@ -8,21 +8,25 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "src/db.h"
 #include "src/raft/configuration.h"
 
-#define MIB (UINT64_C(1) << 20)
 /* What a node needs without data: its code, its threads, and the least log. */
-#define BASE_MEMORY (192 * MIB)
+#define BASE_MEMORY (UINT64_C(192) * MIB)
 /* The data, two thirds of it in the log, and three copies in a VACUUM or in a DROP that has a statement journal. */
 #define COPIES 5
 /* The heap may not use the addresses of one copy for the next. */
 #define COPIES_OF_ADDRESSES 8
-#define LEAST_LIMIT MIB
+#define LEAST_LIMIT ((uint64_t)MIB)
 /* Deletions may need pages too, as for a full-text index. Together they get a fraction of the limit beyond it. The second is for those
  * beside other writes, such as a receipt. */
 #define FOR_DELETIONS 2
 #define FOR_MIXED 16
+/* A restore keeps a note in this database (src/bin/quorate/common.rs), for which a full node has so many pages too. */
+#define RESTORE_DATABASE "~restore"
+#define NOTE_PAGES 256
 #define WARNING_PERCENT 80
 /* Milliseconds. The limit of a container can change. */
 #define LOOK_PAUSE 10000
@@ -30,16 +34,18 @@
 
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option);
 
+static uint64_t safe_size(void)
+{
+	uint64_t memory = quorate_memory_size(), base = memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY;
+	uint64_t addresses = quorate_address_size(), by_memory = (memory - base) / COPIES;
+	uint64_t by_addresses = addresses < BASE_MEMORY ? 0 : (addresses - BASE_MEMORY) / COPIES_OF_ADDRESSES;
+	return (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
+}
+
 static void derive(struct quota *quota)
 {
 	quota->next_look = quorate_now() + LOOK_PAUSE;
-	quota->own = quota->option;
-	if (IN(quota->option, 0, AUTOMATIC_QUOTA)) {
-		uint64_t memory = quorate_memory_size(), base = memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY;
-		uint64_t addresses = quorate_address_size(), by_memory = (memory - base) / COPIES;
-		uint64_t by_addresses = addresses < BASE_MEMORY ? 0 : (addresses - BASE_MEMORY) / COPIES_OF_ADDRESSES;
-		quota->own = (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
-	}
+	quota->own = IN(quota->option, 0, AUTOMATIC_QUOTA) ? safe_size() : quota->option;
 	quota->own = quota->own < LEAST_LIMIT ? LEAST_LIMIT : quota->own;
 	if (quota->option != 0) {
 		/* For the entry that deletes everything, and raft's copy of it. */
@@ -94,10 +100,21 @@ void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features)
 		quota->members = members;
 		quota->members[quota->member_count++] = (struct member_limit){ .id = id };
 	}
+	quota->members[i].heard = quorate_now();
 	if (quota->members[i].features != features) {
 		quota->members[i].features = features;
 		quota->counted_term = 0;
 	}
+}
+
+uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id)
+{
+	for (unsigned i = 0; i < patches->quota.member_count; i++) {
+		if (patches->quota.members[i].id == id) {
+			return patches->quota.members[i].heard;
+		}
+	}
+	return 0;
 }
 
 static void count(struct patches *patches)
@@ -141,6 +158,12 @@ void quorate_quota_tick(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
 	count(patches);
+	if (!quota->is_judged && !IN(quota->option, 0, AUTOMATIC_QUOTA) && quota->own > LEAST_LIMIT && quota->own > safe_size()) {
+		quorate_tell("the quota of %" PRIu64 " MiB is above the %" PRIu64 " MiB that suit the memory: large statements, DROP TABLE and "
+			     "restore --replace may be refused; lower it, or add memory",
+			     quota->own / MIB, safe_size() / MIB);
+	}
+	quota->is_judged = true;
 	pthread_mutex_lock(&quota->lock);
 	uint64_t size = quota->size;
 	pthread_mutex_unlock(&quota->lock);
@@ -174,7 +197,21 @@ void quorate_quota_note(struct client *client, sqlite3_stmt *statement)
 	client->transaction.adds |= !deletes && sqlite3_strnicmp(text, "BEGIN", 5) != 0;
 }
 
-bool quorate_quota_admits(struct client *client, uint32_t pages)
+/* A backup may have used an allowance. The larger one is not for a database that is added to a full node. */
+static bool fits_as_load(uint64_t limit, uint64_t size, uint64_t own)
+{
+	return size <= limit + limit / (size - own < limit - limit / FOR_MIXED ? FOR_DELETIONS : FOR_MIXED);
+}
+
+/* Data that was within an allowance stays so, also after a restart. */
+static bool fits_allowance(const struct quota *quota, uint64_t allowance, uint64_t size, uint64_t excess)
+{
+	uint64_t before = size - excess, most = quota->limit + quota->limit / FOR_DELETIONS;
+	uint64_t ceiling = before <= quota->limit + allowance ? quota->limit + allowance : before <= most ? most : UINT64_MAX;
+	return size <= ceiling && (before <= quota->limit + allowance || quota->borrowed + excess <= allowance);
+}
+
+bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 {
 	struct quota *quota = &client->patches->quota;
 	if (!quota->is_enforced) {
@@ -186,9 +223,11 @@ bool quorate_quota_admits(struct client *client, uint32_t pages)
 	uint64_t limit = quota->limit, size = quota->size + pages * page_size - counted * page_size;
 	uint64_t excess = pages <= before || size <= limit ? 0 : (pages - before) * page_size;
 	uint64_t allowance = !client->transaction.deletes ? 0 : limit / (client->transaction.adds ? FOR_MIXED : FOR_DELETIONS);
-	bool fits = excess == 0 || quota->borrowed + excess <= allowance;
+	bool is_note = pages <= NOTE_PAGES && strcmp(client->gateway->leader->db->filename, RESTORE_DATABASE) == 0;
+	bool fits = excess == 0 || is_note ||
+		    (is_load ? fits_as_load(limit, size, pages * page_size) : allowance > 0 && fits_allowance(quota, allowance, size, excess));
 	if (fits) {
-		quota->borrowed += excess;
+		quota->borrowed += is_load ? 0 : excess;
 		quota->size = size;
 		quorate_admit_pages(client->file, pages);
 	}

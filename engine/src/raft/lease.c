@@ -438,6 +438,7 @@ void quorate_after_message(struct raft *raft)
 {
 	if (raft->patches != NULL) {
 		quorate_announce_applied(raft->patches);
+		quorate_claim_backlog(raft->patches);
 		release(&raft->patches->lease, raft, false);
 		quorate_watch_changes(raft->patches);
 	}
@@ -464,6 +465,9 @@ void quorate_after_tick(struct raft *raft)
 		/* A simulated node has neither databases nor connections. */
 		if (raft->patches->node->initialized) {
 			quorate_quota_tick(raft->patches);
+			quorate_claim_backlog(raft->patches);
+			quorate_review_uploads(raft->patches);
+			quorate_relief_tick(raft->patches);
 			quorate_watch_silence(raft->patches);
 		}
 		quorate_watch_tick(raft);

@@ -43,7 +43,10 @@ struct arena {
 	uint32_t block_count, first_free;
 	/* The free slots that have memory. No block from `spare_end` on has one. */
 	uint32_t spare_count, spare_end;
+	/* Whether they are losing it, and how many keep it then. */
 	bool is_trimming;
+	uint32_t kept_spare;
+	uint64_t used_count;
 	/* Whether it gets no further chunk. */
 	bool is_complete;
 };
@@ -134,7 +137,7 @@ static void take_memory(struct arena *arena, uint64_t first, uint64_t count)
 static bool trim(void *context, uint64_t until)
 {
 	struct arena *arena = context;
-	while (arena->spare_count > SPARE_SLOTS) {
+	while (arena->spare_count > arena->kept_spare) {
 		if (uv_hrtime() >= until) {
 			return arena->is_trimming = arena->patches->node->running;
 		}
@@ -168,8 +171,29 @@ void *quorate_arena_take(struct arena *arena)
 		return NULL;
 	}
 	arena->spare_count--;
+	arena->used_count++;
 	block->used |= UINT64_C(1) << bit;
 	return quorate_arena_at(arena, index * BLOCK_SLOTS + bit);
+}
+
+static void begin_trimming(struct arena *arena, uint32_t kept)
+{
+	arena->kept_spare = arena->is_trimming && arena->kept_spare < kept ? arena->kept_spare : kept;
+	if (!arena->is_trimming && arena->patches != NULL && !(arena->is_trimming = quorate_begin_slices(arena->patches, trim, arena))) {
+		trim(arena, UINT64_MAX);
+	}
+}
+
+void quorate_arena_trim(struct arena *arena)
+{
+	if (arena != NULL && arena->spare_count > BLOCK_SLOTS) {
+		begin_trimming(arena, BLOCK_SLOTS);
+	}
+}
+
+uint64_t quorate_arena_size(const struct arena *arena)
+{
+	return arena == NULL ? 0 : (arena->used_count + arena->spare_count) * SLOT_SIZE;
 }
 
 void quorate_arena_give_back(struct arena *arena, uint32_t slot)
@@ -179,9 +203,9 @@ void quorate_arena_give_back(struct arena *arena, uint32_t slot)
 	block->used &= ~(UINT64_C(1) << slot % BLOCK_SLOTS);
 	arena->first_free = index < arena->first_free ? index : arena->first_free;
 	add_spare(arena, index, 1);
-	if (arena->spare_count > 2 * SPARE_SLOTS && !arena->is_trimming && arena->patches != NULL &&
-	    !(arena->is_trimming = quorate_begin_slices(arena->patches, trim, arena))) {
-		trim(arena, UINT64_MAX);
+	arena->used_count--;
+	if (arena->spare_count > 2 * SPARE_SLOTS) {
+		begin_trimming(arena, SPARE_SLOTS);
 	}
 }
 

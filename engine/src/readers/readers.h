@@ -63,6 +63,9 @@ void quorate_arena_own(struct arena *arena);
 /* Returns a free slot, or NULL. */
 void *quorate_arena_take(struct arena *arena);
 void quorate_arena_give_back(struct arena *arena, uint32_t slot);
+/* These two take NULL. The first gives the memory of the free slots back, and the second returns the bytes of all that have some. */
+void quorate_arena_trim(struct arena *arena);
+uint64_t quorate_arena_size(const struct arena *arena);
 void *quorate_arena_at(struct arena *arena, uint32_t slot);
 /* Returns 0 for any other memory. */
 uint32_t quorate_arena_slot_of(struct arena *arena, const void *page);

@@ -45,7 +45,7 @@ int quorate_handle_request(const struct request_call *call, uint64_t waited)
 int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer, handle_cb answer)
 {
 	struct request_call call = { gateway, request, type, schema, buffer, answer };
-	quorate_crowd_has_received(CONTAINER_OF(gateway, struct conn, gateway));
+	quorate_end_claim(&CONTAINER_OF(gateway, struct conn, gateway)->origin.claim);
 	enum hold hold = is_new(gateway) ? quorate_lease_hold(gateway->raft->patches, &call) : RUN;
 	if (hold == HELD && quorate_client_of(gateway) != NULL) {
 		quorate_move(quorate_client_of(gateway), AWAITS_LEASE);

@@ -1,4 +1,5 @@
 /* Decides which statements a client may run, by the table in surface.h, and says why it refuses one. */
+#include "limits/limits.h"
 #include "requests/requests.h"
 
 #include <stdio.h>
@@ -90,7 +91,10 @@ static void refuse_call(sqlite3_context *context, int count, sqlite3_value **arg
 
 int quorate_restrict(struct client *client, sqlite3 *db)
 {
-	int code = sqlite3_exec(db, "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY", NULL, NULL, NULL);
+	/* Only then does SQLite open the files of temporary.c. */
+	client->memory.spills = client->replica == NULL && quorate_has_quota();
+	int code = sqlite3_exec(db, client->memory.spills ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE" : "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
+				NULL, NULL, NULL);
 	code = code != SQLITE_OK ? code : sqlite3_set_authorizer(db, authorize, client);
 	/* The authorizer does not see the functions of a stored schema, so they are replaced. Each has one argument or two. */
 	for (const struct rule *rule = rules; rule < end_of_rules; rule++) {

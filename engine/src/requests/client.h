@@ -36,11 +36,18 @@ struct memory {
 	int64_t before_statement, database_size;
 	/* The most that the connection has held since memory was last given back. */
 	int64_t peak;
-	/* Up to how much it may hold without asking headroom.c, and its claim there. */
-	int64_t cleared, claim;
-	/* The same for crowd.c; and the least that it has held since its page cache was last emptied. */
-	int64_t admitted, uncached;
+	/* Up to how much it may hold without another claim for large work, and for any. */
+	int64_t cleared, admitted;
+	/* Its claims: for the block that it has taken last, and for a commit that is not applied. */
+	int64_t claim, for_commit;
+	/* The least that it has held since its page cache was last emptied. */
+	int64_t uncached;
 	struct share share;
+	/* The milliseconds for which its statement has waited for memory, and the bytes of rows that it may send without a claim. */
+	uint64_t waited;
+	int64_t sendable;
+	/* Whether its job is counted among the large readers, and whether it has temporary files. */
+	bool is_large_reader, spills;
 	/* Whether the statement is one that frees memory. Refusing it would keep that, and the write lock. */
 	bool frees;
 	/* Where the statement's part of the stack begins. */

@@ -5,6 +5,7 @@
  * that has no limit of its own. What the node allocates for itself, the databases among it, is never refused. */
 #include "chores.h"
 #include "limits/limits.h"
+#include "node.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
 
@@ -12,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MIB (INT64_C(1) << 20)
 #define GIB (INT64_C(1) << 30)
 
 /* 250,000 parameters take a tenth of this. */
@@ -31,6 +31,12 @@
 #define LIGHT_CONNECTION (MIB / 2)
 /* Less is likely to be used again by the next statement. */
 #define WORTH_GIVING_BACK (32 * MIB)
+
+/* The rows that the sockets and the relay may hold for a client that does not read. */
+#define IN_TRANSIT (256 * KIB)
+#define FREE_ROWS (16 * KIB)
+
+EXPORTED bool quorate_engine_claim(size_t bytes);
 
 /* The bytes of a connection's blocks, and one more while it is open. Some blocks outlive it. Each block ends with a pointer to its
  * account, or with NULL. */
@@ -51,25 +57,25 @@ static bool deny(struct client *client, const char *reason)
 	return false;
 }
 
-static void end_claim(struct memory *memory)
+static bool claim_large(struct client *client, int64_t bytes)
 {
-	if (memory->claim != 0) {
-		quorate_end_claim(memory->claim);
-		memory->claim = 0;
+	if (!client->has_lock && !client->memory.is_large_reader) {
+		client->memory.is_large_reader = true;
+		client->patches->limits.relief.large_readers++;
 	}
+	return quorate_await_claim(client, &client->memory.claim, client->has_lock ? LARGE_WRITE : BULK, bytes);
 }
 
 /* `held` includes `more`. */
-static bool has_room(struct memory *memory, int64_t held, int64_t more)
+static bool has_room(struct client *client, int64_t held, int64_t more)
 {
+	struct memory *memory = &client->memory;
 	if (held <= SMALL_STATEMENT || held <= memory->cleared) {
 		return true;
 	}
-	end_claim(memory);
-	if (!quorate_claim_memory(more + CLAIM_STEP)) {
+	if (!claim_large(client, more + CLAIM_STEP)) {
 		return false;
 	}
-	memory->claim = more + CLAIM_STEP;
 	memory->cleared = held + CLAIM_STEP;
 	return true;
 }
@@ -80,14 +86,11 @@ static bool fits_beside_others(struct client *client, int64_t held, int64_t more
 	if (held <= memory->admitted) {
 		return true;
 	}
-	if (memory->frees && held - memory->before_statement <= CROWD_STEP) {
-		return true;
-	}
 	enum demand demand = memory->frees || held - memory->share.cached <= LIGHT_CONNECTION ? LIGHT_WORK
 			     : held > SMALL_STATEMENT || client->transaction.deletes	      ? WORK_ON_DATA
 											      : OTHER_WORK;
 	/* has_room knows better whether a large block fits. */
-	if (!quorate_crowd_admits(demand, quorate_least(more, SMALL_STATEMENT) + CROWD_STEP)) {
+	if (!quorate_await_claim(client, &memory->claim, demand, quorate_least(more, SMALL_STATEMENT) + CROWD_STEP)) {
 		return false;
 	}
 	quorate_crowd_count(&memory->share, held);
@@ -126,10 +129,18 @@ static bool may_take(struct client *client, int size, int old_size)
 		return deny(client, "a connection may hold 4 GiB plus four times the size of its database; commit more often, "
 				    "or free its temporary tables, attached databases and prepared statements");
 	}
+	if (memory->frees && taken <= CROWD_STEP) {
+		return true;
+	}
+	if (memory->spills) {
+		/* Others may have got what it has freed. */
+		memory->admitted = quorate_least(memory->admitted, held - more + CROWD_STEP);
+		memory->cleared = quorate_least(memory->cleared, held - more + CLAIM_STEP);
+	}
 	if (!fits_beside_others(client, held, more)) {
 		return deny(client, CROWDED);
 	}
-	return has_room(memory, held, more) || deny(client, LACKS_MEMORY);
+	return has_room(client, held, more) || deny(client, LACKS_MEMORY);
 }
 
 static int size_of(void *block)
@@ -144,11 +155,16 @@ static struct account *account_of(void *block, int size)
 	return account;
 }
 
-static void *assign(void *block, struct client *client)
+/* `old_size` bytes are filled. */
+static void *assign(void *block, struct client *client, int old_size)
 {
 	if (block != NULL) {
 		struct account *account = client == NULL ? NULL : client->memory.account;
 		int size = size_of(block);
+		/* Its claim ends with the next, although SQLite may fill it much later. */
+		for (int64_t at = old_size; size - old_size > CROWD_STEP && client != NULL && client->memory.spills && at < size; at += 4096) {
+			((volatile char *)block)[at] = 0;
+		}
 		memcpy((char *)block + size, &account, sizeof account);
 		charge(account, size);
 	}
@@ -164,7 +180,7 @@ static bool fits(int size)
 static void *allocate(int size)
 {
 	struct client *client = quorate_running;
-	return fits(size) && may_take(client, size, 0) ? assign(malloc((size_t)size + sizeof(struct account *)), client) : NULL;
+	return fits(size) && may_take(client, size, 0) ? assign(malloc((size_t)size + sizeof(struct account *)), client, 0) : NULL;
 }
 
 static void *resize(void *old, int size)
@@ -175,7 +191,7 @@ static void *resize(void *old, int size)
 	if (!fits(size) || !may_take(client, size, old_size)) {
 		return NULL;
 	}
-	void *block = assign(realloc(old, (size_t)size + sizeof account), client);
+	void *block = assign(realloc(old, (size_t)size + sizeof account), client, old_size);
 	charge(block == NULL ? NULL : account, -old_size);
 	return block;
 }
@@ -209,13 +225,65 @@ void quorate_memory_expect(struct client *client, const char *sql)
 {
 	client->memory.before_statement = quorate_memory_held(client);
 	client->memory.frees = quorate_begins_with(sql, "COMMIT DROP END RELEASE ROLLBACK");
+	client->memory.waited = 0;
+	client->memory.sendable = FREE_ROWS;
+	/* The threads of a sort would take memory unseen. */
+	if (client->memory.spills) {
+		sqlite3_limit(client->db, SQLITE_LIMIT_WORKER_THREADS, 0);
+	}
 }
 
-/* SQLite has filled the blocks of the row's values, so these count as used. */
-bool quorate_has_room_for_row(struct client *client, uint64_t size)
+bool quorate_has_room_for_row(struct client *client, const struct buffer *buffer, int64_t size)
 {
-	end_claim(&client->memory);
-	return quorate_has_room(size > LARGE_WORK ? size : LARGE_WORK + 1);
+	struct conn *connection = CONTAINER_OF(client->gateway, struct conn, gateway);
+	int64_t total = (int64_t)buffer->offset + size;
+	if (total > LARGE_WORK) {
+		return size == 0 || claim_large(client, size > LARGE_WORK ? size : LARGE_WORK);
+	}
+	if (total <= CROWD_STEP || (total <= quorate_size_of_buffer(buffer) && !client->memory.spills)) {
+		return true;
+	}
+	/* A buffer grows by doubling. */
+	bool grows = total > quorate_size_of_buffer(buffer);
+	bool fits = quorate_await_claim(client, &client->memory.claim, OTHER_WORK, grows ? 2 * total : size);
+	if (fits && grows) {
+		quorate_crowd_count(&connection->origin.buffers, connection->origin.buffers.held + total);
+	}
+	return fits;
+}
+
+bool quorate_may_send_rows(struct client *client, int64_t size)
+{
+	struct memory *memory = &client->memory;
+	if (!memory->spills || (memory->sendable -= size) >= 0) {
+		return true;
+	}
+	memory->sendable = IN_TRANSIT;
+	return quorate_await_claim(client, &memory->claim, ANSWERS, IN_TRANSIT);
+}
+
+/* For our SQL functions in Rust, on the thread of their statement. They fill the bytes before SQLite allocates again. */
+bool quorate_engine_claim(size_t bytes)
+{
+	struct client *client = quorate_running;
+	if (client == NULL || !client->memory.spills || bytes <= CROWD_STEP) {
+		return true;
+	}
+	bool fits = bytes > LARGE_WORK ? claim_large(client, (int64_t)bytes)
+				       : quorate_await_claim(client, &client->memory.claim, OTHER_WORK, (int64_t)bytes);
+	if (!fits) {
+		quorate_fail(client, FAILURE, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
+	}
+	return fits;
+}
+
+void quorate_memory_free_cache(struct client *client)
+{
+	struct memory *memory = &client->memory;
+	sqlite3_db_release_memory(client->db);
+	memory->admitted = memory->uncached = quorate_memory_held(client);
+	quorate_crowd_may_cache(&memory->share, 0);
+	quorate_crowd_count(&memory->share, memory->admitted);
 }
 
 /* Whatever the connection has gained counts as its page cache, until emptying that shows otherwise. */
@@ -225,8 +293,7 @@ static void review_cache(struct client *client)
 	int64_t held = quorate_memory_held(client);
 	memory->uncached = quorate_least(memory->uncached, held);
 	if (!quorate_crowd_may_cache(&memory->share, held - memory->uncached)) {
-		sqlite3_db_release_memory(client->db);
-		memory->uncached = held = quorate_memory_held(client);
+		return quorate_memory_free_cache(client);
 	}
 	memory->admitted = held;
 	quorate_crowd_count(&memory->share, held);
@@ -235,7 +302,11 @@ static void review_cache(struct client *client)
 void quorate_memory_give_back(struct client *client)
 {
 	int64_t held = quorate_memory_held(client);
-	end_claim(&client->memory);
+	quorate_end_claim(&client->memory.claim);
+	if (client->memory.is_large_reader) {
+		client->memory.is_large_reader = false;
+		client->patches->limits.relief.large_readers--;
+	}
 	client->memory.cleared = client->memory.cleared < held + CLAIM_STEP ? client->memory.cleared : held + CLAIM_STEP;
 	if (client->memory.peak - held > WORTH_GIVING_BACK && !quorate_is_on_loop(client)) {
 		client->memory.peak = held;
@@ -255,7 +326,8 @@ bool quorate_memory_begin(struct client *client)
 
 void quorate_memory_end(struct client *client)
 {
-	end_claim(&client->memory);
+	quorate_end_claim(&client->memory.claim);
+	quorate_end_claim(&client->memory.for_commit);
 	quorate_crowd_forget(&client->memory.share);
 	charge(client->memory.account, -1);
 }

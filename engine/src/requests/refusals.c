@@ -35,22 +35,18 @@ static void skip(struct transport *transport, int status)
 	}
 }
 
-bool quorate_skip_large_request(struct conn *connection)
+bool quorate_skip_large_request(struct conn *connection, int (*read_request)(struct conn *))
 {
-	uint64_t size = UINT64_C(8) * connection->request.words;
-	/* A buffer grows by doubling. */
-	uint64_t rounded = UINT64_C(2) << (63 - __builtin_clzll(size | 1));
-	if (size > LARGEST_MESSAGE) {
-		connection->origin.refusal = "a request may have 1 GiB, with its SQL and its parameters; split this one";
-	} else if (!quorate_has_room(size) || !quorate_has_addresses(rounded)) {
-		connection->origin.refusal = "out of memory: " LACKS_MEMORY;
-	} else if (!quorate_crowd_may_buffer(connection, &connection->read, (int64_t)size)) {
-		connection->origin.refusal = "out of memory: " CROWDED;
-	} else {
-		return false;
+	int64_t size = INT64_C(8) * connection->request.words;
+	enum admission admission = size > LARGEST_MESSAGE ? NOT_ADMITTED : quorate_admit_request(connection, size);
+	connection->origin.read_request = read_request;
+	if (admission == NOT_ADMITTED) {
+		connection->origin.refusal = size > LARGEST_MESSAGE ? "a request may have 1 GiB, with its SQL and its parameters; split this one"
+					     : size > LARGE_WORK    ? "out of memory: " LACKS_MEMORY
+								    : "out of memory: " CROWDED;
+		skip(&connection->transport, 0);
 	}
-	skip(&connection->transport, 0);
-	return true;
+	return admission != ADMITTED;
 }
 
 static const char *fault_of(const struct request_call *call)
@@ -73,6 +69,13 @@ static const char *fault_of(const struct request_call *call)
 
 bool quorate_requests_refuse(const struct request_call *call)
 {
+	struct origin *origin = &CONTAINER_OF(call->gateway, struct conn, gateway)->origin;
+	origin->has_lost_snapshot = origin->has_lost_snapshot && call->type != DQLITE_REQUEST_OPEN;
+	if (origin->has_lost_snapshot && (IN(call->type, DQLITE_REQUEST_PREPARE, DQLITE_REQUEST_EXEC, DQLITE_REQUEST_QUERY) ||
+					  IN(call->type, DQLITE_REQUEST_EXEC_SQL, DQLITE_REQUEST_QUERY_SQL, REQUEST_RESUME))) {
+		quorate_answer_failure(call, CONNECT_AGAIN, LOST_SNAPSHOT);
+		return true;
+	}
 	const char *fault = fault_of(call);
 	if (fault != NULL) {
 		quorate_answer_failure(call, SQLITE_ERROR, fault);

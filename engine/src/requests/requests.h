@@ -141,8 +141,11 @@ int64_t quorate_memory_held(const struct client *client);
 void quorate_memory_expect(struct client *client, const char *sql);
 /* For the thread of a statement. Returns to the system what a large one has freed. */
 void quorate_memory_give_back(struct client *client);
-/* For `size` more bytes of an answer that is large. */
-bool quorate_has_room_for_row(struct client *client, uint64_t size);
+/* For the owner of the client, between two statements. */
+void quorate_memory_free_cache(struct client *client);
+/* For `size` more bytes in the buffer of an answer, and for a message of that size in the sockets. */
+bool quorate_has_room_for_row(struct client *client, const struct buffer *buffer, int64_t size);
+bool quorate_may_send_rows(struct client *client, int64_t size);
 void quorate_memory_end(struct client *client);
 
 /* writes.c. The first rolls back a write that has returned a row. The others are SQLite's hooks. */

@@ -92,6 +92,10 @@ int quorate_encode_rows(sqlite3_stmt *statement, struct buffer *buffer)
 		sqlite3_free(client->request.typed_name);
 		client->request.typed_name = NULL;
 	}
+	if (code == SQLITE_ROW && !client->request.has_lost_row && !quorate_may_send_rows(client, (int64_t)buffer->offset)) {
+		client->request.has_lost_row = true;
+		quorate_fail(client, FAILURE, OVER_LIMIT, "out of memory: " CROWDED);
+	}
 	if (!client->request.has_lost_row) {
 		return code;
 	}

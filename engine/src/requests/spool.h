@@ -2,12 +2,11 @@
 #ifndef QUORATE_SPOOL_H
 #define QUORATE_SPOOL_H
 
-#include "common.h"
+#include "requests/nameless.h"
 
 struct spool {
 	/* The file has the messages from `read` to `written`, each behind its size. */
-	bool has_file;
-	int file;
+	struct nameless file;
 	uint64_t read, written;
 	/* The later ones are in memory. */
 	struct part *first, *last;

@@ -62,15 +62,14 @@ RULE(PRAGMA, ALLOWED, "schema_version user_version", NULL, NULL)
 RULE(PRAGMA, NO_OP, "wal_checkpoint", NULL, NULL)
 /* Raft syncs each commit, the node has its own queue for the lock, and a soft limit is advice to the whole process. */
 RULE(PRAGMA, NO_SETTER, "busy_timeout soft_heap_limit synchronous", NULL, NULL)
-/* They stay OFF and MEMORY. dqlite cannot roll back a part of the pages that were spilled, and temporary files would be outside of the
- * node's directory and of the limits of memory.c. */
+/* The node sets them. dqlite cannot roll back a part of the pages that were spilled, and only a quota has the files of temporary.c. */
 RULE(PRAGMA, NO_SETTER, "cache_spill temp_store", NULL, NULL)
 RULE(PRAGMA, FIXED, "journal_mode", "wal", "is always WAL, whose frames dqlite replicates")
 RULE(PRAGMA, FIXED, "page_size", "4096", "is 4096 on all nodes")
 RULE(PRAGMA, FIXED, "locking_mode", "normal", "is always NORMAL, since the node and its other clients need the database too")
 RULE(PRAGMA, FIXED, "wal_autocheckpoint", NULL, "cannot be set, since the node writes checkpoints by itself")
 RULE(PRAGMA, FIXED, "hard_heap_limit", "0", "would limit the memory of all clients, and of the databases themselves")
-RULE(PRAGMA, FIXED, "temp_store_directory", NULL, "would be set for all clients, whose temporary tables are in memory")
+RULE(PRAGMA, FIXED, "temp_store_directory", NULL, "would be set for all clients, whose temporary tables the node keeps")
 
 /* These read and write the own database, or read their arguments or the own connection. */
 RULE(MODULE, ALLOWED, "dbstat fts3 fts3tokenize fts4 fts4aux fts5 fts5vocab json_each json_tree jsonb_each", NULL, NULL)

@@ -21,6 +21,8 @@
 /* Another stack leaves so many addresses for the statement of each thread, up to that number. A statement waits, and does not fail. */
 #define FOR_STATEMENT (3 << 20)
 #define COUNTED_THREADS 8
+/* What a thread touches of its stack, with the buffers of a pipeline. */
+#define USED_STACK (256 * KIB)
 
 void quorate_push(struct clients *list, struct client *client)
 {
@@ -61,6 +63,7 @@ static struct writers *first_due(struct threads *threads)
 static void on_wake(uv_async_t *wake)
 {
 	struct threads *threads = CONTAINER_OF(wake, struct threads, wake);
+	quorate_answer_waiters(CONTAINER_OF(threads, struct patches, threads));
 	for (struct writers *writers; (writers = first_due(threads)) != NULL;) {
 		quorate_threads_forget(writers);
 		threads->steps->propose(writers);
@@ -199,7 +202,8 @@ static bool grow(struct patches *patches)
 		return false;
 	}
 	int64_t beside = FOR_STATEMENT * quorate_least(threads->count, COUNTED_THREADS) + quorate_room_for_data() / 2;
-	bool is_started = quorate_has_room_for_stack(beside) && quorate_start_thread(NULL, serve, patches);
+	bool has_room = quorate_has_room_for_stack(beside) && (!quorate_has_quota() || quorate_has_room(LIGHT_WORK, USED_STACK));
+	bool is_started = has_room && quorate_start_thread(NULL, serve, patches);
 	threads->count += is_started;
 	threads->idle += is_started;
 	return is_started;

@@ -276,6 +276,7 @@ void quorate_end_statement(struct leader *leader)
 	if (leader->next != NULL && client->request.earlier == NOTHING_RAN) {
 		client->request.earlier = SOME_RAN;
 	}
+	quorate_end_claim(&client->memory.for_commit);
 	if (!client->has_lock) {
 		return;
 	}

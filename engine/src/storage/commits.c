@@ -26,14 +26,26 @@ bool quorate_may_commit(unsigned count, unsigned page_size)
 	return fits;
 }
 
+/* A small commit claims its entry, raft's copy of that, and its pages. A large one claims the last two when its frames are freed. */
+static bool claim_entry(struct client *client, uint32_t pages, int64_t size)
+{
+	int64_t *claim = &client->memory.for_commit, page_size = client->gateway->config->vfs.page_size;
+	if (!quorate_has_quota()) {
+		return size > LARGE_WORK || quorate_has_room(LIGHT_WORK, 2 * size);
+	}
+	bool adds_data = pages * page_size > client->memory.database_size && !client->transaction.deletes;
+	return size > LARGE_WORK ? quorate_await_claim(client, claim, LARGE_COMMIT, size)
+				 : quorate_await_claim(client, claim, adds_data ? MORE_DATA : LIGHT_WORK, 3 * (size + page_size));
+}
+
 bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes)
 {
-	/* For the entry, and raft's copy of it. A larger one asks when it is made. */
-	if (quorate_running != NULL && changed_bytes <= LARGE_WORK && !quorate_crowd_admits(LIGHT_WORK, 2 * changed_bytes)) {
-		quorate_explain(quorate_running, OVER_LIMIT, OVER_LIMIT, "out of memory: " CROWDED);
+	struct client *client = quorate_running;
+	if (client != NULL && !claim_entry(client, pages, changed_bytes)) {
+		quorate_explain(client, OVER_LIMIT, OVER_LIMIT, "out of memory: %s", changed_bytes > LARGE_WORK ? LACKS_MEMORY : CROWDED);
 		return false;
 	}
-	return quorate_running == NULL || quorate_quota_admits(quorate_running, pages);
+	return client == NULL || quorate_quota_admits(client, pages, false);
 }
 
 void quorate_free_pages(struct vfsTransaction *commit)
@@ -58,10 +70,20 @@ void quorate_encode_entry(const struct db *db, const struct vfsTransaction *comm
 }
 
 /* Raft copies an entry to write it, and gives up if it cannot. It still has that copy while the pages are applied. */
-bool quorate_has_room_to_commit(uint64_t size)
+bool quorate_claim_for_commit(struct client *client, uint64_t size)
 {
+	int64_t *claim = &client->memory.for_commit;
+	if (size <= LARGE_WORK) {
+		return *claim > 0 || !quorate_has_quota() || quorate_claim(claim, LIGHT_WORK, 2 * (int64_t)size);
+	}
+	if (!quorate_is_on_loop(client) && !quorate_claim(claim, LARGE_COMMIT, 2 * (int64_t)size)) {
+		quorate_memory_free_cache(client);
+	}
 	/* The copy is padded, and the loop allocates other blocks before it. */
-	return size <= LARGE_WORK || (quorate_has_addresses(size + size / 256 + LARGE_WORK) && quorate_has_pages(2 * size));
+	bool fits = quorate_await_claim(client, claim, LARGE_COMMIT, 2 * (int64_t)size) && quorate_has_addresses(size + size / 256 + LARGE_WORK);
+	/* What is filled counts twice. Without a quota, that must not have other work refused. */
+	quorate_set_claim(claim, fits && quorate_has_quota() ? *claim : 0);
+	return fits;
 }
 
 /* The loop must not see the connection as polled before the entry is in the log: it would take another leader's entry for this one. */
@@ -79,7 +101,7 @@ void quorate_make_entry(struct client *client)
 	}
 	quorate_free_pages(&commit);
 	quorate_memory_give_back(client);
-	if (client->job.entry.base == NULL || !quorate_has_room_to_commit(size)) {
+	if (client->job.entry.base == NULL || !quorate_claim_for_commit(client, size)) {
 		quorate_fail(client, VERDICT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
 	}
 }

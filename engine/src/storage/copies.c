@@ -66,6 +66,12 @@ static void drop_pins(struct patches *patches, const struct gateway *gateway, ui
 	}
 }
 
+void quorate_drop_idle_pins(struct patches *patches, uint64_t idle)
+{
+	uint64_t time = uv_now(&patches->node->loop);
+	drop_pins(patches, NULL, time < idle ? 0 : time - idle + 1);
+}
+
 /* Keeps the pins of `gateway` from their timeout, and returns the place of the first, or NULL. */
 static struct pin **use_pins(struct patches *patches, const struct gateway *gateway)
 {
@@ -77,6 +83,11 @@ static struct pin **use_pins(struct patches *patches, const struct gateway *gate
 		}
 	}
 	return first;
+}
+
+bool quorate_has_pin(struct patches *patches, const struct gateway *gateway)
+{
+	return use_pins(patches, gateway) != NULL;
 }
 
 /* dqlite takes a name with one of these endings for a file of another database. */
@@ -227,8 +238,9 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 	if (count == 0 || count > MOST_PAGES || first > snapshot->page_count || count > snapshot->page_count - first) {
 		return SQLITE_RANGE;
 	}
-	int code = SQLITE_OK;
-	if (action == COPY_DIGESTS && pin->later.file == NULL) {
+	bool fits = action == COPY_DIGESTS || !quorate_has_quota() || quorate_has_room(LAST_RESORT, (int64_t)(count * snapshot->page_size));
+	int code = fits ? SQLITE_OK : SQLITE_NOMEM;
+	if (fits && action == COPY_DIGESTS && pin->later.file == NULL) {
 		code = quorate_hold(&pin->later, pin->db);
 	}
 	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {
@@ -361,8 +373,7 @@ static struct patches *patches_of_fsm(struct raft_fsm *fsm)
 static int apply(struct raft_fsm *fsm, const struct raft_buffer *entry)
 {
 	struct patches *patches = patches_of_fsm(fsm);
-	uint64_t time = uv_now(&patches->node->loop);
-	drop_pins(patches, NULL, time < PIN_TIMEOUT ? 0 : time - PIN_TIMEOUT);
+	quorate_drop_idle_pins(patches, PIN_TIMEOUT);
 	return patches->copies_apply(fsm, entry);
 }
 

@@ -19,6 +19,7 @@ struct dump {
 	/* Where the next page belongs in the answer, and its index. */
 	char *place;
 	size_t copied;
+	int64_t claim;
 	struct dump *next;
 };
 
@@ -40,6 +41,7 @@ static bool copy_pages(void *context, uint64_t until)
 		place = &(*place)->next;
 	}
 	*place = dump->next;
+	quorate_end_claim(&dump->claim);
 	quorate_release(&dump->moment);
 	if (dump->call.gateway != NULL && is_dropped) {
 		dump->call.buffer->offset = sizeof(struct message);
@@ -88,10 +90,12 @@ bool quorate_dumps_handle(const struct request_call *call)
 	size_t start = call->buffer->offset;
 	*dump = (struct dump){ .patches = patches, .call = *call, .next = patches->dumps };
 	bool is_held = quorate_hold(&dump->moment, db) == SQLITE_OK;
-	bool lacks_room = is_held && !quorate_has_room((uint64_t)dump->moment.snapshot.page_count * dump->moment.snapshot.page_size);
+	int64_t size = (int64_t)dump->moment.snapshot.page_count * (int64_t)dump->moment.snapshot.page_size;
+	bool lacks_room = is_held && (size > LARGE_WORK || quorate_has_quota()) && !quorate_claim(&dump->claim, size > LARGE_WORK ? BULK : ANSWERS, size);
 	if (!is_held || lacks_room || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {
 		call->buffer->offset = start;
 		quorate_release(&dump->moment);
+		quorate_end_claim(&dump->claim);
 		free(dump);
 		if (lacks_room) {
 			quorate_answer_failure(call, OVER_LIMIT, "out of memory: the node has no room for a whole copy; use `quorate backup`");

@@ -70,6 +70,12 @@ static int begin_load(struct leader *connection, uint64_t count, unsigned size)
 	return sqlite3_set_clientdata(connection->conn, LOAD_DATA, load, free_load);
 }
 
+int64_t quorate_load_needs(const struct client *client)
+{
+	const struct load *load = sqlite3_get_clientdata(client->db, LOAD_DATA);
+	return load == NULL ? 0 : (int64_t)((3 * load->count - load->given) * client->gateway->config->vfs.page_size);
+}
+
 int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count, struct cursor *request, uint64_t *digest)
 {
 	struct leader *connection = gateway->leader;
@@ -82,7 +88,9 @@ int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count,
 	if (code != SQLITE_OK || load == NULL || count > load->count - load->given) {
 		return code != SQLITE_OK ? code : SQLITE_MISUSE;
 	}
-	if (load->count > count && !quorate_has_pages((3 * load->count - load->given) * size)) {
+	/* With a quota, intake.c has waited for this from the second request on. */
+	int64_t needed = quorate_load_needs(connection->client);
+	if (load->count > count && needed > 2 * LARGE_WORK && (total == 0 || !quorate_has_quota()) && !quorate_has_room(LARGE_COMMIT, needed)) {
 		return lack_memory(connection);
 	}
 	for (*digest = 0; count > 0; count--, load->given++) {
@@ -131,10 +139,10 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 	if (load->given < load->count || !is_safe(load, before, size)) {
 		return SQLITE_NOTADB;
 	}
-	if (count == 0 && !quorate_has_room_to_commit(load->entry.len)) {
+	if ((count == 0 || quorate_has_quota()) && !quorate_claim_for_commit(connection->client, load->entry.len)) {
 		return lack_memory(connection);
 	}
-	load->awaits_commit = quorate_quota_admits(connection->client, ByteGetBe32(load->pages + 28));
+	load->awaits_commit = quorate_quota_admits(connection->client, ByteGetBe32(load->pages + 28), true);
 	return load->awaits_commit ? SQLITE_OK : OVER_LIMIT;
 }
 

@@ -95,6 +95,37 @@ void quorate_free_versions(sqlite3_vfs *vfs)
 	}
 }
 
+int64_t quorate_free_old_pages(sqlite3_vfs *vfs)
+{
+	struct vfs *all = vfs->pAppData;
+	int64_t bytes = 0;
+	quorate_free_versions(vfs);
+	for (unsigned i = 0; i < all->n_databases; i++) {
+		struct vfsDatabase *database = all->databases[i];
+		int64_t size = (int64_t)database->wal.n_frames * all->config->page_size;
+		if (size > 0 && !is_deleted(database)) {
+			bytes += vfsCheckpoint(NULL, &(struct vfsMainFile){ .vfs = all, .database = database, .home = database }) == SQLITE_OK ? size : 0;
+		}
+	}
+	return bytes;
+}
+
+bool quorate_has_old_versions(sqlite3_vfs *vfs)
+{
+	struct vfs *all = vfs->pAppData;
+	bool has_one = false;
+	for (unsigned i = 0; i < all->n_databases; i++) {
+		has_one |= all->databases[i]->frozen != NULL;
+	}
+	return has_one;
+}
+
+const void *quorate_old_version(sqlite3_file *base)
+{
+	struct vfsMainFile *file = (struct vfsMainFile *)base;
+	return file->database == file->home ? NULL : file->database;
+}
+
 static bool copy_index(struct vfsShm *copy, const struct vfsShm *index)
 {
 	if (vfsShmInit(copy) != SQLITE_OK) {
@@ -241,8 +272,14 @@ static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
 
 static int map_behind_gate(sqlite3_file *base, int region, int size, int extends, void volatile **mapped)
 {
+	/* Behind the gate, no allocation may wait for the loop. */
+	extern _Thread_local struct client *quorate_running;
+	struct client *client = quorate_running;
+	quorate_running = NULL;
 	PASS_GATE(((struct vfsMainFile *)base)->home);
-	return vfsMainFileShmMap(base, region, size, extends, mapped);
+	int code = vfsMainFileShmMap(base, region, size, extends, mapped);
+	quorate_running = client;
+	return code;
 }
 
 /* On the loop. */

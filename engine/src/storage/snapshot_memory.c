@@ -10,6 +10,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "src/raft/uv.h"
+
 /* The bytes that are moved at a time, and the size of the smallest snapshot for which that is done. */
 #define STEP (4 << 20)
 #define LARGE (32 << 20)
@@ -26,12 +28,18 @@ static struct {
 	int file;
 } spool;
 
-void *quorate_allocate_payload(const struct raft_io *io, const char *directory, bool is_snapshot, size_t size)
+bool quorate_will_spool(const struct raft_io *io, size_t size)
 {
+	const struct uv *files = io->impl;
 	struct statvfs disk;
 	/* The file of the snapshot needs room too. */
-	if (!is_snapshot || size < LARGE || io->raft == NULL || io->raft->last_applied <= 1 || statvfs(directory, &disk) != 0 ||
-	    (uint64_t)disk.f_bavail * disk.f_frsize / 3 < size || atomic_exchange(&spool.is_taken, true)) {
+	return size >= LARGE && io->raft != NULL && io->raft->last_applied > 1 && statvfs(files->dir, &disk) == 0 &&
+	       (uint64_t)disk.f_bavail * disk.f_frsize / 3 >= size && !spool.is_taken;
+}
+
+void *quorate_allocate_payload(const struct raft_io *io, const char *directory, bool is_snapshot, size_t size)
+{
+	if (!is_snapshot || !quorate_will_spool(io, size) || atomic_exchange(&spool.is_taken, true)) {
 		return raft_malloc(size);
 	}
 	void *base = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);

@@ -11,6 +11,8 @@
 int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count, struct cursor *request, uint64_t *digest);
 /* Keeps `count` pages, or with 0 those that are staged, for the COMMIT of a connection whose database has `before`. */
 int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
+/* Returns the bytes that the staged pages of a connection still need until they are applied. */
+int64_t quorate_load_needs(const struct client *client);
 bool quorate_is_loading(sqlite3 *db);
 /* Takes the place of quorate_take_entry for a connection that is loading. */
 bool quorate_take_load(sqlite3 *db, struct raft_buffer *entry);
@@ -21,6 +23,10 @@ bool quorate_copies_handle(const struct request_call *call);
 int quorate_put(struct buffer *answer, const void *bytes, size_t size);
 int quorate_put_word(struct buffer *answer, uint64_t word);
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
+/* Asking counts as a use. */
+bool quorate_has_pin(struct patches *patches, const struct gateway *gateway);
+/* Drops the pins that were not used for so many milliseconds. */
+void quorate_drop_idle_pins(struct patches *patches, uint64_t idle);
 void quorate_copies_begin(struct patches *patches);
 void quorate_copies_end(struct patches *patches);
 /* The pages of a database at one moment, while it has a file. Holding returns a code of SQLite. A page that is not used is NULL. */
@@ -56,7 +62,8 @@ void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
 /* commits.c. The first is for the thread of a statement that may have committed. Without memory, the second gives a base of NULL. */
 void quorate_make_entry(struct client *client);
 void quorate_encode_entry(const struct db *db, const struct vfsTransaction *commit, struct raft_buffer *entry);
-bool quorate_has_room_to_commit(uint64_t size);
+/* For an entry of this size that the client has. */
+bool quorate_claim_for_commit(struct client *client, uint64_t size);
 void quorate_free_pages(struct vfsTransaction *commit);
 void quorate_commits_end(struct patches *patches);
 

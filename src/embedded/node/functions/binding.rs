@@ -96,6 +96,18 @@ pub(super) fn must_stop() -> bool {
     MUST_STOP.get().is_some_and(|ask| unsafe { ask() })
 }
 
+/// Likewise (`engine/src/requests/memory.c`).
+static CLAIM: OnceLock<unsafe extern "C" fn(usize) -> bool> = OnceLock::new();
+
+/// Asks the node for memory that a function is about to fill. It may wait for that.
+pub(super) fn claim(bytes: usize) -> Answer<()> {
+    // SAFETY: any thread may call it.
+    match CLAIM.get().is_none_or(|ask| unsafe { ask(bytes) }) {
+        true => Ok(()),
+        false => Err("there is no memory".into()),
+    }
+}
+
 /// Makes the nodes of `library` have the functions.
 ///
 /// # Errors
@@ -106,6 +118,10 @@ pub(crate) fn add_to_nodes(library: &'static libloading::Library) -> Result<(), 
     // SAFETY: this is its type, and the library is never unloaded.
     if let Ok(ask) = unsafe { function(library, "quorate_engine_must_stop") } {
         MUST_STOP.get_or_init(|| ask);
+    }
+    // SAFETY: as above.
+    if let Ok(ask) = unsafe { function(library, "quorate_engine_claim") } {
+        CLAIM.get_or_init(|| ask);
     }
     // SAFETY: the extension has the signature that SQLite calls, and this library is never unloaded (`build.rs`).
     match unsafe { (SQLITE.get_or_init(|| found).auto_extension)(on_open) } {

@@ -3,6 +3,7 @@
 use ring::digest::SHA1_FOR_LEGACY_USE_ONLY;
 use sha2::Digest;
 
+use crate::embedded::node::functions::binding::claim;
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 
 /// The bytes of the longest text that SQLite takes (`SQLITE_MAX_LENGTH`).
@@ -28,6 +29,7 @@ fn padded(arguments: &[Value<'_>], is_left: bool) -> Answer {
         size
     };
     let (missing, each) = (length.saturating_sub(present), fill.chars().count());
+    claim(text.len() + fill.len())?;
     if missing == 0 || each == 0 {
         return Ok(beginning(text, length).to_owned().into());
     }
@@ -54,6 +56,9 @@ fn joined(before: &str, (part, count): (&str, usize), after: &str) -> Answer {
     let repeated = part.len().saturating_mul(count);
     let size = repeated.saturating_add(before.len() + after.len());
     let mut text = String::new();
+    if size <= LONGEST {
+        claim(size)?;
+    }
     if size > LONGEST || text.try_reserve_exact(size).is_err() {
         return Err(format!(
             "the result would have {size} bytes, which is too long"
@@ -75,7 +80,11 @@ fn joined(before: &str, (part, count): (&str, usize), after: &str) -> Answer {
 
 pub(super) fn reverse(arguments: &[Value<'_>]) -> Answer {
     let [text] = fixed(arguments)?;
-    Ok(text.text()?.chars().rev().collect::<String>().into())
+    let text = text.text()?;
+    claim(text.len())?;
+    let mut reversed = String::with_capacity(text.len());
+    reversed.extend(text.chars().rev());
+    Ok(reversed.into())
 }
 
 pub(super) fn digest<D: Digest>(arguments: &[Value<'_>]) -> Answer {

@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 
 use crate::embedded::node::monitor::board::{BOUNDS, Board, Histogram};
 use crate::embedded::node::monitor::health::{self, Status};
-use crate::embedded::node::patches::watch::Report;
+use crate::embedded::node::patches::watch::{Memory, Report};
 use crate::net::tls::TlsConfig;
 use crate::node_store::NodeRole;
 
@@ -239,6 +239,9 @@ fn work(text: &mut Text, report: &Report) {
         let help = "The quota for all databases, or else the size for which the memory is safe.";
         text.one("quorate_data_limit_bytes", limit, help);
     }
+    if let Some(account) = &report.memory {
+        memory(text, account);
+    }
     text.one(
         "quorate_lock_held_seconds",
         Duration::from_millis(totals.longest_lock_ms).as_secs_f64(),
@@ -250,6 +253,27 @@ fn work(text: &mut Text, report: &Report) {
         pending.as_secs_f64(),
         "The age of the write to the log that has not ended, or 0.",
     );
+}
+
+fn memory(text: &mut Text, memory: &Memory) {
+    let help = "The memory that the process of the node may use.";
+    text.one("quorate_memory_limit_bytes", memory.limit, help);
+    let help =
+        "What the kernel counts against that limit and cannot reclaim, also of other processes.";
+    text.one("quorate_memory_used_bytes", memory.used, help);
+    let name = "quorate_memory_bytes";
+    text.family(name, "gauge", "The memory of the node, by its owner.");
+    for (owner, bytes) in [
+        ("data", memory.pages),
+        ("old_pages", memory.old_pages),
+        ("log", memory.log),
+        ("sql", memory.sql),
+        ("buffers", memory.buffers),
+        ("connections", memory.connections),
+        ("reserved", memory.claims),
+    ] {
+        text.sample(name, &[("owner", owner)], bytes);
+    }
 }
 
 /// A value that cannot be read is left out.

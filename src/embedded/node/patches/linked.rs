@@ -77,6 +77,7 @@ pub(crate) struct Functions {
     advance_unless_heard: Option<unsafe extern "C" fn(*mut c_void, u64, u64)>,
     /// Nor these two.
     set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
+    has_account: bool,
     withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
@@ -117,6 +118,7 @@ impl Functions {
                 advance_unless_heard: (library.get(b"quorate_engine_advance_unless_heard\0").ok())
                     .map(|found| *found),
                 set_quota: (library.get(b"quorate_engine_set_quota\0").ok()).map(|found| *found),
+                has_account: library.get::<*const ()>(b"quorate_engine_claim\0").is_ok(),
                 withhold: (library.get(b"quorate_engine_withhold\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
@@ -190,7 +192,7 @@ impl Node {
     /// As for [`set_filter`](Self::set_filter).
     pub(super) unsafe fn set_watcher(self, watcher: &Arc<dyn Watcher>, wants_totals: bool) {
         if let Some(set) = self.functions.watch {
-            let calls = watch::calls(self.functions.has_limits());
+            let calls = watch::calls(self.functions.has_limits(), self.functions.has_account);
             // SAFETY: guaranteed by the caller.
             unsafe { set(self.patches.as_ptr(), calls, watcher, wants_totals) };
         }

@@ -83,6 +83,23 @@ pub(crate) struct Report {
     pub(crate) commits: Commits,
     /// The quota in bytes, or else the size for which the memory is safe.
     pub(crate) data_limit: Option<u64>,
+    pub(crate) memory: Option<Memory>,
+}
+
+/// The `enum figure` of the engine, in bytes. They are 0 unless the totals were asked for.
+#[derive(Debug, Clone, Copy)]
+#[repr(C)]
+pub(crate) struct Memory {
+    pub(crate) limit: u64,
+    /// What the kernel counts against the nearest limit.
+    pub(crate) used: u64,
+    pub(crate) claims: u64,
+    pub(crate) connections: u64,
+    pub(crate) sql: u64,
+    pub(crate) buffers: u64,
+    pub(crate) pages: u64,
+    pub(crate) old_pages: u64,
+    pub(crate) log: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -155,19 +172,19 @@ pub(super) struct Calls {
     note_flush: unsafe extern "C" fn(Context, u64, u64),
 }
 
-/// An engine with limits has the limit of the data behind each observation.
-pub(super) fn calls(has_limits: bool) -> &'static Calls {
-    match has_limits {
-        true => &Calls {
-            observe: observe::<true>,
+/// An engine with limits has the limit of the data behind each observation, and one with an account also its [`Memory`].
+pub(super) fn calls(has_limits: bool, has_account: bool) -> &'static Calls {
+    const fn of<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>() -> Calls {
+        Calls {
+            observe: observe::<HAS_LIMIT, HAS_ACCOUNT>,
             note_commit,
             note_flush,
-        },
-        false => &Calls {
-            observe: observe::<false>,
-            note_commit,
-            note_flush,
-        },
+        }
+    }
+    match (has_limits, has_account) {
+        (true, true) => &const { of::<true, true>() },
+        (true, false) => &const { of::<true, false>() },
+        (false, _) => &const { of::<false, false>() },
     }
 }
 
@@ -186,9 +203,15 @@ unsafe fn copied(text: *const c_char) -> String {
 /// # Safety
 ///
 /// Both pointers must be valid, and so must those of the observation.
-unsafe extern "C" fn observe<const HAS_LIMIT: bool>(watcher: Context, seen: *const Observation) {
+unsafe extern "C" fn observe<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>(
+    watcher: Context,
+    seen: *const Observation,
+) {
     // SAFETY: such an engine passes a longer struct, with this field next.
     let data_limit = HAS_LIMIT.then(|| unsafe { seen.add(1).cast::<u64>().read() });
+    // SAFETY: as above, behind that field.
+    let memory =
+        HAS_ACCOUNT.then(|| unsafe { seen.add(1).cast::<u64>().add(1).cast::<Memory>().read() });
     // SAFETY: guaranteed by the caller.
     let (watcher, seen) = unsafe { (&*watcher, &*seen) };
     // SAFETY: as above. The engine has an array also for no members.
@@ -226,6 +249,7 @@ unsafe extern "C" fn observe<const HAS_LIMIT: bool>(watcher: Context, seen: *con
         totals: seen.totals,
         commits: seen.commits,
         data_limit,
+        memory,
     });
 }
 

@@ -16,7 +16,7 @@ use std::num::NonZeroUsize;
 use fancy_regex::{Regex, RegexBuilder};
 use lru::LruCache;
 
-use crate::embedded::node::functions::binding::must_stop;
+use crate::embedded::node::functions::binding::{claim, must_stop};
 use crate::embedded::node::functions::regexp::stepped::Stepped;
 use crate::embedded::node::functions::regexp::syntax::{LONGEST, TOO_LONG, translate};
 use crate::embedded::node::functions::regexp::watched::Watched;
@@ -26,6 +26,9 @@ use crate::embedded::node::functions::value::{Answer, Value, fixed};
 const MOST_STEPS: usize = 10_000_000;
 /// The bytes of a compiled pattern. `\w{255}` takes 13 MB for texts that are not ASCII.
 const LARGEST: usize = 32 << 20;
+/// Those of most patterns. Compiling takes a few times the size of its result.
+const USUAL: usize = 256 << 10;
+const FOR_COMPILING: usize = 3;
 
 /// A pattern, compiled when it is first needed.
 #[derive(Default)]
@@ -94,7 +97,17 @@ pub(super) fn search(arguments: &[Value<'_>]) -> Answer {
 fn compile(pattern: &str, for_ascii: bool) -> Answer<Pattern> {
     let translated = translate(pattern, for_ascii)?;
     let refuses_empty_text = translated.refuses_empty_text;
-    if let Some(stepped) = Stepped::new(&translated.text, LARGEST) {
+    claim(FOR_COMPILING * USUAL)?;
+    let usual = Stepped::new(&translated.text, USUAL);
+    let is_small = || {
+        (RegexBuilder::new(&translated.text).delegate_size_limit(USUAL))
+            .build()
+            .is_ok()
+    };
+    if usual.is_none() && !is_small() {
+        claim(FOR_COMPILING * LARGEST)?;
+    }
+    if let Some(stepped) = usual.or_else(|| Stepped::new(&translated.text, LARGEST)) {
         return Ok(Pattern {
             search: Search::Stepped(Box::new(stepped)),
             refuses_empty_text,

@@ -1,0 +1,269 @@
+/* Frees memory for a claim that does not fit, and has the claim wait for that: README.md. */
+#include "chores.h"
+#include "node.h"
+#include "readers/readers.h"
+#include "requests/requests.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "src/raft/log.h"
+#include "src/raft/progress.h"
+#include "src/raft/uv.h"
+
+/* All times are milliseconds. Between two rounds; and after one has freed something, until the kernel's figure shows that. */
+#define ROUND 20
+#define SETTLING 150
+/* Between two passes over the caches, unless more was freed. */
+#define SWEEP_PAUSE 1000
+/* How long a statement waits in all: one that has the write lock or holds little, and any other. The first outwaits the second. */
+#define WRITER_PATIENCE 30000
+#define READER_PATIENCE 2000
+/* For how long writers wait for a follower that needs the log, and after how long a silence it is taken to be down. */
+#define FOLLOWER_PATIENCE 10000
+#define FOLLOWER_SILENCE 1500
+/* A reader is idle after so long without a new statement, and a backup without a request. */
+#define IDLE_READER 1000
+#define IDLE_PIN 10000
+/* After a snapshot has failed. */
+#define SNAPSHOT_PAUSE 10000
+#define WARNING_PAUSE 60000
+/* A snapshot writes all data, so the log must be worth it: so many bytes, and a fraction of the data. The first two apply while nobody waits. */
+#define EARLY_LOG (8 * MIB)
+#define EARLY_LOG_FRACTION 4
+#define LEAST_LOG MIB
+#define LEAST_LOG_FRACTION 64
+/* At its start, a node with a quota loads no more than this fraction of its memory from the log that its snapshot has. */
+#define TRAILING_FRACTION 16
+
+static atomic_bool is_trimming;
+
+static void *trim_heap(void *nothing)
+{
+	quorate_trim_heap();
+	is_trimming = false;
+	return nothing;
+}
+
+int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last)
+{
+	int64_t bytes = 0;
+	for (const struct raft_entry *entry; last > after && (entry = logGet(raft->log, last)) != NULL; last--) {
+		bytes += (int64_t)entry->buf.len;
+	}
+	return bytes;
+}
+
+static void free_caches(struct patches *patches)
+{
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		struct client *client = quorate_client_of(&connection->gateway);
+		if (client == NULL || client->shared.state == IDLE) {
+			quorate_free_idle_buffers(connection);
+		}
+		if (client != NULL && client->shared.state == IDLE) {
+			quorate_memory_free_cache(client);
+		}
+	}
+}
+
+/* Returns the last entry that all have who are catching up: the followers that answer, and the archivers. */
+static raft_index last_needless(struct patches *patches, raft_index snapshot)
+{
+	struct raft *raft = &patches->node->raft;
+	raft_index last = snapshot - quorate_least((int64_t)snapshot, quorate_trailing(raft, snapshot, 0));
+	for (unsigned i = 0; raft->state == RAFT_LEADER && i < raft->configuration.n; i++) {
+		const struct raft_progress *follower = &raft->leader_state.progress[i];
+		const struct raft_server *server = &raft->configuration.servers[i];
+		raft_index has = follower->state == PROGRESS__SNAPSHOT ? follower->snapshot_index : follower->match_index;
+		if (server->id != raft->id && has >= raft->log->offset && has < last &&
+		    quorate_now() - quorate_quota_heard(patches, server->id) < FOLLOWER_SILENCE) {
+			last = has;
+		}
+	}
+	return last;
+}
+
+/* The files keep what is dropped here. Reports whether anything was freed, or will be. */
+static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t now)
+{
+	struct relief *relief = &patches->limits.relief;
+	struct raft *raft = &patches->node->raft;
+	if (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL) {
+		return true;
+	}
+	raft_index snapshot = logSnapshotIndex(raft->log), stored = snapshot < raft->last_stored ? snapshot : raft->last_stored;
+	raft_index last = last_needless(patches, snapshot);
+	bool is_held = last < stored && quorate_log_size(raft, last, stored) >= LEAST_LOG;
+	relief->held_since = !is_held || urgency < FOR_WRITE ? 0 : relief->held_since == 0 ? now : relief->held_since;
+	last = last > stored || (relief->held_since != 0 && now - relief->held_since > FOLLOWER_PATIENCE) ? stored : last;
+	if (last > raft->log->offset && quorate_log_size(raft, 0, last) >= LEAST_LOG) {
+		logSnapshot(raft->log, snapshot, (unsigned)(snapshot - last));
+		relief->shortenings++;
+		return true;
+	}
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	int64_t log = quorate_log_size(raft, snapshot, raft->last_applied), data = (int64_t)pages.data_size;
+	bool is_worth = urgency == AHEAD_OF_NEED ? log >= EARLY_LOG && log >= data / EARLY_LOG_FRACTION
+						 : log >= LEAST_LOG && log >= data / LEAST_LOG_FRACTION;
+	bool has_failed = relief->snapshot > snapshot && now - relief->snapshot_began < SNAPSHOT_PAUSE;
+	if (is_held || !is_worth || has_failed || !IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER)) {
+		return is_held && urgency >= FOR_WRITE;
+	}
+	relief->snapshot = raft->last_applied;
+	relief->snapshot_began = now;
+	return quorate_take_snapshot(raft) == 0;
+}
+
+/* Returns the old version that the client of a connection reads while it runs nothing, or NULL. */
+static const void *idle_version(struct conn *connection)
+{
+	struct client *client = quorate_client_of(&connection->gateway);
+	bool is_blocked = client != NULL && client->shared.state == ANSWERING && uv_stream_get_write_queue_size(connection->transport.stream) > 0;
+	bool is_idle = client != NULL && (client->shared.state == IDLE || is_blocked) && connection->gateway.leader->close_cb == NULL;
+	return is_idle && !connection->closed ? quorate_old_version(client->file) : NULL;
+}
+
+static const struct session *session_of(struct conn *connection)
+{
+	return &connection->gateway.leader->client->shared.session;
+}
+
+/* Closes the databases of the idle readers of the oldest version. */
+static void end_oldest_readers(struct patches *patches, uint64_t now)
+{
+	struct conn *oldest = NULL;
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		if (idle_version(connection) != NULL && session_of(connection)->changed_at + IDLE_READER <= now &&
+		    (oldest == NULL || session_of(connection)->transaction_at < session_of(oldest)->transaction_at)) {
+			oldest = connection;
+		}
+	}
+	if (oldest == NULL) {
+		return;
+	}
+	const void *version = idle_version(oldest);
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		if (idle_version(connection) == version && session_of(connection)->changed_at + IDLE_READER <= now) {
+			connection->origin.has_lost_snapshot = true;
+			conn__on_leadership_lost(connection);
+		}
+	}
+	if (now >= patches->limits.relief.next_warning) {
+		patches->limits.relief.next_warning = now + WARNING_PAUSE;
+		quorate_tell("the node has ended idle read transactions, whose old pages it had no memory for; find such clients with .sessions");
+	}
+}
+
+bool quorate_relieve(struct patches *patches, enum urgency urgency)
+{
+	struct relief *relief = &patches->limits.relief;
+	uint64_t now = quorate_now();
+	if (now >= relief->last_round + ROUND || urgency > relief->urgency) {
+		relief->last_round = now;
+		relief->urgency = urgency;
+		bool sweeps = now >= relief->last_sweep + SWEEP_PAUSE, has_freed = false;
+		if (sweeps && urgency > AHEAD_OF_NEED) {
+			relief->last_sweep = now;
+			free_caches(patches);
+		}
+		bool has_pages = quorate_free_old_pages(&patches->node->vfs) >= LEAST_LOG;
+		has_freed = shorten_log(patches, urgency, now) || has_pages;
+		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
+		if (!has_freed && !sweeps && now >= relief->busy_until && urgency >= FOR_WRITE && quorate_has_quota() &&
+		    quorate_has_old_versions(&patches->node->vfs)) {
+			end_oldest_readers(patches, now);
+			quorate_drop_idle_pins(patches, IDLE_PIN);
+			has_freed = true;
+		}
+		if (has_freed || relief->last_sweep == now) {
+			relief->busy_until = now + SETTLING;
+			quorate_arena_trim(patches->arena);
+			/* Under a ulimit, the stack of that thread would take more than it frees. */
+			if (quorate_address_size() == UNLIMITED && !atomic_exchange(&is_trimming, true) && !quorate_start_thread(NULL, trim_heap, NULL)) {
+				is_trimming = false;
+			}
+		}
+		relief->has_hope = now < relief->busy_until || is_trimming;
+	}
+	return relief->has_hope;
+}
+
+void quorate_relief_tick(struct patches *patches)
+{
+	if (quorate_has_quota() && quorate_is_short_of_memory() && quorate_now() >= patches->limits.relief.busy_until) {
+		quorate_relieve(patches, AHEAD_OF_NEED);
+	}
+}
+
+void quorate_answer_waiters(struct patches *patches)
+{
+	struct relief *relief = &patches->limits.relief;
+	uint64_t asked = relief->asked;
+	if (asked != relief->answered) {
+		relief->answer = patches->node->running && quorate_relieve(patches, relief->waiting_writers > 0 ? FOR_WRITE : FOR_READ);
+		relief->answered = asked;
+	}
+}
+
+/* The statement has not ended at an interrupt, so its error is that it lacks memory. */
+static bool gives_up(struct client *client, uint64_t patience)
+{
+	bool stops = quorate_must_stop(client);
+	quorate_forget_error(client, STOP);
+	return stops || client->memory.waited >= patience;
+}
+
+bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes)
+{
+	bool fits = quorate_claim(claim, demand, bytes), has_hope = true, writes = client->has_lock;
+	/* Without a quota nothing is kept free, so others could die of what a statement holds while it waits. */
+	bool may_wait = quorate_has_quota() || (writes && demand >= LARGE_COMMIT);
+	if (fits || !may_wait || client->patches == NULL || quorate_is_on_loop(client) || (uint64_t)bytes > quorate_memory_size()) {
+		return fits;
+	}
+	struct relief *relief = &client->patches->limits.relief;
+	relief->waiting_writers += writes;
+	bool gives_way = !writes && demand != LIGHT_WORK;
+	/* Under a ulimit, each try may leave the heap a little larger, and only the end of entries makes room in it. */
+	bool tries_each_round = demand == LIGHT_WORK || quorate_address_size() == UNLIMITED;
+	uint64_t asked = 0, shortenings = relief->shortenings;
+	while (!fits && has_hope && !gives_up(client, gives_way ? READER_PATIENCE : WRITER_PATIENCE)) {
+		if (asked == 0) {
+			asked = ++relief->asked;
+			uv_async_send(&client->patches->threads.wake);
+		}
+		nanosleep(&(struct timespec){ .tv_nsec = ROUND / 2 * 1000000L }, NULL);
+		client->memory.waited += ROUND / 2;
+		if (relief->answered >= asked) {
+			has_hope = relief->answer || (!gives_way && relief->large_readers > 0 && client->memory.waited < 2 * READER_PATIENCE);
+			fits = (tries_each_round || shortenings != relief->shortenings) && quorate_claim(claim, demand, bytes);
+			shortenings = relief->shortenings;
+			asked = 0;
+		}
+	}
+	relief->waiting_writers -= writes;
+	return fits;
+}
+
+size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *segments, size_t first, size_t last, uint64_t snapshot)
+{
+	const struct uv *files = io->impl;
+	int64_t room = quorate_has_quota() ? (int64_t)quorate_memory_size() / TRAILING_FRACTION : UNLIMITED;
+	for (; room < UNLIMITED && last > first; last--) {
+		char path[sizeof files->dir + sizeof segments->filename + 1];
+		struct stat status;
+		snprintf(path, sizeof path, "%s/%s", files->dir, segments[last - 1].filename);
+		if (segments[last - 1].end_index <= snapshot && stat(path, &status) == 0 && (room -= status.st_size) < 0) {
+			return last;
+		}
+	}
+	return first;
+}
