@@ -20,7 +20,8 @@ def is_long(request):
 
 
 def pytest_generate_tests(metafunc):
-    if "limit" in metafunc.fixturenames:
+    has_own = any(mark.args[0] == "limit" for mark in metafunc.definition.iter_markers("parametrize"))
+    if "limit" in metafunc.fixturenames and not has_own:
         kinds = ["as", "data", "cgroup"] if metafunc.config.getoption("--long") else ["as"]
         metafunc.parametrize("limit", kinds, indirect=True)
 
@@ -32,12 +33,12 @@ def limit(request):
 
     def in_group(size):
         own = re.search(r":memory:(.*)", Path("/proc/self/cgroup").read_text())
-        if own is None:
-            # Version 2 gives the children of a group with processes no controller.
+        if own is None and Path("/run/systemd/system").exists():
+            # Version 2 gives the children of a group with processes no controller, unless that is the root.
             return ["systemd-run", "--quiet", "--scope", f"--property=MemoryMax={size}", "--property=MemorySwapMax=0"]
-        groups.append(Path(f"/sys/fs/cgroup/memory{own[1]}/quorate-{os.getpid()}-{len(groups)}"))
+        groups.append(Path("/sys/fs/cgroup", f"memory{own[1]}" if own else "", f"quorate-{os.getpid()}-{len(groups)}"))
         groups[-1].mkdir()
-        (groups[-1] / "memory.limit_in_bytes").write_text(str(size))
+        (groups[-1] / ("memory.limit_in_bytes" if own else "memory.max")).write_text(str(size))
         return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', groups[-1]]
 
     yield in_group if request.param == "cgroup" else lambda size: ["prlimit", f"--{request.param}={size}"]

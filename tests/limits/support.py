@@ -1,11 +1,13 @@
 """What the tests of the limits share."""
 
 import random
+import re
 import socket
 import ssl
 import subprocess
+from contextlib import closing, suppress
 
-from dqlite_testing import DqliteNodes, default_program
+from dqlite_testing import DqliteNodes, default_program, wire
 from processes import wait_for
 
 PATIENCE = 30
@@ -21,7 +23,7 @@ def until(what, condition):
 
 def cli(*arguments, status=0):
     done = subprocess.run([default_program(), *arguments], capture_output=True, text=True, timeout=300)
-    assert done.returncode == status, done
+    assert status in (done.returncode, None), done
     return done.stdout + done.stderr
 
 
@@ -60,15 +62,20 @@ class Certificates:
 class Nodes(DqliteNodes):
     """`limits` has the beginning of each node's command."""
 
-    def __init__(self, folder, quotas, limits=None):
+    def __init__(self, folder, quotas, limits=None, tls=None):
         super().__init__(folder, host().rpartition(".")[0], len(quotas))
-        self.quotas, self.limits = quotas, limits
+        self.quotas, self.limits, self.tls = quotas, limits, tls
 
     def host_of(self, index):
         return f"{self.host}.{index + 1}"
 
     def options(self, index):
-        return ["--monitor", f"{self.host_of(index)}:9101", *["--quota", self.quotas[index]] * bool(self.quotas[index])]
+        quota = ["--quota", self.quotas[index]] * bool(self.quotas[index])
+        return ["--monitor", f"{self.host_of(index)}:9101", *quota, *(self.tls.of_node if self.tls else [])]
+
+    def named_leader(self, index):
+        with suppress(OSError, wire.Failure), closing(wire.Client(self.address(index), 1, self.tls and self.tls.context())) as one:
+            return one.leader().address
 
     def prefix(self, index):
         return self.limits[index] if self.limits else []
@@ -76,5 +83,11 @@ class Nodes(DqliteNodes):
     def metric(self, name):
         return metric(self.host_of(self.leader()), f"quorate_data_{name}_bytes")
 
+    def memory(self, index):
+        """Return the limit, the kernel's figure, and the bytes of each owner."""
+        found = re.findall(r'(?m)^quorate_memory_(?:(\w+)_bytes|bytes\{owner="(\w+)"\}) (\d+)', get(self.host_of(index), "/metrics"))
+        return {total or owner: int(size) for total, owner, size in found}
+
     def check(self):
-        assert [node.output()[-2000:] for node in self.processes if node.poll() is not None] == []
+        ended = [(node.poll(), node.output()[-2000:]) for node in self.processes if node and node.poll() is not None]
+        assert not ended, ended

@@ -1,0 +1,159 @@
+"""What a node with a quota frees, spills and allows before it refuses. test_campaign.py has all of it at once."""
+
+import os
+import sqlite3
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+
+import pytest
+import quorate
+from dqlite_testing import wire
+from owners import MIB, ROWS, SORT
+from support import PATIENCE, Nodes, cli, until
+
+MEMORY = 400 * MIB
+
+
+def connect(nodes, name="test"):
+    return closing(quorate.connect(nodes.url(name), autocommit=True, timeout=90))
+
+
+def fill(db, mebibytes):
+    db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, n, body)")
+    for _ in range(mebibytes):
+        db.execute(f"{ROWS.format(1024)} INSERT INTO t (n, body) SELECT 0, zeroblob(950) FROM n")
+
+
+def update(db, mebibytes):
+    for step in range(mebibytes):
+        db.execute("UPDATE t SET n = n + 1 WHERE id > ?1 AND id <= ?1 + 1024", (step * 1024,))
+
+
+def nameless_files(node):
+    with suppress(OSError):
+        return sum("/#" in os.readlink(file) for file in Path(f"/proc/{node.pid}/fd").iterdir())
+
+
+def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit):
+    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
+        db, readers = stack.enter_context(connect(nodes)), []
+        fill(db, 20)
+        plain = stack.enter_context(closing(wire.Client(nodes.address(0), PATIENCE))).open("test")
+        plain.exec("BEGIN")
+        plain.query("SELECT max(n) FROM t")
+        for _ in range(25):
+            readers.append(stack.enter_context(connect(nodes)))
+            readers[-1].executescript("BEGIN; SELECT n FROM t WHERE id = 1")
+            update(db, 20)
+        assert readers[-1].execute("SELECT min(n), max(n) FROM t").fetchone() == (24, 24)
+        with pytest.raises(quorate.OperationalError, match="was idle and kept old versions"):
+            readers[0].execute("SELECT max(n) FROM t")
+        # No later statement runs outside of the transaction.
+        for _ in range(2):
+            with pytest.raises(wire.Failure, match="was idle and kept old versions"):
+                plain.exec("DELETE FROM t")
+        readers[0].rollback()
+        assert readers[0].execute("SELECT min(n), count(*) FROM t").fetchone() == (25, 20 * 1024)
+        nodes.check()
+
+
+def test_uploads_take_turns(tmp_path, limit):
+    def upload(_):
+        with connect(nodes) as db:
+            db.execute("REPLACE INTO file VALUES (1, ?)", [bytes(8 * MIB)])
+
+    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ThreadPoolExecutor(40) as threads:
+        db.execute("CREATE TABLE file (id INTEGER PRIMARY KEY, body)")
+        failures = [call.exception() for call in [threads.submit(upload, number) for number in range(40)]]
+        assert [error for error in failures if error and "memory limit" not in str(error) and error.kind != "busy"] == []
+        assert failures.count(None) >= 20
+        nodes.check()
+
+
+WIDE = f"{ROWS.format(30_000)} SELECT i, i * 7919 % 1000 AS k, printf('%.2000c%d', 'x', i) AS v FROM n"
+SPILLING = {
+    "sort": [f"SELECT i FROM ({WIDE}) ORDER BY k, v DESC"],
+    "distinct": [f"SELECT count(*), sum(length(v)) FROM (SELECT DISTINCT k, v FROM ({WIDE}))"],
+    "temporary table": [
+        f"CREATE TEMP TABLE x AS {WIDE}",
+        "BEGIN",
+        "UPDATE x SET v = v || 'y' WHERE k % 3",
+        "SAVEPOINT s",
+        "DELETE FROM x WHERE k % 2",
+        "ROLLBACK TO s",
+        "COMMIT",
+        "CREATE INDEX x_v ON x (v)",
+        "SELECT i, length(v) FROM x ORDER BY v",
+    ],
+}
+
+
+@pytest.mark.parametrize("name", SPILLING)
+def test_what_spills_has_the_results_of_sqlite(tmp_path, limit, name):
+    def run(db):
+        return [db.execute(sql) for sql in SPILLING[name]][-1].fetchall()
+
+    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ThreadPoolExecutor() as threads:
+        with connect(nodes) as db, closing(sqlite3.connect(":memory:", isolation_level=None)) as judge:
+            ours, has_spilled = threads.submit(run, db), False
+            while not ours.done():
+                has_spilled = has_spilled or nameless_files(nodes.running(0))
+                time.sleep(0.002)
+            assert ours.result() == run(judge) and has_spilled
+        until("the files to be closed", lambda: nameless_files(nodes.running(0)) == 0)
+
+
+def test_a_full_disk_fails_only_what_does_not_fit_the_memory(tmp_path, limit, is_long):
+    if not is_long:
+        pytest.skip("it needs root: make limits")
+    assert os.system(f"mount -t tmpfs -o size=100m none {tmp_path}") == 0
+    try:
+        with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db:
+            assert db.execute(SORT.format(12_000)).fetchone() == (11_999,)
+            with pytest.raises(quorate.OperationalError, match="memory limit"):
+                db.execute(SORT.format(200_000))
+            fill(db, 5)
+            nodes.check()
+    finally:
+        assert os.system(f"umount {tmp_path}") == 0
+
+
+def test_a_follower_with_less_memory_keeps_up(tmp_path, limit):
+    with Nodes(tmp_path, ["auto"] * 2, [limit(8 * MEMORY), limit(MEMORY)]) as nodes, connect(nodes) as db:
+        fill(db, 20)
+        for _ in range(15):
+            db.execute("UPDATE t SET n = n + 1")
+        figures = until("the account", lambda: (found := nodes.memory(1))["data"] > 20 * MIB and found)
+        assert figures["limit"] == MEMORY and figures["log"] < MEMORY // 2
+        nodes.check()
+
+
+def test_a_quota_that_is_too_large_is_told(tmp_path, limit):
+    with Nodes(tmp_path, ["150MiB", "10MiB"], [limit(MEMORY), limit(MEMORY)]) as nodes:
+        until("the warning", lambda: "the quota of 150 MiB is above" in nodes.running(0).output())
+        assert "is above" not in nodes.running(1).output()
+
+
+@pytest.mark.parametrize("adds", ["BEGIN; DELETE FROM u; INSERT INTO u VALUES (1); COMMIT", "DELETE FROM u WHERE a = {}"])
+def test_the_backup_of_a_full_node_fits_its_quota(tmp_path, adds):
+    def overfill(nodes):
+        with quorate.Pool(nodes.url()) as pool, pytest.raises(quorate.Error, match="quota of"):
+            while True:
+                pool.exec(adds.format("(SELECT min(a) FROM u)"))
+
+    with Nodes(tmp_path / "old", ["2MiB"]) as nodes:
+        with connect(nodes) as db:
+            db.executescript(f"""CREATE TABLE t (a); CREATE TABLE u AS {ROWS.format(1 if "BEGIN" in adds else 500)} SELECT i AS a FROM n;
+                CREATE TRIGGER audit AFTER DELETE ON u BEGIN INSERT INTO t VALUES (zeroblob(20000)); END""")
+        cli("backup", nodes.url(), tmp_path / "small")
+        for _ in range(3):
+            overfill(nodes)
+            nodes.kill(0)
+            nodes.restart(0)
+        cli("backup", nodes.url(), tmp_path / "full")
+        assert 2 * MIB < until("the size", lambda: nodes.metric("size")) <= (17 / 8 if "BEGIN" in adds else 3) * MIB
+        cli("restore", tmp_path / "small", nodes.url(), "--replace")
+    with Nodes(tmp_path / "new", ["2MiB"]) as nodes:
+        cli("restore", tmp_path / "full", nodes.url())

@@ -1,0 +1,66 @@
+"""All owners of memory at once, on three nodes with a quota: none is killed or stalls, nothing is lost, and there is a way down."""
+
+import os
+import threading
+import time
+
+import pytest
+from owners import MIB, Owners
+from support import Certificates, Nodes, cli, until
+
+SEED = int(os.environ.get("SEED", "1"))
+
+
+def campaign(folder, limit, memory, quota, has_tls, seconds):
+    tls = Certificates(folder / "tls") if has_tls else None
+    with Nodes(folder, [quota] * 3, [limit(memory) for _ in range(3)], tls) as nodes:
+        owners, differences = Owners(nodes, tls, memory, SEED), []
+        watcher = threading.Thread(target=owners.watch, args=(differences,))
+        watcher.start()
+        try:
+            owners.run(seconds)
+        finally:
+            owners.stop.set()
+            watcher.join()
+        print(f"\n{sorted(owners.counts.items())}\nthe longest small write: {owners.longest_write:.1f} s")
+        print(f"the kernel's figure minus the account: {min(differences or [0]) // MIB} to {max(differences or [0]) // MIB} MiB")
+        nodes.check()
+        assert owners.failures == []
+        assert all(owners.counts[step] for step in ("mark", "fill", "update", "upload")), owners.counts
+        assert not [cause for cause in owners.counts if cause.startswith("mark: ") and cause[6:] not in ("fault", "locked")]
+        time.sleep(max(0, owners.calm_from - time.monotonic() - 15))
+        go_down(nodes, owners, is_advised=quota == "auto")
+        nodes.check()
+
+
+def go_down(nodes, owners, is_advised):
+    with owners.connect() as db:
+        assert db.execute("SELECT mark FROM ledger").fetchone()[0] >= owners.acknowledged
+        rows = db.execute("SELECT count(*), total(n) FROM item").fetchone()
+        everything = owners.url("").replace("/?", "?").rstrip("/")
+        cli("backup", everything, nodes.directory / "backup")
+        if is_advised:
+            db.execute("DROP TABLE item")
+            cli("restore", nodes.directory / "backup", everything, "--replace")
+            assert db.execute("SELECT count(*), total(n) FROM item").fetchone() == rows
+        while db.execute("DELETE FROM item WHERE id IN (SELECT id FROM item LIMIT 1000)").rowcount:
+            pass
+        db.executescript("DROP TABLE item; DROP TABLE file; VACUUM")
+        assert db.execute("PRAGMA page_count").fetchone()[0] < 10
+    until("equal replicas", lambda: not cli("check", owners.url(), status=None).count("replica"))
+
+
+def test_briefly(tmp_path, limit):
+    campaign(tmp_path, limit, 500 * MIB, "auto", True, 15)
+
+
+# Half of the memory is more than the manual advises.
+@pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
+@pytest.mark.parametrize("has_tls", [False, True])
+@pytest.mark.parametrize("quota", ["auto", "half"])
+@pytest.mark.parametrize("mebibytes", [256, 1024])
+def test_long(tmp_path, limit, mebibytes, quota, has_tls, is_long):
+    if not is_long:
+        pytest.skip("it needs root and a quarter of an hour: make limits")
+    quota = f"{mebibytes // 2 - 3}MiB" if quota == "half" else quota
+    campaign(tmp_path, limit, mebibytes * MIB, quota, has_tls, int(os.environ.get("SECONDS_OF_LOAD", "90")))
