@@ -63,11 +63,13 @@ static struct floor floor_of(enum demand demand)
 	if (demand >= LARGE_COMMIT) {
 		return (struct floor){ has_quota ? own : LEAST_RESERVE, demand == LARGE_COMMIT ? -UNLIMITED : 0 };
 	}
-	if (held < LEAST_CROWD || demand == LAST_RESORT) {
-		return (struct floor){ has_quota ? own : -UNLIMITED, -UNLIMITED };
+	/* Whether a block fits the heap is best known by trying. */
+	if (demand == LAST_RESORT) {
+		return (struct floor){ own, -UNLIMITED };
 	}
-	int64_t beside = floor_beside_crowd(demand, held);
-	return (struct floor){ (has_quota ? own : 0) + beside, beside };
+	int64_t beside = held < LEAST_CROWD ? 0 : floor_beside_crowd(demand, held);
+	int64_t floor = has_quota ? own + beside : held < LEAST_CROWD ? -UNLIMITED : beside;
+	return (struct floor){ floor, floor };
 }
 
 /* Returns what may be claimed of the memory. */

@@ -108,7 +108,12 @@ bool quorate_descriptors_refuse(const struct request_call *call)
 		return false;
 	}
 	char message[REFUSAL_SIZE];
-	warn(call->gateway->raft->patches, !origin->is_guest || origin->lacks_memory, message);
+	bool lacks_memory = !origin->is_guest || origin->lacks_memory;
+	/* The client tries again. */
+	if (lacks_memory && quorate_has_quota()) {
+		quorate_relieve(call->gateway->raft->patches, URGENT);
+	}
+	warn(call->gateway->raft->patches, lacks_memory, message);
 	quorate_answer_failure(call, CONNECT_AGAIN, message);
 	return true;
 }

@@ -84,7 +84,7 @@ static bool waits_for_room(struct conn *connection, enum demand demand, int64_t 
 	if (size <= CROWD_STEP && for_load == 0) {
 		/* The loop makes the answers of a backup, and cannot wait then. */
 		return copies && quorate_has_pin(patches, &connection->gateway) && !quorate_has_room(LIGHT_WORK, LARGE_WORK) &&
-		       quorate_relieve(patches, FOR_READ) && postpone(patches, &connection->origin.waits_since);
+		       quorate_relieve(patches, WANTED) && postpone(patches, &connection->origin.waits_since);
 	}
 	bool has_rivals = intake->uploads > 0 && quorate_now() - intake->last_upload < UPLOAD_PACE && (client == NULL || !client->has_lock);
 	int64_t wanted = size + (has_rivals || copies ? COPIES_OF_VALUE * size : 0) + for_load;
@@ -93,7 +93,7 @@ static bool waits_for_room(struct conn *connection, enum demand demand, int64_t 
 	if (!(is_behind && has_rivals) && quorate_has_room(for_load > 0 ? LARGE_COMMIT : demand, wanted)) {
 		return false;
 	}
-	bool has_hope = (quorate_relieve(patches, FOR_WRITE) || has_rivals) && (uint64_t)size < quorate_memory_size();
+	bool has_hope = (quorate_relieve(patches, URGENT) || has_rivals) && (uint64_t)size < quorate_memory_size();
 	bool waits = has_hope && (connection->origin.claim > 0 || quorate_claim(&connection->origin.claim, ANSWERS, IN_TRANSIT)) &&
 		     postpone(patches, &connection->origin.waits_since);
 	if (waits && !is_behind) {
@@ -170,7 +170,7 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	if (!fits && poll(&(struct pollfd){ .fd = socket, .events = POLLRDHUP }, 1, 0) > 0) {
 		return NOT_ADMITTED;
 	}
-	if (!fits && quorate_relieve(patches, FOR_WRITE) && postpone(patches, &arrival->waits_since)) {
+	if (!fits && quorate_relieve(patches, URGENT) && postpone(patches, &arrival->waits_since)) {
 		quorate_note_arriving(io, message);
 		return WAITS;
 	}

@@ -10,8 +10,8 @@
 #define MIB (KIB * KIB)
 #define UNLIMITED (INT64_C(1) << 60)
 
-/* Who waits for memory. */
-enum urgency { AHEAD_OF_NEED, FOR_READ, FOR_WRITE };
+/* How much memory is needed. The work of others is ended only for the last, and so not for a large read. */
+enum urgency { AHEAD_OF_NEED, WANTED, URGENT };
 
 /* The state of relief.c. */
 struct relief {
@@ -20,8 +20,8 @@ struct relief {
 	atomic_bool answer;
 	/* How often it has dropped entries. */
 	_Atomic uint64_t shortenings;
-	/* The statements that wait with the write lock, and those without it that are large. */
-	atomic_int waiting_writers, large_readers;
+	/* The statements that wait and are URGENT; and those that are large and lack the write lock, whether they wait or not. */
+	atomic_int urgent_waiters, large_readers;
 	/* The rest belongs to the loop. */
 	enum urgency urgency;
 	bool has_hope;

@@ -98,7 +98,7 @@ static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t 
 	raft_index snapshot = logSnapshotIndex(raft->log), stored = snapshot < raft->last_stored ? snapshot : raft->last_stored;
 	raft_index last = last_needless(patches, snapshot);
 	bool is_held = last < stored && quorate_log_size(raft, last, stored) >= LEAST_LOG;
-	relief->held_since = !is_held || urgency < FOR_WRITE ? 0 : relief->held_since == 0 ? now : relief->held_since;
+	relief->held_since = !is_held || urgency < URGENT ? 0 : relief->held_since == 0 ? now : relief->held_since;
 	last = last > stored || (relief->held_since != 0 && now - relief->held_since > FOLLOWER_PATIENCE) ? stored : last;
 	if (last > raft->log->offset && quorate_log_size(raft, 0, last) >= LEAST_LOG) {
 		logSnapshot(raft->log, snapshot, (unsigned)(snapshot - last));
@@ -112,7 +112,7 @@ static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t 
 						 : log >= LEAST_LOG && log >= data / LEAST_LOG_FRACTION;
 	bool has_failed = relief->snapshot > snapshot && now - relief->snapshot_began < SNAPSHOT_PAUSE;
 	if (is_held || !is_worth || has_failed || !IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER)) {
-		return is_held && urgency >= FOR_WRITE;
+		return is_held && urgency >= URGENT;
 	}
 	relief->snapshot = raft->last_applied;
 	relief->snapshot_began = now;
@@ -177,7 +177,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 		bool has_pages = quorate_free_old_pages(&patches->node->vfs) >= LEAST_LOG;
 		has_freed = shorten_log(patches, urgency, now) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
-		if (!has_freed && !sweeps && now >= relief->busy_until && urgency >= FOR_WRITE && quorate_has_quota() &&
+		if (!has_freed && !sweeps && now >= relief->busy_until && urgency >= URGENT && quorate_has_quota() &&
 		    quorate_has_old_versions(&patches->node->vfs)) {
 			end_oldest_readers(patches, now);
 			quorate_drop_idle_pins(patches, IDLE_PIN);
@@ -208,7 +208,7 @@ void quorate_answer_waiters(struct patches *patches)
 	struct relief *relief = &patches->limits.relief;
 	uint64_t asked = relief->asked;
 	if (asked != relief->answered) {
-		relief->answer = patches->node->running && quorate_relieve(patches, relief->waiting_writers > 0 ? FOR_WRITE : FOR_READ);
+		relief->answer = patches->node->running && quorate_relieve(patches, relief->urgent_waiters > 0 ? URGENT : WANTED);
 		relief->answered = asked;
 	}
 }
@@ -230,10 +230,10 @@ bool quorate_await_claim(struct client *client, int64_t *claim, enum demand dema
 		return fits;
 	}
 	struct relief *relief = &client->patches->limits.relief;
-	relief->waiting_writers += writes;
-	bool gives_way = !writes && demand != LIGHT_WORK;
+	bool gives_way = !writes && demand != LIGHT_WORK, is_urgent = writes || !client->memory.is_large_reader;
+	relief->urgent_waiters += is_urgent;
 	/* Under a ulimit, each try may leave the heap a little larger, and only the end of entries makes room in it. */
-	bool tries_each_round = demand == LIGHT_WORK || quorate_address_size() == UNLIMITED;
+	bool tries_each_round = demand < LARGE_COMMIT || quorate_address_size() == UNLIMITED;
 	uint64_t asked = 0, shortenings = relief->shortenings;
 	while (!fits && has_hope && !gives_up(client, gives_way ? READER_PATIENCE : WRITER_PATIENCE)) {
 		if (asked == 0) {
@@ -249,7 +249,7 @@ bool quorate_await_claim(struct client *client, int64_t *claim, enum demand dema
 			asked = 0;
 		}
 	}
-	relief->waiting_writers -= writes;
+	relief->urgent_waiters -= is_urgent;
 	return fits;
 }
 
