@@ -171,13 +171,15 @@ bool quorate_is_blank(struct sqlite3 *connection, const char *tail);
 
 /* refusals.c. Returns false unless it takes over the request whose header has arrived. */
 bool quorate_skip_large_request(struct conn *connection, int (*read_request)(struct conn *));
-/* intake.c. For a message of raft whose header has arrived. The claim is ended by the second, once raft has the payload or it is dropped. */
+/* intake.c. For a message of raft whose header has arrived. The claim is ended by the second, once raft has the payload or it is dropped.
+ */
 enum admission { ADMITTED, WAITS, NOT_ADMITTED };
 struct arrival {
 	int64_t claim;
 	uint64_t waits_since;
 };
-enum admission quorate_admit_payload(struct raft_io *io, const struct raft_message *message, size_t size, int socket, struct arrival *arrival);
+enum admission quorate_admit_payload(struct raft_io *io, const struct raft_message *message, size_t size, int socket,
+				     struct arrival *arrival);
 void quorate_end_claim(int64_t *claim);
 /* engine/changes/account.change. The first asks again for each message that waits. The second returns a code of raft. */
 void quorate_resume_payloads(struct raft_io *io);

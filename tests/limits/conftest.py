@@ -14,6 +14,14 @@ def pytest_addoption(parser):
     parser.addoption("--long", action="store_true", help="the full sizes and times")
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "long: it needs root or much time, and has no shorter form")
+
+
+def pytest_collection_modifyitems(config, items):
+    items[:] = [item for item in items if config.getoption("--long") or not item.get_closest_marker("long")]
+
+
 @pytest.fixture
 def is_long(request):
     return request.config.getoption("--long")

@@ -15,6 +15,7 @@ from dqlite_testing import default_program, wire
 MIB = 1 << 20
 # Seconds: for a call, and for which errors of a lost leader are expected after a fault.
 DEADLINE, AFTER_FAULT = 90, 20
+REFUSALS = ("quota of", "was idle and kept", "memory limit", "room for three times", "locked", "too many connections")
 ROWS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {})"
 SORT = ROWS + " SELECT count(v) FROM (SELECT printf('%.4000c%d', 'x', i) AS v FROM n ORDER BY -i LIMIT -1 OFFSET 1)"
 SCHEMA = """CREATE TABLE item (id INTEGER PRIMARY KEY, n, body); CREATE TABLE file (id INTEGER PRIMARY KEY, body);
@@ -58,13 +59,13 @@ class Owners:
             except Exception as error:
                 cause = self.cause_of(error, began)
                 self.counts[f"{step.__name__}: {cause}"] += 1
-                if cause is None:
+                if cause is None or (step == self.mark and cause not in ("fault", "locked")):
                     self.failures.append(f"{step.__name__}: {error!r}")
                     self.stop.set()
                 self.stop.wait(0.1)
 
     def cause_of(self, error, began):
-        for cause in ("quota of", "was idle and kept", "memory limit", "room for three times", "locked", "too many connections"):
+        for cause in REFUSALS:
             if cause in str(error):
                 return cause
         return "fault" if began < self.calm_from and isinstance(error, (quorate.Error, wire.Failure, OSError)) else None

@@ -74,7 +74,8 @@ class Nodes(DqliteNodes):
         return ["--monitor", f"{self.host_of(index)}:9101", *quota, *(self.tls.of_node if self.tls else [])]
 
     def named_leader(self, index):
-        with suppress(OSError, wire.Failure), closing(wire.Client(self.address(index), 1, self.tls and self.tls.context())) as one:
+        context = self.tls and self.tls.context()
+        with suppress(OSError, wire.Failure), closing(wire.Client(self.address(index), 1, context)) as one:
             return one.leader().address
 
     def prefix(self, index):
@@ -85,7 +86,8 @@ class Nodes(DqliteNodes):
 
     def memory(self, index):
         """Return the limit, the kernel's figure, and the bytes of each owner."""
-        found = re.findall(r'(?m)^quorate_memory_(?:(\w+)_bytes|bytes\{owner="(\w+)"\}) (\d+)', get(self.host_of(index), "/metrics"))
+        text = get(self.host_of(index), "/metrics")
+        found = re.findall(r'(?m)^quorate_memory_(?:(\w+)_bytes|bytes\{owner="(\w+)"\}) (\d+)', text)
         return {total or owner: int(size) for total, owner, size in found}
 
     def check(self):

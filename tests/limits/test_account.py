@@ -105,9 +105,8 @@ def test_what_spills_has_the_results_of_sqlite(tmp_path, limit, name):
         until("the files to be closed", lambda: nameless_files(nodes.running(0)) == 0)
 
 
-def test_a_full_disk_fails_only_what_does_not_fit_the_memory(tmp_path, limit, is_long):
-    if not is_long:
-        pytest.skip("it needs root: make limits")
+@pytest.mark.long
+def test_a_full_disk_fails_only_what_does_not_fit_the_memory(tmp_path, limit):
     assert os.system(f"mount -t tmpfs -o size=100m none {tmp_path}") == 0
     try:
         with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db:
@@ -145,7 +144,8 @@ def test_the_backup_of_a_full_node_fits_its_quota(tmp_path, adds):
 
     with Nodes(tmp_path / "old", ["2MiB"]) as nodes:
         with connect(nodes) as db:
-            db.executescript(f"""CREATE TABLE t (a); CREATE TABLE u AS {ROWS.format(1 if "BEGIN" in adds else 500)} SELECT i AS a FROM n;
+            db.executescript(f"""CREATE TABLE t (a);
+                CREATE TABLE u AS {ROWS.format(1 if "BEGIN" in adds else 500)} SELECT i AS a FROM n;
                 CREATE TRIGGER audit AFTER DELETE ON u BEGIN INSERT INTO t VALUES (zeroblob(20000)); END""")
         cli("backup", nodes.url(), tmp_path / "small")
         for _ in range(3):

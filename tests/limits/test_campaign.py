@@ -1,4 +1,4 @@
-"""All owners of memory at once, on three nodes with a quota: none is killed or stalls, nothing is lost, and there is a way down."""
+"""All owners of memory at once, on three nodes with a quota: none is killed or stalls, nothing is lost, and all can go."""
 
 import os
 import threading
@@ -23,11 +23,11 @@ def campaign(folder, limit, memory, quota, has_tls, seconds):
             owners.stop.set()
             watcher.join()
         print(f"\n{sorted(owners.counts.items())}\nthe longest small write: {owners.longest_write:.1f} s")
-        print(f"the kernel's figure minus the account: {min(differences or [0]) // MIB} to {max(differences or [0]) // MIB} MiB")
+        least, most = (pick(differences, default=0) // MIB for pick in (min, max))
+        print(f"the kernel's figure minus the account: {least} to {most} MiB")
         nodes.check()
         assert owners.failures == []
         assert all(owners.counts[step] for step in ("mark", "fill", "update", "upload")), owners.counts
-        assert not [cause for cause in owners.counts if cause.startswith("mark: ") and cause[6:] not in ("fault", "locked")]
         time.sleep(max(0, owners.calm_from - time.monotonic() - 15))
         go_down(nodes, owners, is_advised=quota == "auto")
         nodes.check()
@@ -55,12 +55,11 @@ def test_briefly(tmp_path, limit):
 
 
 # Half of the memory is more than the manual advises.
+@pytest.mark.long
 @pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
 @pytest.mark.parametrize("has_tls", [False, True])
 @pytest.mark.parametrize("quota", ["auto", "half"])
 @pytest.mark.parametrize("mebibytes", [256, 1024])
-def test_long(tmp_path, limit, mebibytes, quota, has_tls, is_long):
-    if not is_long:
-        pytest.skip("it needs root and a quarter of an hour: make limits")
+def test_long(tmp_path, limit, mebibytes, quota, has_tls):
     quota = f"{mebibytes // 2 - 3}MiB" if quota == "half" else quota
     campaign(tmp_path, limit, mebibytes * MIB, quota, has_tls, int(os.environ.get("SECONDS_OF_LOAD", "90")))

@@ -56,7 +56,8 @@ static int64_t floor_beside_crowd(enum demand demand, int64_t held)
 static struct floor floor_of(enum demand demand)
 {
 	static const int64_t with_quota[DEMANDS] = {
-		[LAST_RESORT] = -6 * MIB, [ANSWERS] = 6 * MIB, [MORE_DATA] = 10 * MIB, [LARGE_COMMIT] = 10 * MIB, [LARGE_WRITE] = 12 * MIB, [BULK] = 16 * MIB,
+		[LAST_RESORT] = -6 * MIB,  [LONG_ANSWER] = 6 * MIB,  [MORE_DATA] = 10 * MIB,
+		[LARGE_COMMIT] = 10 * MIB, [LARGE_WRITE] = 12 * MIB, [BULK] = 16 * MIB,
 	};
 	int64_t held = crowd + connections * PER_CONNECTION, own = UNCLAIMED + with_quota[demand];
 	bool has_quota = quorate_has_quota();
@@ -122,7 +123,8 @@ static bool take_after_look(enum demand demand, struct floor floor, int64_t byte
 	int64_t left = is_bulk ? quorate_addresses_for_bulk(bytes) : quorate_addresses_left(floor.addresses + bytes, bytes);
 	*addresses_of(demand) = from + left;
 	*addresses_of(is_bulk ? LIGHT_WORK : BULK) = from + (is_bulk ? quorate_addresses_left(0, 0) : quorate_addresses_for_bulk(0));
-	return (floor.addresses == -UNLIMITED || bytes <= left - floor.addresses) && take(demand, (struct floor){ floor.pages, -UNLIMITED }, bytes);
+	return (floor.addresses == -UNLIMITED || bytes <= left - floor.addresses) &&
+	       take(demand, (struct floor){ floor.pages, -UNLIMITED }, bytes);
 }
 
 bool quorate_claim(int64_t *claim, enum demand demand, int64_t bytes)

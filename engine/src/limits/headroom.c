@@ -141,7 +141,8 @@ static struct amounts measure_addresses(void)
 		struct rlimit limit;
 		if (getrlimit(is_data ? RLIMIT_DATA : RLIMIT_AS, &limit) == 0 && limit.rlim_cur < (uint64_t)UNLIMITED) {
 			int64_t used = KIB * number_after(read_text("/proc/self", "status", text), is_data ? "\nVmData:" : "\nVmSize:", 0);
-			int64_t size = (int64_t)limit.rlim_cur, reserve = quorate_has_quota() ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE;
+			int64_t size = (int64_t)limit.rlim_cur,
+				reserve = quorate_has_quota() ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE;
 			amounts.size = quorate_least(amounts.size, size);
 			amounts.left = quorate_least(amounts.left, size - used);
 			amounts.room = quorate_least(amounts.room, size - used - reserve);
@@ -175,7 +176,8 @@ void quorate_keep_addresses(uint64_t bytes)
 	}
 #endif
 	kept_addresses = (int64_t)bytes;
-	room_for_data = RESERVE + quorate_least(kept_addresses, quorate_least(quorate_measure_memory(0).size, measure_addresses().size) / 4);
+	room_for_data =
+		RESERVE + quorate_least(kept_addresses, quorate_least(quorate_measure_memory(0).size, measure_addresses().size) / 4);
 }
 
 int64_t quorate_room_for_data(void)

@@ -89,12 +89,13 @@ static bool waits_for_room(struct conn *connection, enum demand demand, int64_t 
 	bool has_rivals = intake->uploads > 0 && quorate_now() - intake->last_upload < UPLOAD_PACE && (client == NULL || !client->has_lock);
 	int64_t wanted = size + (has_rivals || copies ? COPIES_OF_VALUE * size : 0) + for_load;
 	/* The oldest has its turn first, and one look at the memory serves all. */
-	bool is_behind = connection->origin.waits_since > intake->refused_since && intake->refused_at + RETRY / 2 > uv_now(&patches->node->loop);
+	bool is_behind =
+		connection->origin.waits_since > intake->refused_since && intake->refused_at + RETRY / 2 > uv_now(&patches->node->loop);
 	if (!(is_behind && has_rivals) && quorate_has_room(for_load > 0 ? LARGE_COMMIT : demand, wanted)) {
 		return false;
 	}
 	bool has_hope = (quorate_relieve(patches, URGENT) || has_rivals) && (uint64_t)size < quorate_memory_size();
-	bool waits = has_hope && (connection->origin.claim > 0 || quorate_claim(&connection->origin.claim, ANSWERS, IN_TRANSIT)) &&
+	bool waits = has_hope && (connection->origin.claim > 0 || quorate_claim(&connection->origin.claim, LONG_ANSWER, IN_TRANSIT)) &&
 		     postpone(patches, &connection->origin.waits_since);
 	if (waits && !is_behind) {
 		intake->refused_since = connection->origin.waits_since;
@@ -141,7 +142,8 @@ void quorate_review_uploads(struct patches *patches)
 	     item = queue_next(item)) {
 		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
 		if (connection->origin.is_upload) {
-			quorate_set_claim(&connection->origin.claim, quorate_least(connection->origin.claim, (int64_t)connection->transport.read.len));
+			quorate_set_claim(&connection->origin.claim,
+					  quorate_least(connection->origin.claim, (int64_t)connection->transport.read.len));
 		}
 	}
 }
@@ -159,7 +161,8 @@ static int64_t need_of(struct raft_io *io, const struct raft_message *message, i
 	return (quorate_will_spool(io, (size_t)size) ? growth : size) + LARGE_WORK;
 }
 
-enum admission quorate_admit_payload(struct raft_io *io, const struct raft_message *message, size_t size, int socket, struct arrival *arrival)
+enum admission quorate_admit_payload(struct raft_io *io, const struct raft_message *message, size_t size, int socket,
+				     struct arrival *arrival)
 {
 	struct patches *patches = io->raft == NULL ? NULL : io->raft->patches;
 	if (patches == NULL || !quorate_has_quota()) {
@@ -182,7 +185,8 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	arrival->waits_since = 0;
 	if (!fits && quorate_now() >= patches->limits.intake.next_warning) {
 		patches->limits.intake.next_warning = quorate_now() + WARNING_PAUSE;
-		quorate_tell("the node falls behind: it lacks %" PRId64 " MiB of memory for what its leader sends; give it as much as the others have",
+		quorate_tell("the node falls behind: it lacks %" PRId64
+			     " MiB of memory for what its leader sends; give it as much as the others have",
 			     need / MIB + 1);
 	}
 	return fits ? ADMITTED : NOT_ADMITTED;

@@ -17,11 +17,12 @@ enum urgency { AHEAD_OF_NEED, WANTED, URGENT };
 struct relief {
 	/* Statements ask the loop for a round, and it tells whether to go on waiting. */
 	_Atomic uint64_t asked, answered;
-	atomic_bool answer;
+	atomic_bool answer, has_busy_others;
 	/* How often it has dropped entries. */
 	_Atomic uint64_t shortenings;
-	/* The statements that wait and are URGENT; and those that are large and lack the write lock, whether they wait or not. */
-	atomic_int urgent_waiters, large_readers;
+	/* The statements that wait; those of them that are URGENT; and those that are large and lack the write lock, whether they wait or
+	 * not. */
+	atomic_int waiters, urgent_waiters, large_readers;
 	/* The rest belongs to the loop. */
 	enum urgency urgency;
 	bool has_hope;
@@ -97,7 +98,8 @@ void quorate_start_pool(struct patches *patches);
 /* For any thread. These return the bytes that the process may use: of memory without swap, and of addresses by its rlimits. */
 uint64_t quorate_memory_size(void);
 uint64_t quorate_address_size(void);
-/* Gives the process a quota, and has claims leave so many addresses: the heap keeps what a statement has taken, and may have no large gap. */
+/* Gives the process a quota, and has claims leave so many addresses: the heap keeps what a statement has taken, and may have no large gap.
+ */
 void quorate_keep_addresses(uint64_t bytes);
 bool quorate_has_quota(void);
 /* `used` is of the machine or the cgroup that has the least left. */
@@ -121,7 +123,19 @@ int64_t quorate_room_for_data(void);
 #define LEAST_RESERVE MIB
 
 /* account.c, for any thread. README.md says which demand gives way to which. The last three are for more than LARGE_WORK. */
-enum demand { LAST_RESORT, LIGHT_WORK, WORK_ON_DATA, OTHER_WORK, NEW_CONNECTION, ANSWERS, MORE_DATA, LARGE_COMMIT, LARGE_WRITE, BULK, DEMANDS };
+enum demand {
+	LAST_RESORT,
+	LIGHT_WORK,
+	WORK_ON_DATA,
+	OTHER_WORK,
+	NEW_CONNECTION,
+	LONG_ANSWER,
+	MORE_DATA,
+	LARGE_COMMIT,
+	LARGE_WRITE,
+	BULK,
+	DEMANDS
+};
 #define LACKS_MEMORY "the node is close to its memory limit; split this statement or transaction, or give the node more memory"
 #define CROWDED "the node is close to its memory limit; close connections (see .sessions), split large work, or give the node more memory"
 /* Ends a claim, whose bytes must be filled or freed by now, and reports whether it has got `bytes` in their place. */
@@ -151,7 +165,8 @@ void quorate_answer_waiters(struct patches *patches);
 /* Returns the bytes of the entries in memory behind `after`, up to `last`. */
 int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last);
 #define LOST_SNAPSHOT                                                                                                                      \
-	"out of memory: the node has ended this transaction or result, which was idle and kept old versions of the data; begin again, and "  \
+	"out of memory: the node has ended this transaction or result, which was idle and kept old versions of the data; begin again, "    \
+	"and "                                                                                                                             \
 	"keep transactions short"
 
 /* intake.c, for the loop. The first is called again for a request that waits. The last is for after raft has had a message or a tick. */

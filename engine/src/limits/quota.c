@@ -159,7 +159,8 @@ void quorate_quota_tick(struct patches *patches)
 	struct quota *quota = &patches->quota;
 	count(patches);
 	if (!quota->is_judged && !IN(quota->option, 0, AUTOMATIC_QUOTA) && quota->own > LEAST_LIMIT && quota->own > safe_size()) {
-		quorate_tell("the quota of %" PRIu64 " MiB is above the %" PRIu64 " MiB that suit the memory: large statements, DROP TABLE and "
+		quorate_tell("the quota of %" PRIu64 " MiB is above the %" PRIu64
+			     " MiB that suit the memory: large statements, DROP TABLE and "
 			     "restore --replace may be refused; lower it, or add memory",
 			     quota->own / MIB, safe_size() / MIB);
 	}
@@ -224,8 +225,9 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	uint64_t excess = pages <= before || size <= limit ? 0 : (pages - before) * page_size;
 	uint64_t allowance = !client->transaction.deletes ? 0 : limit / (client->transaction.adds ? FOR_MIXED : FOR_DELETIONS);
 	bool is_note = pages <= NOTE_PAGES && strcmp(client->gateway->leader->db->filename, RESTORE_DATABASE) == 0;
-	bool fits = excess == 0 || is_note ||
-		    (is_load ? fits_as_load(limit, size, pages * page_size) : allowance > 0 && fits_allowance(quota, allowance, size, excess));
+	bool fits =
+		excess == 0 || is_note ||
+		(is_load ? fits_as_load(limit, size, pages * page_size) : allowance > 0 && fits_allowance(quota, allowance, size, excess));
 	if (fits) {
 		quota->borrowed += is_load ? 0 : excess;
 		quota->size = size;

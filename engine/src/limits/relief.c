@@ -29,7 +29,8 @@
 /* After a snapshot has failed. */
 #define SNAPSHOT_PAUSE 10000
 #define WARNING_PAUSE 60000
-/* A snapshot writes all data, so the log must be worth it: so many bytes, and a fraction of the data. The first two apply while nobody waits. */
+/* A snapshot writes all data, so the log must be worth it: so many bytes, and a fraction of the data. The first two apply while nobody
+ * waits. */
 #define EARLY_LOG (8 * MIB)
 #define EARLY_LOG_FRACTION 4
 #define LEAST_LOG MIB
@@ -123,7 +124,8 @@ static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t 
 static const void *idle_version(struct conn *connection)
 {
 	struct client *client = quorate_client_of(&connection->gateway);
-	bool is_blocked = client != NULL && client->shared.state == ANSWERING && uv_stream_get_write_queue_size(connection->transport.stream) > 0;
+	bool is_blocked =
+		client != NULL && client->shared.state == ANSWERING && uv_stream_get_write_queue_size(connection->transport.stream) > 0;
 	bool is_idle = client != NULL && (client->shared.state == IDLE || is_blocked) && connection->gateway.leader->close_cb == NULL;
 	return is_idle && !connection->closed ? quorate_old_version(client->file) : NULL;
 }
@@ -158,7 +160,8 @@ static void end_oldest_readers(struct patches *patches, uint64_t now)
 	}
 	if (now >= patches->limits.relief.next_warning) {
 		patches->limits.relief.next_warning = now + WARNING_PAUSE;
-		quorate_tell("the node has ended idle read transactions, whose old pages it had no memory for; find such clients with .sessions");
+		quorate_tell("the node has ended idle read transactions, whose old pages it had no memory for; find such clients with "
+			     ".sessions");
 	}
 }
 
@@ -187,7 +190,8 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 			relief->busy_until = now + SETTLING;
 			quorate_arena_trim(patches->arena);
 			/* Under a ulimit, the stack of that thread would take more than it frees. */
-			if (quorate_address_size() == UNLIMITED && !atomic_exchange(&is_trimming, true) && !quorate_start_thread(NULL, trim_heap, NULL)) {
+			if (quorate_address_size() == UNLIMITED && !atomic_exchange(&is_trimming, true) &&
+			    !quorate_start_thread(NULL, trim_heap, NULL)) {
 				is_trimming = false;
 			}
 		}
@@ -209,6 +213,7 @@ void quorate_answer_waiters(struct patches *patches)
 	uint64_t asked = relief->asked;
 	if (asked != relief->answered) {
 		relief->answer = patches->node->running && quorate_relieve(patches, relief->urgent_waiters > 0 ? URGENT : WANTED);
+		relief->has_busy_others = patches->threads.unfinished > (unsigned)relief->waiters || patches->limits.intake.uploads > 0;
 		relief->answered = asked;
 	}
 }
@@ -232,6 +237,7 @@ bool quorate_await_claim(struct client *client, int64_t *claim, enum demand dema
 	struct relief *relief = &client->patches->limits.relief;
 	bool gives_way = !writes && demand != LIGHT_WORK, is_urgent = writes || !client->memory.is_large_reader;
 	relief->urgent_waiters += is_urgent;
+	relief->waiters++;
 	/* Under a ulimit, each try may leave the heap a little larger, and only the end of entries makes room in it. */
 	bool tries_each_round = demand < LARGE_COMMIT || quorate_address_size() == UNLIMITED;
 	uint64_t asked = 0, shortenings = relief->shortenings;
@@ -243,13 +249,16 @@ bool quorate_await_claim(struct client *client, int64_t *claim, enum demand dema
 		nanosleep(&(struct timespec){ .tv_nsec = ROUND / 2 * 1000000L }, NULL);
 		client->memory.waited += ROUND / 2;
 		if (relief->answered >= asked) {
-			has_hope = relief->answer || (!gives_way && relief->large_readers > 0 && client->memory.waited < 2 * READER_PATIENCE);
+			/* Light work is refused last. A larger write would keep the lock from those whose end it waits for. */
+			has_hope = relief->answer || (demand == LIGHT_WORK && relief->has_busy_others) ||
+				   (writes && relief->large_readers > 0 && client->memory.waited < 2 * READER_PATIENCE);
 			fits = (tries_each_round || shortenings != relief->shortenings) && quorate_claim(claim, demand, bytes);
 			shortenings = relief->shortenings;
 			asked = 0;
 		}
 	}
 	relief->urgent_waiters -= is_urgent;
+	relief->waiters--;
 	return fits;
 }
 

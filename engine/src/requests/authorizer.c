@@ -93,7 +93,9 @@ int quorate_restrict(struct client *client, sqlite3 *db)
 {
 	/* Only then does SQLite open the files of temporary.c. */
 	client->memory.spills = client->replica == NULL && quorate_has_quota();
-	int code = sqlite3_exec(db, client->memory.spills ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE" : "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
+	int code = sqlite3_exec(db,
+				client->memory.spills ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE"
+						      : "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
 				NULL, NULL, NULL);
 	code = code != SQLITE_OK ? code : sqlite3_set_authorizer(db, authorize, client);
 	/* The authorizer does not see the functions of a stored schema, so they are replaced. Each has one argument or two. */

@@ -162,7 +162,8 @@ static void *assign(void *block, struct client *client, int old_size)
 		struct account *account = client == NULL ? NULL : client->memory.account;
 		int size = size_of(block);
 		/* Its claim ends with the next, although SQLite may fill it much later. */
-		for (int64_t at = old_size; size - old_size > CROWD_STEP && client != NULL && client->memory.spills && at < size; at += 4096) {
+		for (int64_t at = old_size; size - old_size > CROWD_STEP && client != NULL && client->memory.spills && at < size;
+		     at += 4096) {
 			((volatile char *)block)[at] = 0;
 		}
 		memcpy((char *)block + size, &account, sizeof account);
@@ -259,7 +260,7 @@ bool quorate_may_send_rows(struct client *client, int64_t size)
 		return true;
 	}
 	memory->sendable = IN_TRANSIT;
-	return quorate_await_claim(client, &memory->claim, ANSWERS, IN_TRANSIT);
+	return quorate_await_claim(client, &memory->claim, LONG_ANSWER, IN_TRANSIT);
 }
 
 /* For our SQL functions in Rust, on the thread of their statement. They fill the bytes before SQLite allocates again. */

@@ -56,7 +56,8 @@ int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, s
 {
 	for (size_t done = 0; done < size;) {
 		off_t at = (off_t)(offset + done);
-		ssize_t count = writes ? pwrite(file->descriptor, bytes + done, size - done, at) : pread(file->descriptor, bytes + done, size - done, at);
+		ssize_t count = writes ? pwrite(file->descriptor, bytes + done, size - done, at)
+				       : pread(file->descriptor, bytes + done, size - done, at);
 		if (count > 0) {
 			done += (size_t)count;
 		} else if (count == 0 && !writes) {

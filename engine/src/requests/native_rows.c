@@ -32,9 +32,11 @@ bool quorate_row_fits(struct client *client, const struct buffer *buffer, size_t
 		client->request.has_lost_row = true;
 		quorate_fail(client, FAILURE, OVER_LIMIT,
 			     "a row of a result may have 1 GiB; select fewer columns, or parts of their values");
-	} else if (buffer->offset + size > CROWD_STEP && client->replica == NULL && !quorate_has_room_for_row(client, buffer, (int64_t)size)) {
+	} else if (buffer->offset + size > CROWD_STEP && client->replica == NULL &&
+		   !quorate_has_room_for_row(client, buffer, (int64_t)size)) {
 		client->request.has_lost_row = true;
-		quorate_fail(client, FAILURE, OVER_LIMIT, buffer->offset + size > LARGE_WORK ? "out of memory: " LACKS_MEMORY : "out of memory: " CROWDED);
+		quorate_fail(client, FAILURE, OVER_LIMIT,
+			     buffer->offset + size > LARGE_WORK ? "out of memory: " LACKS_MEMORY : "out of memory: " CROWDED);
 	}
 	return !client->request.has_lost_row;
 }

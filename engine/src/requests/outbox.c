@@ -37,7 +37,8 @@ void quorate_settle(struct outbox *outbox)
 		outbox->flow = outbox->output_size > 0 ? IS_CONGESTED : FLOWS;
 	}
 	while (outbox->taken < outbox->next && !outbox->client->is_gone) {
-		ssize_t count = quorate_repeats_receive(repeats, outbox->socket, outbox->input + outbox->taken, outbox->next - outbox->taken);
+		ssize_t count =
+			quorate_repeats_receive(repeats, outbox->socket, outbox->input + outbox->taken, outbox->next - outbox->taken);
 		if (count > 0) {
 			outbox->taken += (size_t)count;
 		} else if (count == 0 || errno != EINTR) {

@@ -41,9 +41,10 @@ bool quorate_skip_large_request(struct conn *connection, int (*read_request)(str
 	enum admission admission = size > LARGEST_MESSAGE ? NOT_ADMITTED : quorate_admit_request(connection, size);
 	connection->origin.read_request = read_request;
 	if (admission == NOT_ADMITTED) {
-		connection->origin.refusal = size > LARGEST_MESSAGE ? "a request may have 1 GiB, with its SQL and its parameters; split this one"
-					     : size > LARGE_WORK    ? "out of memory: " LACKS_MEMORY
-								    : "out of memory: " CROWDED;
+		connection->origin.refusal = size > LARGEST_MESSAGE
+						     ? "a request may have 1 GiB, with its SQL and its parameters; split this one"
+					     : size > LARGE_WORK ? "out of memory: " LACKS_MEMORY
+								 : "out of memory: " CROWDED;
 		skip(&connection->transport, 0);
 	}
 	return admission != ADMITTED;

@@ -32,11 +32,13 @@ static void free_first(struct client *client, struct spool *spool)
 static int move_to_file(struct client *client, struct spool *spool)
 {
 	bool was_open = spool->file.is_open;
-	int error = !was_open && client->parking.spools.files == MOST_FILES ? EMFILE : quorate_nameless_grow(client, &spool->file, spool->held);
+	int error =
+		!was_open && client->parking.spools.files == MOST_FILES ? EMFILE : quorate_nameless_grow(client, &spool->file, spool->held);
 	client->parking.spools.files += spool->file.is_open && !was_open;
 	while (error == 0 && spool->first != NULL) {
 		size_t size = sizeof spool->first->size + spool->first->size;
-		error = quorate_nameless_transfer(&spool->file, true, (char *)spool->first + offsetof(struct part, size), size, spool->written);
+		error = quorate_nameless_transfer(&spool->file, true, (char *)spool->first + offsetof(struct part, size), size,
+						  spool->written);
 		if (error == 0) {
 			spool->written += size;
 			free_first(client, spool);

@@ -30,7 +30,8 @@ static bool has_room_on_disk(struct temporary *file, size_t index)
 {
 	struct client *client = quorate_running;
 	bool is_large = client != NULL && (quorate_memory_held(client) > file->threshold || file->file.is_open);
-	return is_large && (file->file.error == 0 || index % PARTS_PER_TRY == 0) && quorate_nameless_grow(client, &file->file, PART_SIZE) == 0;
+	return is_large && (file->file.error == 0 || index % PARTS_PER_TRY == 0) &&
+	       quorate_nameless_grow(client, &file->file, PART_SIZE) == 0;
 }
 
 static char *make_part(struct temporary *file, size_t index)
@@ -167,7 +168,8 @@ int quorate_open_temporary(sqlite3_vfs *vfs, sqlite3_file *base)
 	static _Atomic int64_t threshold;
 	PRE((size_t)vfs->szOsFile >= sizeof(struct temporary));
 	if (threshold == 0) {
-		threshold = quorate_least(MOST_IN_MEMORY, quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size()) / MEMORY_FRACTION);
+		threshold = quorate_least(MOST_IN_MEMORY,
+					  quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size()) / MEMORY_FRACTION);
 	}
 	*(struct temporary *)base = (struct temporary){ .base = { &methods }, .threshold = threshold };
 	return SQLITE_OK;

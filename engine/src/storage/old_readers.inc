@@ -104,7 +104,10 @@ int64_t quorate_free_old_pages(sqlite3_vfs *vfs)
 		struct vfsDatabase *database = all->databases[i];
 		int64_t size = (int64_t)database->wal.n_frames * all->config->page_size;
 		if (size > 0 && !is_deleted(database)) {
-			bytes += vfsCheckpoint(NULL, &(struct vfsMainFile){ .vfs = all, .database = database, .home = database }) == SQLITE_OK ? size : 0;
+			bytes += vfsCheckpoint(NULL, &(struct vfsMainFile){ .vfs = all, .database = database, .home = database }) ==
+						 SQLITE_OK
+					 ? size
+					 : 0;
 		}
 	}
 	return bytes;

@@ -93,7 +93,7 @@ def getter_of(operation: str) -> Callable[[Any], tuple[Any, ...]] | None:
         return None
     bare = [mark[1:] for mark in marks]
     # With a percent sign, the option `placeholders` may find others.
-    if not marks or "%" in operation or not all(mark[0] in ":@$" and not (mark[0] == "$" and mark[1:].isdigit()) for mark in marks):
+    if not marks or "%" in operation or any(mark[0] == "?" or (mark[0] == "$" and mark[1:].isdigit()) for mark in marks):
         return None
     return itemgetter(*bare) if len(bare) > 1 else lambda given: (given[bare[0]],)
 
