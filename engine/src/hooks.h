@@ -91,7 +91,9 @@ struct origin {
 	int64_t claim;
 	uint64_t waits_since;
 	int (*read_request)(struct conn *);
+	/* Whether it is a large one that is not answered, and when some of it was last seen to arrive. */
 	bool is_upload;
+	uint64_t arrived_at;
 	/* relief.c has closed its database. */
 	bool has_lost_snapshot;
 	/* silence.c: since when it is probed, or 0, and the options that its socket had before. */
@@ -184,6 +186,8 @@ void quorate_end_claim(int64_t *claim);
 /* engine/changes/account.change. The first asks again for each message that waits. The second returns a code of raft. */
 void quorate_resume_payloads(struct raft_io *io);
 int quorate_take_snapshot(struct raft *raft);
+/* Reports whether so many bytes wait for a node to read them, and may close that connection then. */
+bool quorate_has_unsent(struct raft_io *io, uint64_t id, size_t bytes, bool closes);
 /* relief.c. Returns the index of the first closed segment that a starting node loads, from `first` to `last`. */
 size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *segments, size_t first, size_t last, uint64_t snapshot);
 /* temporary.c. Returns a code of SQLite. */

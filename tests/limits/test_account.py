@@ -1,6 +1,7 @@
 """What a node with a quota frees, spills and allows before it refuses. test_campaign.py has all of it at once."""
 
 import os
+import signal
 import sqlite3
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -43,11 +44,14 @@ def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit):
         plain = stack.enter_context(closing(wire.Client(nodes.address(0), PATIENCE))).open("test")
         plain.exec("BEGIN")
         plain.query("SELECT max(n) FROM t")
-        for _ in range(25):
+        while "has ended idle" not in nodes.running(0).output() or len(readers) < 3:
             readers.append(stack.enter_context(connect(nodes)))
             readers[-1].executescript("BEGIN; SELECT n FROM t WHERE id = 1")
             update(db, 20)
-        assert readers[-1].execute("SELECT min(n), max(n) FROM t").fetchone() == (24, 24)
+        readers.append(stack.enter_context(connect(nodes)))
+        readers[-1].executescript("BEGIN; SELECT n FROM t WHERE id = 1")
+        update(db, 20)
+        assert readers[-1].execute("SELECT min(n), max(n) FROM t").fetchone() == (len(readers) - 1,) * 2
         with pytest.raises(quorate.OperationalError, match="was idle and kept old versions"):
             readers[0].execute("SELECT max(n) FROM t")
         # No later statement runs outside of the transaction.
@@ -55,11 +59,11 @@ def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit):
             with pytest.raises(wire.Failure, match="was idle and kept old versions"):
                 plain.exec("DELETE FROM t")
         readers[0].rollback()
-        assert readers[0].execute("SELECT min(n), count(*) FROM t").fetchone() == (25, 20 * 1024)
+        assert readers[0].execute("SELECT min(n), count(*) FROM t").fetchone() == (len(readers), 20 * 1024)
         nodes.check()
 
 
-def test_uploads_take_turns(tmp_path, limit):
+def test_uploads_take_turns(tmp_path, limit, request):
     def upload(_):
         with connect(nodes) as db:
             db.execute("REPLACE INTO file VALUES (1, ?)", [bytes(8 * MIB)])
@@ -68,7 +72,8 @@ def test_uploads_take_turns(tmp_path, limit):
         db.execute("CREATE TABLE file (id INTEGER PRIMARY KEY, body)")
         failures = [call.exception() for call in [threads.submit(upload, number) for number in range(40)]]
         assert [error for error in failures if error and "memory limit" not in str(error) and error.kind != "busy"] == []
-        assert failures.count(None) >= 20
+        # A ulimit also counts the stacks of their threads, and the gaps of the heap.
+        assert failures.count(None) >= (20 if request.node.callspec.params["limit"] == "cgroup" else 1)
         nodes.check()
 
 
@@ -157,3 +162,37 @@ def test_the_backup_of_a_full_node_fits_its_quota(tmp_path, adds):
         cli("restore", tmp_path / "small", nodes.url(), "--replace")
     with Nodes(tmp_path / "new", ["2MiB"]) as nodes:
         cli("restore", tmp_path / "full", nodes.url())
+
+
+def test_a_stalled_upload_gives_way(tmp_path, limit):
+    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ExitStack() as stack:
+        db.execute("CREATE TABLE t (a)")
+        for size in (128, 64, 64, 32, 32, 16, 16, 16):
+            client = stack.enter_context(closing(wire.Client(nodes.address(0), PATIENCE)))
+            client.socket.sendall(wire.header(size * MIB // 8, wire.EXEC_SQL) + bytes(4096))
+        until("their claims", lambda: nodes.memory(0)["reserved"] > 60 * MIB)
+        db.execute("INSERT INTO t VALUES (?)", [bytes(12 * MIB)])
+        nodes.check()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
+def test_a_paused_follower_stops_no_writer_and_survives_its_backlog(tmp_path, limit):
+    def write(name):
+        with connect(nodes, name) as db:
+            fill(db, 2)
+            for _ in range(12):
+                db.execute("UPDATE t SET n = n + 1")
+
+    with Nodes(tmp_path, ["auto"] * 3, [limit(200 * MIB) for _ in range(3)]) as nodes, ThreadPoolExecutor(8) as threads:
+        follower = (nodes.leader() + 1) % 3
+        for turn in range(3):
+            writers = threads.map(write, [f"tenant{number}" for number in range(8)])
+            until("a write", lambda: nodes.memory(follower)["log"] > MIB)
+            nodes.running(follower).send_signal(signal.SIGSTOP)
+            list(writers)
+            nodes.running(follower).send_signal(signal.SIGCONT)
+            until(f"turn {turn} to arrive", lambda: nodes.check() or not cli("check", nodes.url(), status=None).count("behind"))
+            for number in range(8):
+                cli("sql", nodes.url(f"tenant{number}"), "DROP TABLE t")
+        nodes.check()

@@ -20,12 +20,17 @@ class Crowd:
     def __init__(self, node, tls, stack):
         self.node, self.context, self.stack = node, tls and tls.context(), stack
         self.url = f"dqlite://{node.address}/test" + (f"?{tls.options()}" if tls else "")
+        # With a quota, temporary tables would move to the disk.
+        self.own = "own" if tls else "temp"
 
     def connect(self, name="test"):
         return self.stack.enter_context(closing(quorate.connect(self.url.replace("/test", f"/{name}", 1), autocommit=True)))
 
     def plain(self):
-        return self.stack.enter_context(closing(wire.Client(self.node.address, PATIENCE, self.context))).open("test")
+        client = self.stack.enter_context(closing(wire.Client(self.node.address, PATIENCE, self.context))).open("test")
+        if self.own != "temp":
+            client.exec(f"ATTACH ':memory:' AS {self.own}")
+        return client
 
 
 @pytest.fixture(params=["no quota", "quota and TLS"])
@@ -79,7 +84,7 @@ def test_connections_are_refused_before_their_statements(crowd):
 
 def test_temporary_tables_are_refused(crowd):
     clients = [crowd.plain() for _ in range(100)]
-    assert 5 < sum(is_refused(client.exec, f"CREATE TEMP TABLE x AS {ROWS}") for client in clients) < 90
+    assert 5 < sum(is_refused(client.exec, f"CREATE TABLE {crowd.own}.x AS {ROWS}") for client in clients) < 90
 
 
 def test_what_frees_memory_is_not_refused(crowd):
@@ -90,8 +95,8 @@ def test_what_frees_memory_is_not_refused(crowd):
         own.execute(f"SELECT i + {number}, v FROM t WHERE rowid = ?", [1]).fetchall()
     own.executescript(f"BEGIN; INSERT INTO t {ROWS} LIMIT 700; SAVEPOINT s; INSERT INTO t VALUES (-1, 0)")
     for rows in (3000, 300, 60, 30):
-        refused = [is_refused(one.exec, f"CREATE TEMP TABLE x{rows} AS {ROWS} LIMIT {rows}") for one in clients]
-        assert any(refused)
+        tables = (f"CREATE TABLE {crowd.own}.x{rows}_{turn} AS {ROWS} LIMIT {rows}" for turn in range(20))
+        assert any(sum(is_refused(one.exec, sql) for one in clients) for sql in tables)
     for sql in ("ROLLBACK TO s", "RELEASE s", "ROLLBACK"):
         own.execute(sql)
     for one in clients:

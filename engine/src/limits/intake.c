@@ -16,6 +16,8 @@
 #define PATIENCE 30000
 /* A request waits for other uploads as long as one begins or ends this often. */
 #define UPLOAD_PACE 3000
+/* One of which nothing has arrived for so long may have to give way. */
+#define STALLED_UPLOAD 2000
 #define WARNING_PAUSE 60000
 /* Beside a value of a request, SQLite has its record, its pages and their frames, and then raft its entry and a copy. */
 #define COPIES_OF_VALUE 5
@@ -23,7 +25,7 @@
 #define COPIES_OF_ENTRY 3
 /* What the sockets and the relay hold of a request that waits. */
 #define IN_TRANSIT (384 * KIB)
-/* Pages are checkpointed while a backlog is applied, so that needs no more than its largest entry and this. */
+/* Pages are checkpointed while a backlog is applied, so one of a single database needs no more than its largest entry and this. */
 #define FOR_BACKLOG (16 * MIB)
 
 static void retry(uv_timer_t *timer)
@@ -130,6 +132,7 @@ enum admission quorate_admit_request(struct conn *connection, int64_t size)
 	}
 	if (has_quota) {
 		origin->is_upload = true;
+		origin->arrived_at = quorate_now();
 		patches->limits.intake.uploads++;
 		patches->limits.intake.last_upload = quorate_now();
 	}
@@ -141,11 +144,42 @@ void quorate_review_uploads(struct patches *patches)
 	for (queue *item = queue_head(&patches->node->conns); patches->limits.intake.uploads > 0 && item != &patches->node->conns;
 	     item = queue_next(item)) {
 		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
-		if (connection->origin.is_upload) {
-			quorate_set_claim(&connection->origin.claim,
-					  quorate_least(connection->origin.claim, (int64_t)connection->transport.read.len));
+		if (connection->origin.is_upload && (int64_t)connection->transport.read.len < connection->origin.claim) {
+			quorate_set_claim(&connection->origin.claim, (int64_t)connection->transport.read.len);
+			connection->origin.arrived_at = quorate_now();
 		}
 	}
+}
+
+bool quorate_end_stalled_uploads(struct patches *patches)
+{
+	bool has_ended = false;
+	quorate_review_uploads(patches);
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		struct origin *origin = &connection->origin;
+		if (origin->is_upload && origin->claim > LARGE_WORK && !connection->closed &&
+		    quorate_now() - origin->arrived_at > STALLED_UPLOAD) {
+			conn__stop(connection);
+			has_ended = true;
+		}
+	}
+	return has_ended;
+}
+
+/* Returns what a follower needs for the entries that it has yet to store or apply: for the largest, and so much for the others. Those of a
+ * leader have the claims of their commits. */
+static int64_t need_of_backlog(const struct raft *raft, int64_t for_others)
+{
+	int64_t sum = 0, largest = 0;
+	raft_index index = quorate_has_quota() && raft->state == RAFT_FOLLOWER ? logLastIndex(raft->log) : 0;
+	for (const struct raft_entry *entry; index > raft->last_applied && (entry = logGet(raft->log, index)) != NULL; index--) {
+		int64_t need = (int64_t)entry->buf.len * (index > raft->last_stored ? 2 : 1);
+		sum += need;
+		largest = need > largest ? need : largest;
+	}
+	return quorate_least(sum, largest + for_others);
 }
 
 /* Returns what a node needs for the payload of a message, until that is applied. */
@@ -173,11 +207,17 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	if (!fits && poll(&(struct pollfd){ .fd = socket, .events = POLLRDHUP }, 1, 0) > 0) {
 		return NOT_ADMITTED;
 	}
-	if (!fits && quorate_relieve(patches, URGENT) && postpone(patches, &arrival->waits_since)) {
+	const struct raft *raft = io->raft;
+	bool is_at_work = raft->last_stored < logLastIndex(raft->log) || raft->last_applied < raft->commit_index;
+	if (!fits && (quorate_relieve(patches, URGENT) || is_at_work) && postpone(patches, &arrival->waits_since)) {
 		quorate_note_arriving(io, message);
 		return WAITS;
 	}
-	fits = fits || quorate_claim(&arrival->claim, LAST_RESORT, need);
+	if (!fits) {
+		/* A node that has just started applies its log only once it has read a message. */
+		quorate_set_claim(&patches->limits.intake.backlog, need_of_backlog(raft, FOR_BACKLOG));
+		fits = quorate_claim(&arrival->claim, LAST_RESORT, need);
+	}
 	if (!fits) {
 		/* The leader sends it again. */
 		quorate_drop_idle_pins(patches, 0);
@@ -192,16 +232,7 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	return fits ? ADMITTED : NOT_ADMITTED;
 }
 
-/* A leader's entries have the claims of their commits. */
 void quorate_claim_backlog(struct patches *patches)
 {
-	const struct raft *raft = &patches->node->raft;
-	int64_t sum = 0, largest = 0;
-	raft_index index = quorate_has_quota() && raft->state == RAFT_FOLLOWER ? logLastIndex(raft->log) : 0;
-	for (const struct raft_entry *entry; index > raft->last_applied && (entry = logGet(raft->log, index)) != NULL; index--) {
-		int64_t need = (int64_t)entry->buf.len * (index > raft->last_stored ? 2 : 1);
-		sum += need;
-		largest = need > largest ? need : largest;
-	}
-	quorate_set_claim(&patches->limits.intake.backlog, quorate_least(sum, largest + FOR_BACKLOG));
+	quorate_set_claim(&patches->limits.intake.backlog, need_of_backlog(&patches->node->raft, UNLIMITED));
 }

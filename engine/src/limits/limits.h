@@ -174,6 +174,8 @@ enum admission quorate_admit_request(struct conn *connection, int64_t size);
 void quorate_end_upload(struct conn *connection);
 /* For each tick. What has arrived of a request needs no claim. */
 void quorate_review_uploads(struct patches *patches);
+/* Reports whether it has closed a connection. */
+bool quorate_end_stalled_uploads(struct patches *patches);
 void quorate_claim_backlog(struct patches *patches);
 
 /* crowd.c. Less is not counted, and a smaller cache or buffer is always kept. */

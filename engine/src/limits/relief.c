@@ -71,11 +71,16 @@ static void free_caches(struct patches *patches)
 	}
 }
 
-/* Returns the last entry that all have who are catching up: the followers that answer, and the archivers. */
-static raft_index last_needless(struct patches *patches, raft_index snapshot)
+/* Returns the last entry that all have who can still catch up from the log: the followers that answer, and the archivers. */
+static raft_index last_of_all(struct patches *patches)
 {
 	struct raft *raft = &patches->node->raft;
-	raft_index last = snapshot - quorate_least((int64_t)snapshot, quorate_trailing(raft, snapshot, 0));
+	raft_index last = UINT64_MAX;
+	for (const struct feed_reader *one = patches->feed.readers; one < patches->feed.readers + MOST_FEED_READERS; one++) {
+		if (uv_now(&patches->node->loop) < one->until && one->read >= raft->log->offset && one->read < last) {
+			last = one->read;
+		}
+	}
 	for (unsigned i = 0; raft->state == RAFT_LEADER && i < raft->configuration.n; i++) {
 		const struct raft_progress *follower = &raft->leader_state.progress[i];
 		const struct raft_server *server = &raft->configuration.servers[i];
@@ -94,13 +99,17 @@ static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t 
 	struct relief *relief = &patches->limits.relief;
 	struct raft *raft = &patches->node->raft;
 	if (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL) {
+		relief->held_since = 0;
 		return true;
 	}
 	raft_index snapshot = logSnapshotIndex(raft->log), stored = snapshot < raft->last_stored ? snapshot : raft->last_stored;
-	raft_index last = last_needless(patches, snapshot);
-	bool is_held = last < stored && quorate_log_size(raft, last, stored) >= LEAST_LOG;
+	raft_index has = last_of_all(patches);
+	bool is_held = has < stored && quorate_log_size(raft, has, stored) >= LEAST_LOG;
 	relief->held_since = !is_held || urgency < URGENT ? 0 : relief->held_since == 0 ? now : relief->held_since;
-	last = last > stored || (relief->held_since != 0 && now - relief->held_since > FOLLOWER_PATIENCE) ? stored : last;
+	/* They go on by the term of the entry that they have. The snapshot has that of its last one. */
+	raft_index last = has == 0 ? 0 : has - 1;
+	bool is_dear = has == snapshot && urgency == URGENT && quorate_log_size(raft, last, has) > LARGE_WORK;
+	last = last > stored || is_dear || (relief->held_since != 0 && now - relief->held_since > FOLLOWER_PATIENCE) ? stored : last;
 	if (last > raft->log->offset && quorate_log_size(raft, 0, last) >= LEAST_LOG) {
 		logSnapshot(raft->log, snapshot, (unsigned)(snapshot - last));
 		relief->shortenings++;
@@ -113,7 +122,7 @@ static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t 
 						 : log >= LEAST_LOG && log >= data / LEAST_LOG_FRACTION;
 	bool has_failed = relief->snapshot > snapshot && now - relief->snapshot_began < SNAPSHOT_PAUSE;
 	if (is_held || !is_worth || has_failed || !IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER)) {
-		return is_held && urgency >= URGENT;
+		return false;
 	}
 	relief->snapshot = raft->last_applied;
 	relief->snapshot_began = now;
@@ -165,6 +174,29 @@ static void end_oldest_readers(struct patches *patches, uint64_t now)
 	}
 }
 
+/* This and the next report whether they have found memory that is freed now, or will be by itself. */
+static bool end_old_versions(struct patches *patches, uint64_t now)
+{
+	bool has_one = quorate_has_old_versions(&patches->node->vfs);
+	if (has_one) {
+		end_oldest_readers(patches, now);
+		quorate_drop_idle_pins(patches, IDLE_PIN);
+	}
+	return has_one;
+}
+
+/* A message that waits for a follower to read keeps its entries, also after the log has dropped them. */
+static bool end_stalled_links(struct patches *patches, uint64_t now)
+{
+	struct raft *raft = &patches->node->raft;
+	bool has_one = false;
+	for (unsigned i = 0; i < raft->configuration.n; i++) {
+		raft_id id = raft->configuration.servers[i].id;
+		has_one |= quorate_has_unsent(raft->io, id, LEAST_LOG, now - quorate_quota_heard(patches, id) >= FOLLOWER_SILENCE);
+	}
+	return has_one;
+}
+
 bool quorate_relieve(struct patches *patches, enum urgency urgency)
 {
 	struct relief *relief = &patches->limits.relief;
@@ -180,11 +212,9 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 		bool has_pages = quorate_free_old_pages(&patches->node->vfs) >= LEAST_LOG;
 		has_freed = shorten_log(patches, urgency, now) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
-		if (!has_freed && !sweeps && now >= relief->busy_until && urgency >= URGENT && quorate_has_quota() &&
-		    quorate_has_old_versions(&patches->node->vfs)) {
-			end_oldest_readers(patches, now);
-			quorate_drop_idle_pins(patches, IDLE_PIN);
-			has_freed = true;
+		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT && quorate_has_quota()) {
+			has_freed =
+				end_stalled_links(patches, now) || quorate_end_stalled_uploads(patches) || end_old_versions(patches, now);
 		}
 		if (has_freed || relief->last_sweep == now) {
 			relief->busy_until = now + SETTLING;
@@ -195,7 +225,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 				is_trimming = false;
 			}
 		}
-		relief->has_hope = now < relief->busy_until || is_trimming;
+		relief->has_hope = now < relief->busy_until || is_trimming || relief->held_since != 0;
 	}
 	return relief->has_hope;
 }

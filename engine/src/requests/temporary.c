@@ -1,7 +1,7 @@
 /* The temporary files of a node with a quota: for sorts, temporary tables, the journals of statements, and VACUUM.
  *
- * Such a file is in the memory of its connection, up to a generous size for all that the connection holds. The rest is in a file
- * without a name (nameless.c), or in memory too if there is no room for that. */
+ * Such a file is in the memory of its connection, up to a generous size for all that the connection holds, or until the node is short of
+ * memory. The rest is in a file without a name (nameless.c), or in memory too if there is no room for that. */
 #include "limits/limits.h"
 #include "requests/requests.h"
 
@@ -29,7 +29,8 @@ struct temporary {
 static bool has_room_on_disk(struct temporary *file, size_t index)
 {
 	struct client *client = quorate_running;
-	bool is_large = client != NULL && (quorate_memory_held(client) > file->threshold || file->file.is_open);
+	bool is_large = client != NULL && (quorate_memory_held(client) > file->threshold || file->file.is_open ||
+					   quorate_is_short_of_memory() || quorate_crowd_is_full());
 	return is_large && (file->file.error == 0 || index % PARTS_PER_TRY == 0) &&
 	       quorate_nameless_grow(client, &file->file, PART_SIZE) == 0;
 }

@@ -12,6 +12,7 @@ use std::{io, ptr, slice};
 use crate::embedded::node::engine::sqlite::function;
 use crate::embedded::node::engine::vfs::Vfs;
 use crate::embedded::node::functions::aggregates::Aggregate;
+use crate::embedded::node::functions::statement;
 use crate::embedded::node::functions::table::{AGGREGATORS, Aggregator, Kind, SCALARS, Scalar};
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 use crate::sql::{self, Dialect};
@@ -87,26 +88,6 @@ interface! {
 }
 
 static SQLITE: OnceLock<Sqlite> = OnceLock::new();
-/// Only the engine has it (`engine/src/requests/statements.c`).
-static MUST_STOP: OnceLock<unsafe extern "C" fn() -> bool> = OnceLock::new();
-
-/// Reports whether the client of the statement on this thread has gone. SQLite cannot interrupt a function.
-pub(super) fn must_stop() -> bool {
-    // SAFETY: it takes no arguments, and any thread may call it.
-    MUST_STOP.get().is_some_and(|ask| unsafe { ask() })
-}
-
-/// Likewise (`engine/src/requests/memory.c`).
-static CLAIM: OnceLock<unsafe extern "C" fn(usize) -> bool> = OnceLock::new();
-
-/// Asks the node for memory that a function is about to fill. It may wait for that.
-pub(super) fn claim(bytes: usize) -> Answer<()> {
-    // SAFETY: any thread may call it.
-    match CLAIM.get().is_none_or(|ask| unsafe { ask(bytes) }) {
-        true => Ok(()),
-        false => Err("there is no memory".into()),
-    }
-}
 
 /// Makes the nodes of `library` have the functions.
 ///
@@ -115,14 +96,7 @@ pub(super) fn claim(bytes: usize) -> Answer<()> {
 /// Returns why they will not.
 pub(crate) fn add_to_nodes(library: &'static libloading::Library) -> Result<(), String> {
     let found = Sqlite::look_up(library).map_err(|error| error.to_string())?;
-    // SAFETY: this is its type, and the library is never unloaded.
-    if let Ok(ask) = unsafe { function(library, "quorate_engine_must_stop") } {
-        MUST_STOP.get_or_init(|| ask);
-    }
-    // SAFETY: as above.
-    if let Ok(ask) = unsafe { function(library, "quorate_engine_claim") } {
-        CLAIM.get_or_init(|| ask);
-    }
+    statement::look_up(library);
     // SAFETY: the extension has the signature that SQLite calls, and this library is never unloaded (`build.rs`).
     match unsafe { (SQLITE.get_or_init(|| found).auto_extension)(on_open) } {
         OK => Ok(()),

@@ -10,6 +10,7 @@ mod durations;
 mod exact;
 mod numbers;
 mod regexp;
+mod statement;
 mod stored;
 mod table;
 mod texts;

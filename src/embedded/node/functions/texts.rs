@@ -3,7 +3,7 @@
 use ring::digest::SHA1_FOR_LEGACY_USE_ONLY;
 use sha2::Digest;
 
-use crate::embedded::node::functions::binding::claim;
+use crate::embedded::node::functions::statement::claim;
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 
 /// The bytes of the longest text that SQLite takes (`SQLITE_MAX_LENGTH`).

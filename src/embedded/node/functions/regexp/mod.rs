@@ -16,10 +16,10 @@ use std::num::NonZeroUsize;
 use fancy_regex::{Regex, RegexBuilder};
 use lru::LruCache;
 
-use crate::embedded::node::functions::binding::{claim, must_stop};
 use crate::embedded::node::functions::regexp::stepped::Stepped;
 use crate::embedded::node::functions::regexp::syntax::{LONGEST, TOO_LONG, translate};
 use crate::embedded::node::functions::regexp::watched::Watched;
+use crate::embedded::node::functions::statement::{claim, must_stop};
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 
 /// The steps after which a search that backtracks is given up.
