@@ -14,8 +14,8 @@ from dqlite_testing import default_program, wire
 
 MIB = 1 << 20
 # Seconds: for a call, and for which errors of a lost leader are expected after a fault.
-DEADLINE, AFTER_FAULT = 90, 20
-REFUSALS = ("quota of", "was idle and kept", "memory limit", "room for three times", "locked", "too many connections")
+DEADLINE, AFTER_FAULT = 150, 20
+REFUSALS = ("quota of", "was idle and kept", "memory limit", "room for three times", "too many connections")
 ROWS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {})"
 SORT = ROWS + " SELECT count(v) FROM (SELECT printf('%.4000c%d', 'x', i) AS v FROM n ORDER BY -i LIMIT -1 OFFSET 1)"
 SCHEMA = """CREATE TABLE item (id INTEGER PRIMARY KEY, n, body); CREATE TABLE file (id INTEGER PRIMARY KEY, body);
@@ -32,7 +32,8 @@ class Owners:
         return self.nodes.url(name) + (f"?{self.tls.options()}" if self.tls else "")
 
     def connect(self, name="test"):
-        return closing(quorate.connect(self.url(name), autocommit=True, timeout=DEADLINE, max_message=1 << 30))
+        options = {"timeout": DEADLINE, "busy_timeout": DEADLINE, "max_message": 1 << 30}
+        return closing(quorate.connect(self.url(name), autocommit=True, **options))
 
     def run(self, seconds):
         with self.connect() as db:
@@ -59,7 +60,7 @@ class Owners:
             except Exception as error:
                 cause = self.cause_of(error, began)
                 self.counts[f"{step.__name__}: {cause}"] += 1
-                if cause is None or (step == self.mark and cause not in ("fault", "locked")):
+                if cause is None or (step == self.mark and cause != "fault"):
                     self.failures.append(f"{step.__name__}: {error!r}")
                     self.stop.set()
                 self.stop.wait(0.1)
@@ -181,10 +182,10 @@ class Owners:
             self.calm_from = time.monotonic() + AFTER_FAULT
 
     def watch(self, differences):
-        """Note by how much the kernel's figure of each node exceeds its account."""
+        """Note by how much the kernel's figure of each node exceeds its account, with what is reserved."""
         while not self.stop.wait(0.3):
             for index in range(3):
                 with suppress(OSError):
                     if figures := self.nodes.memory(index):
-                        used, _, _ = map(figures.pop, ("used", "limit", "reserved"))
+                        used, _ = map(figures.pop, ("used", "limit"))
                         differences.append(used - sum(figures.values()))

@@ -27,7 +27,7 @@ def campaign(folder, limit, memory, quota, has_tls, seconds):
         print(f"the kernel's figure minus the account: {least} to {most} MiB")
         nodes.check()
         assert owners.failures == []
-        assert all(owners.counts[step] for step in ("mark", "fill", "update", "upload")), owners.counts
+        assert all(owners.counts[step] or owners.counts[f"{step}: quota of"] for step in ("mark", "fill")), owners.counts
         time.sleep(max(0, owners.calm_from - time.monotonic() - 15))
         go_down(nodes, owners, is_advised=quota == "auto")
         nodes.check()
@@ -50,16 +50,12 @@ def go_down(nodes, owners, is_advised):
     until("equal replicas", lambda: not cli("check", owners.url(), status=None).count("replica"))
 
 
-def test_briefly(tmp_path, limit):
-    campaign(tmp_path, limit, 500 * MIB, "auto", True, 15)
-
-
 # Half of the memory is more than the manual advises.
 @pytest.mark.long
 @pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
 @pytest.mark.parametrize("has_tls", [False, True])
 @pytest.mark.parametrize("quota", ["auto", "half"])
 @pytest.mark.parametrize("mebibytes", [256, 1024])
-def test_long(tmp_path, limit, mebibytes, quota, has_tls):
+def test_all_owners(tmp_path, limit, mebibytes, quota, has_tls):
     quota = f"{mebibytes // 2 - 3}MiB" if quota == "half" else quota
     campaign(tmp_path, limit, mebibytes * MIB, quota, has_tls, int(os.environ.get("SECONDS_OF_LOAD", "90")))

@@ -200,8 +200,9 @@ void quorate_count_connections(int more)
 void quorate_read_account(uint64_t figures[FIGURES])
 {
 	struct memory_amounts amounts = quorate_measure_memory(connections);
-	figures[OF_LIMIT] = (uint64_t)quorate_least(amounts.size, (int64_t)quorate_address_size());
-	figures[OF_KERNEL] = (uint64_t)amounts.used;
+	int64_t addresses = (int64_t)quorate_address_size();
+	figures[OF_LIMIT] = (uint64_t)quorate_least(amounts.size, addresses);
+	figures[OF_KERNEL] = (uint64_t)(addresses < amounts.size ? addresses - quorate_addresses_left(0, 0) : amounts.used);
 	figures[OF_CLAIMS] = (uint64_t)open_claims;
 	figures[OF_CONNECTIONS] = (uint64_t)(connections * PER_CONNECTION);
 }
