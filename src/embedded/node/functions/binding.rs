@@ -12,7 +12,7 @@ use std::{io, ptr, slice};
 use crate::embedded::node::engine::sqlite::function;
 use crate::embedded::node::engine::vfs::Vfs;
 use crate::embedded::node::functions::aggregates::Aggregate;
-use crate::embedded::node::functions::statement;
+use crate::embedded::node::functions::statement::{CLAIM, MUST_STOP};
 use crate::embedded::node::functions::table::{AGGREGATORS, Aggregator, Kind, SCALARS, Scalar};
 use crate::embedded::node::functions::value::{Answer, Value, fixed};
 use crate::sql::{self, Dialect};
@@ -96,7 +96,14 @@ static SQLITE: OnceLock<Sqlite> = OnceLock::new();
 /// Returns why they will not.
 pub(crate) fn add_to_nodes(library: &'static libloading::Library) -> Result<(), String> {
     let found = Sqlite::look_up(library).map_err(|error| error.to_string())?;
-    statement::look_up(library);
+    // SAFETY: this is its type, and the library is never unloaded.
+    if let Ok(ask) = unsafe { function(library, "quorate_engine_must_stop") } {
+        MUST_STOP.get_or_init(|| ask);
+    }
+    // SAFETY: as above.
+    if let Ok(ask) = unsafe { function(library, "quorate_engine_claim") } {
+        CLAIM.get_or_init(|| ask);
+    }
     // SAFETY: the extension has the signature that SQLite calls, and this library is never unloaded (`build.rs`).
     match unsafe { (SQLITE.get_or_init(|| found).auto_extension)(on_open) } {
         OK => Ok(()),

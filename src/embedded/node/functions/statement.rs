@@ -3,11 +3,10 @@
 
 use std::sync::OnceLock;
 
-use crate::embedded::node::engine::sqlite::function;
 use crate::embedded::node::functions::value::Answer;
 
 /// Only the engine has it (`engine/src/requests/statements.c`).
-static MUST_STOP: OnceLock<unsafe extern "C" fn() -> bool> = OnceLock::new();
+pub(super) static MUST_STOP: OnceLock<unsafe extern "C" fn() -> bool> = OnceLock::new();
 
 /// Reports whether the client of the statement on this thread has gone. SQLite cannot interrupt a function.
 pub(super) fn must_stop() -> bool {
@@ -16,7 +15,7 @@ pub(super) fn must_stop() -> bool {
 }
 
 /// Likewise (`engine/src/requests/memory.c`).
-static CLAIM: OnceLock<unsafe extern "C" fn(usize) -> bool> = OnceLock::new();
+pub(super) static CLAIM: OnceLock<unsafe extern "C" fn(usize) -> bool> = OnceLock::new();
 
 /// Asks the node for memory that a function is about to fill. It may wait for that.
 pub(super) fn claim(bytes: usize) -> Answer<()> {
@@ -24,16 +23,5 @@ pub(super) fn claim(bytes: usize) -> Answer<()> {
     match CLAIM.get().is_none_or(|ask| unsafe { ask(bytes) }) {
         true => Ok(()),
         false => Err("there is no memory".into()),
-    }
-}
-
-pub(super) fn look_up(library: &'static libloading::Library) {
-    // SAFETY: this is its type, and the library is never unloaded.
-    if let Ok(ask) = unsafe { function(library, "quorate_engine_must_stop") } {
-        MUST_STOP.get_or_init(|| ask);
-    }
-    // SAFETY: as above.
-    if let Ok(ask) = unsafe { function(library, "quorate_engine_claim") } {
-        CLAIM.get_or_init(|| ask);
     }
 }
