@@ -94,8 +94,10 @@ struct origin {
 	/* Whether it is a large one that is not answered, and when some of it was last seen to arrive. */
 	bool is_upload;
 	uint64_t arrived_at;
-	/* relief.c has closed its database. */
+	/* relief.c: whether it has closed the database; and how much of an answer was unsent at the last tick, and since when. */
 	bool has_lost_snapshot;
+	size_t unsent;
+	uint64_t unsent_since;
 	/* silence.c: since when it is probed, or 0, and the options that its socket had before. */
 	uint64_t probed_since;
 	int usual[PROBE_OPTIONS];

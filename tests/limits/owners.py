@@ -3,6 +3,7 @@
 import itertools
 import random
 import signal
+import ssl
 import subprocess
 import threading
 import time
@@ -61,7 +62,7 @@ class Owners:
                 cause = self.cause_of(error, began)
                 self.counts[f"{step.__name__}: {cause}"] += 1
                 if cause is None or (step == self.mark and cause != "fault"):
-                    self.failures.append(f"{step.__name__}: {error!r}")
+                    self.failures.append(f"{step.__name__}, after {time.monotonic() - began:.0f} s: {error!r}")
                     self.stop.set()
                 self.stop.wait(0.1)
 
@@ -141,7 +142,11 @@ class Owners:
     def read_slowly(self, chance):
         with ExitStack() as stack:
             for _ in range(30):
-                self.plain(stack).start_query("SELECT * FROM item")
+                (client := self.plain(stack)).start_query("SELECT * FROM item")
+                # The next request lies in the socket, as far as that takes it.
+                client.socket.setblocking(False)
+                with suppress(BlockingIOError, ssl.SSLWantWriteError):
+                    client.socket.sendall(wire.header(MIB, wire.EXEC_SQL) + bytes(chance.choice([0, 4 * MIB])))
             self.stop.wait(chance.random() * 10)
 
     def crowd(self, chance):

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import sqlite3
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -195,4 +196,24 @@ def test_a_paused_follower_stops_no_writer_and_survives_its_backlog(tmp_path, li
             until(f"turn {turn} to arrive", lambda: nodes.check() or not cli("check", nodes.url(), status=None).count("behind"))
             for number in range(8):
                 cli("sql", nodes.url(f"tenant{number}"), "DROP TABLE t")
+        nodes.check()
+
+
+def test_stalled_downloads_give_way(tmp_path, limit):
+    def is_admitted(size):
+        client = stack.enter_context(closing(wire.Client(nodes.address(0), PATIENCE))).open("test")
+        client.start_query(f"SELECT zeroblob({size})")
+        return client.socket.recv(8, socket.MSG_PEEK)[4] != wire.FAILURE
+
+    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ExitStack() as stack:
+        db.execute("CREATE TABLE t (a)")
+        while is_admitted(16 * MIB):
+            pass
+
+        def inserts():
+            with suppress(quorate.OperationalError):
+                return db.execute("INSERT INTO t VALUES (?)", [bytes(16 * MIB)])
+
+        until("room for a write", inserts)
+        assert "did not read their results" in nodes.running(0).output()
         nodes.check()

@@ -5,7 +5,7 @@ import threading
 import time
 
 import pytest
-from owners import MIB, Owners
+from owners import AFTER_FAULT, MIB, Owners
 from support import Certificates, Nodes, cli, until
 
 SEED = int(os.environ.get("SEED", "1"))
@@ -26,9 +26,10 @@ def campaign(folder, limit, memory, quota, has_tls, seconds):
         least, most = (pick(differences, default=0) // MIB for pick in (min, max))
         print(f"the kernel's figure minus the account: {least} to {most} MiB")
         nodes.check()
-        assert owners.failures == []
+        assert owners.failures == [], [nodes.memory(index) for index in range(3)]
         assert all(owners.counts[step] or owners.counts[f"{step}: quota of"] for step in ("mark", "fill")), owners.counts
-        time.sleep(max(0, owners.calm_from - time.monotonic() - 15))
+        # go_down tolerates no error, so a node that was disturbed last gets five seconds to join.
+        time.sleep(max(0, owners.calm_from - AFTER_FAULT + 5 - time.monotonic()))
         go_down(nodes, owners, is_advised=quota == "auto")
         nodes.check()
 

@@ -28,19 +28,21 @@
 /* `total` is the sum of all claims that were ever granted, and `base` what it was at the last look. It may reach each ceiling. */
 static _Atomic int64_t open_claims, total, base, ceiling, ceiling_of_addresses, ceiling_of_bulk, size;
 static _Atomic uint64_t next_look, filled_by;
-static _Atomic int64_t connections, crowd;
+/* `large` is what connections hold beyond their part of the crowd, and `passing` the log and the old pages. */
+static _Atomic int64_t connections, crowd, large, passing;
 
 /* What a demand has to leave for those that come before it. */
 struct floor {
 	int64_t pages, addresses;
 };
 
-static int64_t floor_beside_crowd(enum demand demand, int64_t held)
+/* A crowd leaves room for the data. Of that, `lent` is with work that will end, and so is no reason to refuse anybody. */
+static int64_t floor_beside_crowd(enum demand demand, int64_t held, int64_t lent)
 {
-	int64_t for_data = quorate_least(held, quorate_room_for_data());
-	int64_t margin = quorate_least(held / MARGIN_FRACTION, for_data == 0 ? BARE_MARGIN : WIDEST_MARGIN);
+	int64_t room = quorate_room_for_data(), for_data = quorate_least(held, room - quorate_least(room, lent));
+	int64_t margin = quorate_least(held / MARGIN_FRACTION, room == 0 ? BARE_MARGIN : WIDEST_MARGIN);
 	/* Without a quota, each refused statement still leaves a little with its connection, which must not be the room for commits. */
-	switch (for_data == 0 && demand != LIGHT_WORK ? NEW_CONNECTION : demand) {
+	switch (room == 0 && demand != LIGHT_WORK ? NEW_CONNECTION : demand) {
 	case WORK_ON_DATA:
 		return 2 * margin;
 	case OTHER_WORK:
@@ -68,9 +70,13 @@ static struct floor floor_of(enum demand demand)
 	if (demand == LAST_RESORT) {
 		return (struct floor){ own, -UNLIMITED };
 	}
-	int64_t beside = held < LEAST_CROWD ? 0 : floor_beside_crowd(demand, held);
-	int64_t floor = has_quota ? own + beside : held < LEAST_CROWD ? -UNLIMITED : beside;
-	return (struct floor){ floor, floor };
+	if (held < LEAST_CROWD) {
+		return has_quota ? (struct floor){ own, own } : (struct floor){ -UNLIMITED, -UNLIMITED };
+	}
+	own = has_quota ? own : 0;
+	/* The heap may not give lent addresses back. */
+	return (struct floor){ own + floor_beside_crowd(demand, held, passing + large + open_claims),
+			       own + floor_beside_crowd(demand, held, 0) };
 }
 
 /* Returns what may be claimed of the memory. */
@@ -187,9 +193,21 @@ void quorate_crowd_count(struct share *share, int64_t bytes)
 {
 	int64_t before = share->held, now = bytes / CROWD_STEP * CROWD_STEP;
 	if (now != before) {
-		crowd += quorate_least(now, LARGE_WORK) - quorate_least(before, LARGE_WORK);
+		int64_t more = quorate_least(now, LARGE_WORK) - quorate_least(before, LARGE_WORK);
+		crowd += more;
+		large += now - before - more;
 		share->held = now;
 	}
+}
+
+bool quorate_has_crowd(void)
+{
+	return crowd + connections * PER_CONNECTION >= LEAST_CROWD;
+}
+
+void quorate_count_passing(int64_t bytes)
+{
+	passing = bytes;
 }
 
 void quorate_count_connections(int more)

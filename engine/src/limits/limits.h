@@ -152,6 +152,9 @@ void quorate_crowd_count(struct share *share, int64_t bytes);
 /* What is counted for a connection beside its statements and buffers. */
 #define PER_CONNECTION (128 * KIB)
 void quorate_count_connections(int more);
+bool quorate_has_crowd(void);
+/* Sets the bytes that relief.c can free for the data. They only matter beside a crowd. */
+void quorate_count_passing(int64_t bytes);
 /* The bytes that a node reports, in the order of patches/watch.rs. This gives the first four. */
 enum figure { OF_LIMIT, OF_KERNEL, OF_CLAIMS, OF_CONNECTIONS, OF_SQL, OF_BUFFERS, OF_PAGES, OF_OLD_PAGES, OF_LOG, FIGURES };
 void quorate_read_account(uint64_t figures[FIGURES]);

@@ -164,6 +164,10 @@ void quorate_quota_tick(struct patches *patches)
 			     "restore --replace may be refused; lower it, or add memory",
 			     quota->own / MIB, safe_size() / MIB);
 	}
+	if (!quota->is_judged && quota->option != 0 && quorate_address_size() < quorate_memory_size()) {
+		quorate_tell("a ulimit bounds the memory, and also counts the gaps of the heap: after heavy load, large commits may be "
+			     "refused until a restart; prefer a cgroup, as with MemoryMax=");
+	}
 	quota->is_judged = true;
 	pthread_mutex_lock(&quota->lock);
 	uint64_t size = quota->size;

@@ -26,6 +26,8 @@
 /* A reader is idle after so long without a new statement, and a backup without a request. */
 #define IDLE_READER 1000
 #define IDLE_PIN 10000
+/* A client has stalled once it has read nothing of an answer for so long. */
+#define STALLED_DOWNLOAD 5000
 /* After a snapshot has failed. */
 #define SNAPSHOT_PAUSE 10000
 #define WARNING_PAUSE 60000
@@ -144,6 +146,14 @@ static const struct session *session_of(struct conn *connection)
 	return &connection->gateway.leader->client->shared.session;
 }
 
+static void warn(struct patches *patches, uint64_t now, const char *deed)
+{
+	if (now >= patches->limits.relief.next_warning) {
+		patches->limits.relief.next_warning = now + WARNING_PAUSE;
+		quorate_tell("the node %s; find such clients with .sessions", deed);
+	}
+}
+
 /* Closes the databases of the idle readers of the oldest version. */
 static void end_oldest_readers(struct patches *patches, uint64_t now)
 {
@@ -167,11 +177,7 @@ static void end_oldest_readers(struct patches *patches, uint64_t now)
 			conn__on_leadership_lost(connection);
 		}
 	}
-	if (now >= patches->limits.relief.next_warning) {
-		patches->limits.relief.next_warning = now + WARNING_PAUSE;
-		quorate_tell("the node has ended idle read transactions, whose old pages it had no memory for; find such clients with "
-			     ".sessions");
-	}
+	warn(patches, now, "has ended idle read transactions, whose old pages it had no memory for");
 }
 
 /* This and the next report whether they have found memory that is freed now, or will be by itself. */
@@ -197,6 +203,50 @@ static bool end_stalled_links(struct patches *patches, uint64_t now)
 	return has_one;
 }
 
+static bool is_stalled(struct conn *connection, uint64_t now)
+{
+	struct origin *origin = &connection->origin;
+	size_t unsent = connection->closed ? 0 : uv_stream_get_write_queue_size(connection->transport.stream);
+	return unsent > 0 && origin->unsent == unsent && now - origin->unsent_since > STALLED_DOWNLOAD;
+}
+
+static void review_downloads(struct patches *patches, uint64_t now)
+{
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		size_t unsent = connection->closed ? 0 : uv_stream_get_write_queue_size(connection->transport.stream);
+		if (unsent != connection->origin.unsent) {
+			connection->origin.unsent = unsent;
+			connection->origin.unsent_since = now;
+		}
+	}
+}
+
+/* Closes those that have stalled for longest, until that frees LARGE_WORK. */
+static bool end_stalled_downloads(struct patches *patches, uint64_t now)
+{
+	int64_t freed = 0;
+	while (freed < LARGE_WORK) {
+		struct conn *oldest = NULL;
+		queue *item;
+		QUEUE_FOREACH (item, &patches->node->conns) {
+			struct conn *one = QUEUE_DATA(item, struct conn, queue);
+			if (is_stalled(one, now) && (oldest == NULL || one->origin.unsent_since < oldest->origin.unsent_since)) {
+				oldest = one;
+			}
+		}
+		if (oldest == NULL) {
+			break;
+		}
+		const struct client *client = quorate_client_of(&oldest->gateway);
+		freed += PER_CONNECTION + quorate_size_of_buffer(&oldest->write) + (client == NULL ? 0 : quorate_memory_held(client));
+		warn(patches, now, "has closed connections that did not read their results, for which it had no memory");
+		conn__stop(oldest);
+	}
+	return freed > 0;
+}
+
 bool quorate_relieve(struct patches *patches, enum urgency urgency)
 {
 	struct relief *relief = &patches->limits.relief;
@@ -213,8 +263,8 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 		has_freed = shorten_log(patches, urgency, now) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
 		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT && quorate_has_quota()) {
-			has_freed =
-				end_stalled_links(patches, now) || quorate_end_stalled_uploads(patches) || end_old_versions(patches, now);
+			has_freed = end_stalled_links(patches, now) || quorate_end_stalled_uploads(patches) ||
+				    end_stalled_downloads(patches, now) || end_old_versions(patches, now);
 		}
 		if (has_freed || relief->last_sweep == now) {
 			relief->busy_until = now + SETTLING;
@@ -232,7 +282,18 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 
 void quorate_relief_tick(struct patches *patches)
 {
-	if (quorate_has_quota() && quorate_is_short_of_memory() && quorate_now() >= patches->limits.relief.busy_until) {
+	if (!quorate_has_quota()) {
+		return;
+	}
+	review_downloads(patches, quorate_now());
+	if (quorate_has_crowd()) {
+		const struct raft *raft = &patches->node->raft;
+		struct page_totals pages;
+		quorate_count_pages(&patches->node->vfs, &pages);
+		int64_t all = (int64_t)quorate_arena_size(patches->arena);
+		quorate_count_passing(all - quorate_least(all, (int64_t)pages.data_size) + quorate_log_size(raft, 0, raft->last_applied));
+	}
+	if (quorate_is_short_of_memory() && quorate_now() >= patches->limits.relief.busy_until) {
 		quorate_relieve(patches, AHEAD_OF_NEED);
 	}
 }

@@ -176,6 +176,7 @@ int quorate_write_answer(struct conn *connection, uv_buf_t *bytes, transport_wri
 		return transport__write(transport, bytes, written);
 	}
 	atomic_store_explicit(&after_write, written, memory_order_relaxed);
+	connection->origin.unsent = 0;
 	move(&connection->gateway, ANSWERING);
 	quorate_announce_turns(connection, bytes);
 	if (quorate_is_dropping(&connection->gateway)) {
