@@ -84,9 +84,7 @@ static bool waits_for_room(struct conn *connection, enum demand demand, int64_t 
 	bool copies = connection->request.type == REQUEST_COPY;
 	int64_t for_load = copies && client != NULL ? quorate_load_needs(client) : 0;
 	if (size <= CROWD_STEP && for_load == 0) {
-		/* The loop makes the answers of a backup, and cannot wait then. */
-		return copies && quorate_has_pin(patches, &connection->gateway) && !quorate_has_room(LIGHT_WORK, LARGE_WORK) &&
-		       quorate_relieve(patches, WANTED) && postpone(patches, &connection->origin.waits_since);
+		return false;
 	}
 	bool has_rivals = intake->uploads > 0 && quorate_now() - intake->last_upload < UPLOAD_PACE && (client == NULL || !client->has_lock);
 	int64_t wanted = size + (has_rivals || copies ? COPIES_OF_VALUE * size : 0) + for_load;
@@ -106,12 +104,29 @@ static bool waits_for_room(struct conn *connection, enum demand demand, int64_t 
 	return waits;
 }
 
+/* The loop makes the answers of a backup, and cannot wait then. Like light work, it outwaits statements and commits. */
+static enum admission admit_backup(struct patches *patches, struct origin *origin)
+{
+	const struct raft *raft = &patches->node->raft;
+	bool fits = quorate_has_room(LIGHT_WORK, LARGE_WORK);
+	bool is_at_work =
+		patches->threads.unfinished > 0 || patches->limits.intake.uploads > 0 || raft->last_applied < logLastIndex(raft->log);
+	if (!fits && (quorate_relieve(patches, WANTED) || is_at_work) && postpone(patches, &origin->waits_since)) {
+		return WAITS;
+	}
+	origin->waits_since = 0;
+	return fits || quorate_has_room(LAST_RESORT, LARGE_WORK) ? ADMITTED : NOT_ADMITTED;
+}
+
 enum admission quorate_admit_request(struct conn *connection, int64_t size)
 {
 	struct origin *origin = &connection->origin;
 	struct patches *patches = connection->gateway.raft->patches;
 	bool has_quota = quorate_has_quota() && patches != NULL, is_large = size > LARGE_WORK;
 	enum demand demand = is_large ? BULK : OTHER_WORK;
+	if (has_quota && size <= CROWD_STEP && connection->request.type == REQUEST_COPY && quorate_has_pin(patches, &connection->gateway)) {
+		return admit_backup(patches, origin);
+	}
 	if (has_quota && waits_for_room(connection, demand, size)) {
 		return WAITS;
 	}

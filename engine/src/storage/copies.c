@@ -238,7 +238,9 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 	if (count == 0 || count > MOST_PAGES || first > snapshot->page_count || count > snapshot->page_count - first) {
 		return SQLITE_RANGE;
 	}
-	bool fits = action == COPY_DIGESTS || !quorate_has_quota() || quorate_has_room(LAST_RESORT, (int64_t)(count * snapshot->page_size));
+	/* intake.c has found room for the usual sizes. */
+	int64_t size = action == COPY_DIGESTS ? 0 : (int64_t)(count * snapshot->page_size);
+	bool fits = size <= LARGE_WORK || !quorate_has_quota() || quorate_has_room(LAST_RESORT, size);
 	int code = fits ? SQLITE_OK : SQLITE_NOMEM;
 	if (fits && action == COPY_DIGESTS && pin->later.file == NULL) {
 		code = quorate_hold(&pin->later, pin->db);
