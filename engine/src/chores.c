@@ -5,6 +5,7 @@
 
 #include <malloc.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "src/raft/log.h"
 
@@ -87,6 +88,19 @@ void quorate_free(void *block)
 {
 	if (block == NULL || malloc_usable_size(block) <= 4 * LARGE_WORK || !quorate_start_thread(NULL, free_slowly, block)) {
 		free(block);
+	}
+}
+
+static void *close_file(void *descriptor)
+{
+	close((int)(intptr_t)descriptor);
+	return NULL;
+}
+
+void quorate_close_slowly(int descriptor)
+{
+	if (descriptor >= 0 && !quorate_start_thread(NULL, close_file, (void *)(intptr_t)descriptor)) {
+		close(descriptor);
 	}
 }
 

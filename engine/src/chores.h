@@ -17,6 +17,8 @@ void quorate_begin_chore(struct patches *patches, struct chore *chore);
 bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context);
 /* The C library keeps freed memory that lies below a block in use. This returns it to the system, and may take long. */
 void quorate_trim_heap(void);
+/* Closes a descriptor that may be the last of a large file without a name. Takes -1. */
+void quorate_close_slowly(int descriptor);
 /* For each tick of a node. */
 void quorate_tidy_up(struct patches *patches);
 

@@ -58,7 +58,8 @@
  * a database open: its id, its state, the milliseconds of that state, of its transaction and of its write lock, the client, the
  * database, and the first SESSION_TEXT bytes of its current or last statement. */
 #define COPY_SESSIONS 6
-/* If this is its second number, the answer may begin with it in place of the zero. Each session then ends with the name of its certificate. */
+/* If this is its second number, the answer may begin with it in place of the zero. Each session then ends with the name of its certificate.
+ */
 #define WITH_CERTIFICATES 1
 /* Ends the session whose id is the first number. The answer lists it as it was, or nothing if there is none. */
 #define COPY_END_SESSION 7
@@ -83,6 +84,9 @@
 /* Has pages as COPY_LOAD does, which the connection keeps without a lock. In the first of such requests, the first number is the count of
  * the pages of all; in the others it is 0. The answer is the XXH64 of the request's last page, with that of the one before as its seed. */
 #define COPY_STAGE 13
+/* Releases before 0.6 answer with SQLITE_MISUSE (quota.c). The answer has the bytes of all databases, and then for this node and for each
+ * member that has told its own: the id, and the bytes of data that it can hold, with HAS_QUOTA. */
+#define COPY_LIMITS 14
 /* 2,047 MiB of pages with their numbers. Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
 #define LARGEST_ENTRY 0x7ff00000
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */

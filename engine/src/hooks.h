@@ -25,15 +25,18 @@ struct raft_entry;
 struct raft_io;
 struct raft_io_append;
 struct raft_io_async_work;
+struct raft_log;
 struct raft_message;
 struct raft_progress;
 struct raft_request_vote;
 struct raft_request_vote_result;
+struct raft_snapshot;
 struct registry;
 struct sqlite3;
 struct sqlite3_file;
 struct sqlite3_stmt;
 struct sqlite3_vfs;
+struct stored_file;
 struct transport;
 struct tuple_encoder;
 struct uvSegmentInfo;
@@ -41,6 +44,7 @@ struct uv_buf_t;
 struct uv_loop_s;
 struct uv_stream_s;
 struct uv_work_s;
+struct uv_write_s;
 struct value;
 struct vfsSnapshot;
 struct vfsTransaction;
@@ -181,6 +185,8 @@ enum admission { ADMITTED, WAITS, NOT_ADMITTED };
 struct arrival {
 	int64_t claim;
 	uint64_t waits_since;
+	/* NULL unless it is a snapshot that goes to the disk. */
+	struct incoming *incoming;
 };
 enum admission quorate_admit_payload(struct raft_io *io, const struct raft_message *message, size_t size, int socket,
 				     struct arrival *arrival);
@@ -255,7 +261,10 @@ bool quorate_close_later(struct leader *leader);
 struct page_table *quorate_table_open(struct patches *patches, const char *name);
 void quorate_table_close(struct page_table *table);
 void *quorate_page_new(struct page_table *table, size_t size);
+/* These two also take a place. */
+void *quorate_page_copy(struct page_table *table, void *page, size_t size);
 void quorate_page_free(struct page_table *table, void *page);
+bool quorate_table_is_on_disk(const struct page_table *table);
 /* Readers can no longer find or read the database. */
 void quorate_table_withdraw(struct page_table *table);
 /* Returns the version that readers see, or 0 while there is none or it changes. Any thread may call this. */
@@ -268,6 +277,8 @@ void quorate_table_publish(struct page_table *table, void *const *pages, uint32_
 /* A page of the next commit. */
 void quorate_table_write(struct page_table *table, uint32_t number, const void *page);
 void quorate_table_commit(struct page_table *table, uint32_t page_count);
+/* The newest version of a page has another place. */
+void quorate_table_move(struct page_table *table, uint32_t number, const void *place);
 
 /* versions.inc. The version that the main file of a connection reads, and the last one of its database. 0 is unknown. */
 uint64_t quorate_version_read(struct sqlite3_file *file);
@@ -375,6 +386,9 @@ int quorate_snapshot_find(const char *directory, const char *name, struct raft_b
 struct snapshot_file *quorate_snapshot_open(const char *path);
 /* Returns the size of the next piece, which is valid until the next call; 0 at the end; or -1. */
 long quorate_snapshot_read(struct snapshot_file *file, char **piece);
+/* Reports whether a thread reads the next piece first. `resume` is called then, unless the file is closed. */
+bool quorate_snapshot_reads_ahead(struct snapshot_file *file, struct raft_io *io, struct uv_write_s *write,
+				  void (*resume)(struct uv_write_s *, int));
 void quorate_snapshot_close(struct snapshot_file *file);
 
 /* snapshot_memory.c. `size` is that of the part of a payload which is done. If the second returns false, the payload is lost. */
@@ -388,5 +402,65 @@ void quorate_free_payload(void *memory);
 void quorate_expect_filling(void *block, size_t size);
 /* Gives back memory that is not read again before it is freed. */
 void quorate_discard(void *start, size_t size);
+
+/* disk/README.md. The first takes NULL. */
+bool quorate_is_on_disk(const struct patches *patches);
+/* The bytes of a page there, and from one to the next in a snapshot. */
+#define PAGED_SIZE 4096
+#define PAGED_STRIDE (PAGED_SIZE + 8)
+
+/* places.c. Whether an item of a list of pages is a place in a file. Reading one returns a code of SQLite, and is for any thread. */
+static inline bool quorate_is_place(const void *page)
+{
+	return ((uintptr_t)page & 1) != 0;
+}
+void *quorate_new_place(struct stored_file *file, uint64_t offset);
+bool quorate_is_in_snapshot(const void *place);
+int quorate_read_place(void *place, void *bytes, int size);
+
+/* moves.inc. The first is for a snapshot that has the held pages from `offset` on. The second is for the pages of one database, by their
+ * numbers, in a segment whose content is at `start`. The third checkpoints the databases that have moves, if nobody uses them. */
+struct logged_page {
+	const char *database, *bytes;
+	uint32_t number;
+};
+void quorate_move_to_snapshot(struct sqlite3_file *held, const struct vfsSnapshot *pages, struct stored_file *file, uint64_t offset);
+void quorate_move_to_segment(struct sqlite3_vfs *vfs, const struct logged_page *copies, size_t count, struct stored_file *file,
+			     const char *start);
+void quorate_make_moves(struct sqlite3_vfs *vfs);
+/* As of the last checkpoint. */
+bool quorate_has_auto_vacuum(struct sqlite3_file *file);
+
+/* snapshots.c. The first two return false for a node that is not on disk, and otherwise set a code of raft. The second runs on a thread. */
+bool quorate_load_paged(struct raft_io *io, const char *name, struct raft_snapshot *snapshot, char *message, int *result);
+bool quorate_put_paged(struct raft_io *io, const char *name, const struct raft_snapshot *snapshot, char *message, int *result);
+int quorate_restore_paged(struct registry *registry, struct raft_buffer *stand_in,
+			  int (*restore)(struct registry *, const char *, const struct vfsSnapshot *));
+/* Before a snapshot is taken; and after that, whatever its result, for each database in turn and for all. */
+bool quorate_may_take_snapshot(struct patches *patches);
+void quorate_snapshot_has(struct patches *patches, size_t database, struct sqlite3_file *held, const struct vfsSnapshot *pages);
+void quorate_end_snapshot(struct patches *patches);
+
+/* incoming.c. The first changes where the next bytes of a payload are read to. The second is for those that were, and reports whether the
+ * socket has to wait. The third is for when raft accepts the snapshot. The last comes after it has had any message, or
+ * when the connection ends. */
+void quorate_show_window(const struct arrival *arrival, struct uv_buf_t *place);
+bool quorate_fills_window(struct arrival *arrival, size_t size, size_t left);
+void quorate_begin_install(struct raft *raft);
+void quorate_end_arrival(struct arrival *arrival);
+
+/* settling.c. The first is for the entries of each segment at a start, and returns a code of raft. The last returns NULL for now. */
+int quorate_cool_loaded(struct raft_io *io, struct raft_entry *entries, size_t count, uint64_t last);
+bool quorate_closes_segment(struct raft_io *io, size_t size);
+void quorate_note_closed(struct raft_io *io);
+const struct raft_entry *quorate_entry_to_apply(struct raft *raft, uint64_t index);
+
+/* backlogs.c. Changes a message, and the `count` entries that are held for it. Returns what has to be freed once it is sent, or NULL. */
+void *quorate_complete_part(struct raft *raft, unsigned index, struct raft_append_entries *message, struct raft_entry **held,
+			    unsigned *count);
+/* engine/changes/disk.change. The first frees the bytes of an entry unless a request has them. The second gives back the acquired entries
+ * behind the first `kept`. */
+bool quorate_free_entry(struct raft_log *log, uint64_t index);
+void quorate_release_tail(struct raft_log *log, uint64_t index, const struct raft_entry *entries, unsigned kept, unsigned n);
 
 #endif

@@ -1,6 +1,6 @@
 /* The functions that src/embedded/node/patches/linked.rs calls, and the setup of each client's connection. */
-#include "chores.h"
 #include "node.h"
+#include "chores.h"
 #include "raft/raft.h"
 #include "readers/readers.h"
 #include "requests/blobs.h"
@@ -101,6 +101,7 @@ void quorate_engine_detach(struct patches *patches)
 	patches->node->loop.data = patches->node->raft.patches = patches->node->config.vfs.patches = NULL;
 	quorate_copies_end(patches);
 	quorate_commits_end(patches);
+	quorate_disk_end(patches);
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);
 	}
@@ -118,7 +119,8 @@ int quorate_engine_pages(struct patches *patches)
 }
 
 /* May be called from any thread. Raft reads each value anew at each use, and any pair of them is harmless. */
-__attribute__((no_sanitize("thread"))) void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing)
+__attribute__((no_sanitize("thread"))) void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold,
+									       unsigned trailing)
 {
 	__atomic_store_n(&patches->node->raft.snapshot.threshold, threshold, __ATOMIC_RELAXED);
 	__atomic_store_n(&patches->node->raft.snapshot.trailing, trailing, __ATOMIC_RELAXED);
@@ -230,11 +232,12 @@ static int wait_for_recovery(void *argument, int attempts)
 	return attempts < RECOVERY_WAIT && quorate_may_wait() && !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
 }
 
-/* For the owner of the queue's lock. SQLite calls no busy handler for a transaction that has read, since it takes whoever has the WAL's write
- * lock for a writer. Here that is a reader, which looks at the header of the index again. */
+/* For the owner of the queue's lock. SQLite calls no busy handler for a transaction that has read, since it takes whoever has the WAL's
+ * write lock for a writer. Here that is a reader, which looks at the header of the index again. */
 bool quorate_waits_for_reader(int attempts)
 {
-	return quorate_running != NULL && sqlite3_txn_state(quorate_running->db, "main") == SQLITE_TXN_READ && wait_for_recovery(NULL, attempts);
+	return quorate_running != NULL && sqlite3_txn_state(quorate_running->db, "main") == SQLITE_TXN_READ &&
+	       wait_for_recovery(NULL, attempts);
 }
 
 /* Opens the database of a client. */
@@ -247,6 +250,9 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 		return code;
 	}
 	struct client *client = calloc(1, sizeof *client);
+	if (client != NULL) {
+		client->is_on_disk = patches->disk.is_used;
+	}
 	/* SQLite frees the client also if this fails. */
 	if (client == NULL || sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) != SQLITE_OK ||
 	    !quorate_memory_begin(client) || quorate_restrict(client, leader->conn) != SQLITE_OK || !quorate_join_writers(client, leader)) {
@@ -265,8 +271,8 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	sqlite3_create_function(leader->conn, "quorate_keep_referring_rows", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, keep_referring_rows,
 				NULL, NULL);
 	/* A schema that used the function could not be read by other nodes. */
-	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version,
-				dqlite_version, NULL, NULL);
+	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version, dqlite_version, NULL,
+				NULL);
 	sqlite3_commit_hook(leader->conn, quorate_on_commit, leader->conn);
 	sqlite3_busy_handler(leader->conn, wait_for_recovery, NULL);
 	return 0;

@@ -2,6 +2,7 @@
 #ifndef QUORATE_NODE_H
 #define QUORATE_NODE_H
 
+#include "disk/disk.h"
 #include "limits/limits.h"
 #include "raft/raft.h"
 #include "requests/threads.h"
@@ -33,6 +34,7 @@ struct patches {
 	struct promotions promotions;
 	struct limits limits;
 	struct quota quota;
+	struct on_disk disk;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */

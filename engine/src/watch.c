@@ -121,7 +121,12 @@ static bool list_members(struct watch *watch, const struct raft *raft, uint64_t 
 static void read_account(struct watch *watch, const struct raft *raft)
 {
 	uint64_t pages = watch->pages.data_size, all = quorate_arena_size(raft->patches->arena), least = pages + watch->pages.wal_size;
+	if (raft->patches->disk.is_used) {
+		least = watch->pages.wal_size;
+		pages = all > least ? all - least : 0;
+	}
 	quorate_read_account(watch->memory);
+	watch->memory[OF_READS] = quorate_pages_read();
 	watch->memory[OF_SQL] = watch->memory[OF_BUFFERS] = 0;
 	queue *item;
 	QUEUE_FOREACH (item, &raft->patches->node->conns) {

@@ -116,6 +116,7 @@ setters! {
     bind_address: &str,
     monitor: &str,
     quota: &str,
+    storage: &str,
     network_latency: Duration,
     fast_election: bool,
     snapshot_params: (u32, u32),

@@ -10,6 +10,7 @@ mod node;
 mod options;
 pub(crate) mod postgres;
 mod quota;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -19,6 +20,7 @@ pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, 
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 pub(crate) use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
+pub(crate) use crate::config::storage::{STORAGE_FORM, Storage, cache_of_tests, parse_storage};
 
 use std::fmt;
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, name, positive, switch,
 };
 use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
+use crate::config::storage::{STORAGE_FORM, Storage, parse_storage};
 
 /// Returns the entry of an option whose value a function parses.
 macro_rules! of_node {
@@ -23,6 +24,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("bind_address", name),
     of_node!("monitor", name),
     of_node!("quota", quota),
+    of_node!("storage", storage),
     of_node!("network_latency", positive),
     of_node!("fast_election", switch),
     of_node!("snapshot_params", two_numbers),
@@ -64,6 +66,19 @@ impl OptionText for Quota {
 
 fn quota(value: &str) -> Result<Quota, Fault> {
     parse_quota(value).ok_or(Fault::Expected(QUOTA_FORM))
+}
+
+impl OptionText for Storage {
+    fn text(&self) -> String {
+        match self {
+            Storage::Memory => "memory".into(),
+            Storage::Disk => "disk".into(),
+        }
+    }
+}
+
+fn storage(value: &str) -> Result<Storage, Fault> {
+    parse_storage(value).ok_or(Fault::Expected(STORAGE_FORM))
 }
 
 fn two_numbers(value: &str) -> Result<(u32, u32), Fault> {

@@ -6,6 +6,7 @@ import socket
 import ssl
 import subprocess
 from contextlib import closing, suppress
+from pathlib import Path
 
 from dqlite_testing import DqliteNodes, default_program, wire
 from processes import wait_for
@@ -93,3 +94,9 @@ class Nodes(DqliteNodes):
     def check(self):
         ended = [(node.poll(), node.output()[-2000:]) for node in self.processes if node and node.poll() is not None]
         assert not ended, ended
+
+
+def preloading(name, fails):
+    source, library = Path(__file__).with_name(name), fails.with_suffix(".so")
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DFAILS="{fails}"', "-o", library, source, "-ldl"], check=True)
+    return ["env", f"LD_PRELOAD={library}"]

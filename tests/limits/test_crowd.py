@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import quorate
 from dqlite_testing import Node, wire
-from support import PATIENCE, Certificates, Nodes, cli, host, until
+from support import PATIENCE, Certificates, Nodes, cli, host, preloading, until
 
 MIB = 1 << 20
 ROWS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) SELECT i, zeroblob(900) AS v FROM n"
@@ -113,12 +113,6 @@ def test_all_work_at_once(crowd, size):
     with ThreadPoolExecutor(len(connections)) as threads:
         list(threads.map(lambda connection: is_refused(work, connection), connections))
     work(connections[0])
-
-
-def preloading(name, fails):
-    source, library = Path(__file__).with_name(name), fails.with_suffix(".so")
-    subprocess.run(["cc", "-shared", "-fPIC", f'-DFAILS="{fails}"', "-o", library, source, "-ldl"], check=True)
-    return ["env", f"LD_PRELOAD={library}"]
 
 
 def test_nodes_without_room_for_a_stack_elect_a_leader(tmp_path):

@@ -190,7 +190,7 @@ static int64_t need_of_backlog(const struct raft *raft, int64_t for_others)
 	int64_t sum = 0, largest = 0;
 	raft_index index = quorate_has_quota() && raft->state == RAFT_FOLLOWER ? logLastIndex(raft->log) : 0;
 	for (const struct raft_entry *entry; index > raft->last_applied && (entry = logGet(raft->log, index)) != NULL; index--) {
-		int64_t need = (int64_t)entry->buf.len * (index > raft->last_stored ? 2 : 1);
+		int64_t need = quorate_is_cold(entry) ? 0 : (int64_t)entry->buf.len * (index > raft->last_stored ? 2 : 1);
 		sum += need;
 		largest = need > largest ? need : largest;
 	}
@@ -216,6 +216,10 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	struct patches *patches = io->raft == NULL ? NULL : io->raft->patches;
 	if (patches == NULL || !quorate_has_quota()) {
 		return ADMITTED;
+	}
+	if (patches->disk.is_used && message->type == RAFT_IO_INSTALL_SNAPSHOT) {
+		quorate_note_arriving(io, message);
+		return quorate_admit_snapshot(patches, size, arrival);
 	}
 	int64_t need = need_of(io, message, (int64_t)size);
 	bool fits = quorate_claim(&arrival->claim, LIGHT_WORK, need);

@@ -155,8 +155,8 @@ void quorate_count_connections(int more);
 bool quorate_has_crowd(void);
 /* Sets the bytes that relief.c can free for the data. They only matter beside a crowd. */
 void quorate_count_passing(int64_t bytes);
-/* The bytes that a node reports, in the order of patches/watch.rs. This gives the first four. */
-enum figure { OF_LIMIT, OF_KERNEL, OF_CLAIMS, OF_CONNECTIONS, OF_SQL, OF_BUFFERS, OF_PAGES, OF_OLD_PAGES, OF_LOG, FIGURES };
+/* The bytes that a node reports, and the pages that it has read from files, in the order of patches/watch.rs. This gives the first four. */
+enum figure { OF_LIMIT, OF_KERNEL, OF_CLAIMS, OF_CONNECTIONS, OF_SQL, OF_BUFFERS, OF_PAGES, OF_OLD_PAGES, OF_LOG, OF_READS, FIGURES };
 void quorate_read_account(uint64_t figures[FIGURES]);
 
 /* relief.c. The first is for the thread of a statement: like quorate_claim, but it waits while there is hope. */
@@ -226,6 +226,8 @@ void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features)
 /* Returns when a member has last reported its limit, or 0. */
 uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id);
 uint64_t quorate_quota_features(const struct patches *patches);
+/* Appends the answer to COPY_LIMITS, and returns a code of SQLite. */
+int quorate_put_limits(struct patches *patches, struct buffer *answer);
 /* For before each statement that may write. */
 void quorate_quota_note(struct client *client, sqlite3_stmt *statement);
 /* For the owner of the write lock. Reports whether its commit may leave so many pages, and otherwise explains OVER_LIMIT. */

@@ -34,20 +34,26 @@
 
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option);
 
-static uint64_t safe_size(void)
+static uint64_t safe_size(struct patches *patches)
 {
+	if (patches->disk.is_used) {
+		return quorate_disk_limit(patches);
+	}
 	uint64_t memory = quorate_memory_size(), base = memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY;
 	uint64_t addresses = quorate_address_size(), by_memory = (memory - base) / COPIES;
 	uint64_t by_addresses = addresses < BASE_MEMORY ? 0 : (addresses - BASE_MEMORY) / COPIES_OF_ADDRESSES;
 	return (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
 }
 
-static void derive(struct quota *quota)
+static void derive(struct patches *patches)
 {
+	struct quota *quota = &patches->quota;
 	quota->next_look = quorate_now() + LOOK_PAUSE;
-	quota->own = IN(quota->option, 0, AUTOMATIC_QUOTA) ? safe_size() : quota->option;
+	quota->own = IN(quota->option, 0, AUTOMATIC_QUOTA) ? safe_size(patches) : quota->option;
 	quota->own = quota->own < LEAST_LIMIT ? LEAST_LIMIT : quota->own;
-	if (quota->option != 0) {
+	if (patches->disk.is_used) {
+		quorate_keep_addresses(2 * KEPT_LOG);
+	} else if (quota->option != 0) {
 		/* For the entry that deletes everything, and raft's copy of it. */
 		quorate_keep_addresses(2 * quota->own);
 	}
@@ -58,7 +64,7 @@ void quorate_engine_set_quota(struct patches *patches, uint64_t option)
 {
 	OWNS(patches);
 	patches->quota.option = option;
-	derive(&patches->quota);
+	derive(patches);
 	patches->quota.limit = patches->quota.own;
 }
 
@@ -117,12 +123,27 @@ uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id)
 	return 0;
 }
 
+int quorate_put_limits(struct patches *patches, struct buffer *answer)
+{
+	const struct quota *quota = &patches->quota;
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	int code = quorate_put_word(answer, pages.data_size);
+	for (unsigned i = 0; code == SQLITE_OK && i <= quota->member_count; i++) {
+		code = quorate_put_word(answer, i == 0 ? patches->node->raft.id : quota->members[i - 1].id);
+		code = code != SQLITE_OK
+			       ? code
+			       : quorate_put_word(answer, i == 0 ? quorate_quota_features(patches) : quota->members[i - 1].features);
+	}
+	return code;
+}
+
 static void count(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
 	struct raft *raft = &patches->node->raft;
 	if (quorate_now() >= quota->next_look) {
-		derive(quota);
+		derive(patches);
 	}
 	uint64_t limit = quota->own;
 	bool is_enforced = quota->option != 0;
@@ -158,11 +179,13 @@ void quorate_quota_tick(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
 	count(patches);
-	if (!quota->is_judged && !IN(quota->option, 0, AUTOMATIC_QUOTA) && quota->own > LEAST_LIMIT && quota->own > safe_size()) {
-		quorate_tell("the quota of %" PRIu64 " MiB is above the %" PRIu64
-			     " MiB that suit the memory: large statements, DROP TABLE and "
-			     "restore --replace may be refused; lower it, or add memory",
-			     quota->own / MIB, safe_size() / MIB);
+	if (!quota->is_judged && !IN(quota->option, 0, AUTOMATIC_QUOTA) && quota->own > LEAST_LIMIT && quota->own > safe_size(patches)) {
+		quorate_tell(
+			"the quota of %" PRIu64 " MiB is above the %" PRIu64 " MiB that suit the %s", quota->own / MIB,
+			safe_size(patches) / MIB,
+			patches->disk.is_used
+				? "disk and the memory: snapshots may fail; lower it, or give the node more"
+				: "memory: large statements, DROP TABLE and restore --replace may be refused; lower it, or add memory");
 	}
 	if (!quota->is_judged && quota->option != 0 && quorate_address_size() < quorate_memory_size()) {
 		quorate_tell("a ulimit bounds the memory, and also counts the gaps of the heap: after heavy load, large commits may be "
@@ -180,6 +203,11 @@ void quorate_quota_tick(struct patches *patches)
 		quorate_tell("the databases have %" PRIu64 " MiB, and cannot grow beyond the quota of %" PRIu64
 			     " MiB: delete data, or raise "
 			     "the option quota",
+			     size / MIB, quota->limit / MIB);
+	} else if (patches->disk.is_used) {
+		quorate_tell("the databases have %" PRIu64 " MiB, and the disk or the memory of a voter is safe for %" PRIu64
+			     " MiB: give it more, or set "
+			     "the option quota, so that writes are refused before it runs out",
 			     size / MIB, quota->limit / MIB);
 	} else {
 		quorate_tell("the databases have %" PRIu64 " MiB, and the memory is safe for %" PRIu64

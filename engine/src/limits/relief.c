@@ -53,7 +53,7 @@ int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index l
 {
 	int64_t bytes = 0;
 	for (const struct raft_entry *entry; last > after && (entry = logGet(raft->log, last)) != NULL; last--) {
-		bytes += (int64_t)entry->buf.len;
+		bytes += quorate_is_cold(entry) ? 0 : (int64_t)entry->buf.len;
 	}
 	return bytes;
 }
@@ -260,7 +260,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 			free_caches(patches);
 		}
 		bool has_pages = quorate_free_old_pages(&patches->node->vfs) >= LEAST_LOG;
-		has_freed = shorten_log(patches, urgency, now) || has_pages;
+		has_freed = (patches->disk.is_used ? quorate_settle_log(patches, true) : shorten_log(patches, urgency, now)) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
 		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT && quorate_has_quota()) {
 			has_freed = end_stalled_links(patches, now) || quorate_end_stalled_uploads(patches) ||
@@ -291,7 +291,8 @@ void quorate_relief_tick(struct patches *patches)
 		struct page_totals pages;
 		quorate_count_pages(&patches->node->vfs, &pages);
 		int64_t all = (int64_t)quorate_arena_size(patches->arena);
-		quorate_count_passing(all - quorate_least(all, (int64_t)pages.data_size) + quorate_log_size(raft, 0, raft->last_applied));
+		quorate_count_passing(all - quorate_least(all, patches->disk.is_used ? 0 : (int64_t)pages.data_size) +
+				      quorate_log_size(raft, 0, raft->last_applied));
 	}
 	if (quorate_is_short_of_memory() && quorate_now() >= patches->limits.relief.busy_until) {
 		quorate_relieve(patches, AHEAD_OF_NEED);
@@ -357,6 +358,8 @@ size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *seg
 {
 	const struct uv *files = io->impl;
 	int64_t room = quorate_has_quota() ? (int64_t)quorate_memory_size() / TRAILING_FRACTION : UNLIMITED;
+	/* On disk, they would only cost time. */
+	room = io->raft != NULL && quorate_is_on_disk(io->raft->patches) ? quorate_least(room, 4 * KEPT_LOG) : room;
 	for (; room < UNLIMITED && last > first; last--) {
 		char path[sizeof files->dir + sizeof segments->filename + 1];
 		struct stat status;

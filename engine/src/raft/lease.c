@@ -464,6 +464,7 @@ void quorate_after_tick(struct raft *raft)
 		quorate_tidy_up(raft->patches);
 		/* A simulated node has neither databases nor connections. */
 		if (raft->patches->node->initialized) {
+			quorate_disk_tick(raft->patches);
 			quorate_quota_tick(raft->patches);
 			quorate_claim_backlog(raft->patches);
 			quorate_review_uploads(raft->patches);

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "src/raft/convert.h"
 #include "src/raft/configuration.h"
+#include "src/raft/convert.h"
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
 #include "src/raft/replication.h"
@@ -31,7 +31,8 @@ static raft_time patience(const struct raft *raft)
 
 bool quorate_awaits_part(const struct raft_progress *follower)
 {
-	return follower->state == PROGRESS__PIPELINE && follower->match_index < follower->part_end && follower->next_index > follower->part_end;
+	return follower->state == PROGRESS__PIPELINE && follower->match_index < follower->part_end &&
+	       follower->next_index > follower->part_end;
 }
 
 bool quorate_is_busy(const struct raft_progress *follower)
@@ -69,7 +70,8 @@ void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int 
 	if (follower->leaving == request) {
 		follower->leaving = NULL;
 		follower->snapshot_last_send = raft->io->time(raft->io);
-		follower->quiet_until = status == 0 && follower->state == PROGRESS__PROBE ? follower->snapshot_last_send + patience(raft) : 0;
+		follower->quiet_until =
+			status == 0 && follower->state == PROGRESS__PROBE ? follower->snapshot_last_send + patience(raft) : 0;
 	}
 	if (status != 0 && follower->state == PROGRESS__PROBE) {
 		/* The next connection may be to another process. An empty probe asks what that has, and what it takes. */
@@ -115,7 +117,8 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 uint64_t quorate_features(const struct raft *raft)
 {
 	uint64_t quota = raft->patches == NULL ? 0 : quorate_quota_features(raft->patches);
-	return TAKES_PARTS | TAKES_SIDE_CHANNEL | quota | (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
+	return TAKES_PARTS | TAKES_SIDE_CHANNEL | quota |
+	       (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
 }
 
 bool quorate_trim_part(struct raft *raft, struct raft_append_entries *part)
@@ -160,7 +163,9 @@ static void report_busy(struct raft *raft)
 		.type = RAFT_IO_APPEND_ENTRIES_RESULT,
 		.server_id = raft->follower_state.current_leader.id,
 		.server_address = raft->follower_state.current_leader.address,
-		.append_entries_result = { .version = RAFT_APPEND_ENTRIES_RESULT_VERSION, .term = raft->current_term, .features = quorate_features(raft) | IS_BUSY },
+		.append_entries_result = { .version = RAFT_APPEND_ENTRIES_RESULT_VERSION,
+					   .term = raft->current_term,
+					   .features = quorate_features(raft) | IS_BUSY },
 	};
 	quorate_send(raft, &message);
 }
@@ -185,7 +190,9 @@ void quorate_note_arriving(struct raft_io *io, const struct raft_message *messag
  * counted, since time passes for a process that is paused too. */
 static void step_down_if_stuck(struct raft *raft, struct patches *patches)
 {
-	bool is_stuck = raft->state == RAFT_LEADER && raft->last_applied < raft->commit_index && !patches->is_staging;
+	const struct raft_entry *next = logGet(raft->log, raft->last_applied + 1);
+	bool is_loading = next != NULL && quorate_is_cold(next) && patches->disk.loading[FOR_PAGES] != NULL;
+	bool is_stuck = raft->state == RAFT_LEADER && raft->last_applied < raft->commit_index && !patches->is_staging && !is_loading;
 	patches->stuck_ticks = is_stuck && patches->stuck_entry == raft->last_applied + 1 ? patches->stuck_ticks + 1 : 0;
 	patches->stuck_entry = raft->last_applied + 1;
 	if (patches->stuck_ticks * raft->heartbeat_timeout >= STUCK_TIME) {

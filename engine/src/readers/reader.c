@@ -270,6 +270,7 @@ enum read_result quorate_engine_read_at(struct reader *reader, struct read *read
 	bool is_answered = follow_schema(reader) && (*read->statement != NULL || prepare(reader, read)) && run(reader, read) &&
 			   !client->is_gone && !reader->replica.has_missed;
 	quorate_running = NULL;
+	quorate_replica_end_query(&reader->replica);
 	if (is_answered) {
 		sqlite3_reset(*read->statement);
 		sqlite3_clear_bindings(*read->statement);

@@ -16,10 +16,10 @@ enum read_result {
 	GONE,
 };
 
-#define KNOWN_LEAVES 256
+#define KNOWN_LEAVES 512
 /* A strip is a part of a leaf. Together they cover 16 MiB of pages. */
-#define KNOWN_STRIPS 64
-#define STRIP_SIZE 64
+#define KNOWN_STRIPS 128
+#define STRIP_SIZE 32
 
 /* A database in the shared file of a node, as one reader sees it. */
 struct replica {
@@ -42,6 +42,15 @@ struct replica {
 		uint32_t index;
 		struct shared_page pages[STRIP_SIZE];
 	} strips[KNOWN_STRIPS];
+	/* The file that it has read last, as of that sequence. It is open only during a query, so that an idle reader keeps no room on the
+	 * disk. */
+	struct {
+		uint64_t sequence;
+		uint32_t slot;
+		bool is_open;
+		int descriptor;
+		struct shared_file shared;
+	} stored;
 };
 
 /* state.c. Brings `told_state` up to date, and reports whether it has changed. */
@@ -73,6 +82,7 @@ uint32_t quorate_arena_slot_of(struct arena *arena, const void *page);
 /* replica.c. A replica has to be closed also if opening it has failed. */
 enum read_result quorate_replica_open(struct replica *replica, int file, const char *name);
 void quorate_replica_close(struct replica *replica);
+void quorate_replica_end_query(struct replica *replica);
 bool quorate_replica_is_gone(const struct replica *replica);
 /* Takes that version, or for 0 the last one. */
 bool quorate_replica_take_snapshot(struct replica *replica, uint64_t version);

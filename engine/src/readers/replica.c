@@ -2,6 +2,7 @@
  *
  * The file has no WAL. Its change counter is the number of the last commit, by which SQLite sees whether its cache is valid. Pages
  * are read with pread, so the process maps two slots and no more. */
+#include "disk/runs.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
 
@@ -11,6 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 
 #include "src/lib/byte.h"
 
@@ -168,7 +170,8 @@ static const struct shared_page *find_page(struct replica *replica, uint32_t ind
 		if (leaf / BRANCH_SIZE >= MOST_BRANCHES ||
 		    (found.slot == 0 && !read_slot(replica, replica->database->branches[leaf / BRANCH_SIZE],
 						   leaf % BRANCH_SIZE * sizeof found.slot, &found.slot, sizeof found.slot)) ||
-		    !read_slot(replica, found.slot, index % LEAF_SIZE / STRIP_SIZE * sizeof strip->pages, strip->pages, sizeof strip->pages) ||
+		    !read_slot(replica, found.slot, index % LEAF_SIZE / STRIP_SIZE * sizeof strip->pages, strip->pages,
+			       sizeof strip->pages) ||
 		    !was_whole(replica, sequence)) {
 			return NULL;
 		}
@@ -180,13 +183,70 @@ static const struct shared_page *find_page(struct replica *replica, uint32_t ind
 	return &strip->pages[index % STRIP_SIZE];
 }
 
+void quorate_replica_end_query(struct replica *replica)
+{
+	if (replica->stored.is_open) {
+		close(replica->stored.descriptor);
+	}
+	replica->stored.is_open = false;
+}
+
+/* In another container, the path may lead nowhere, or to another file. */
+static bool open_stored(struct replica *replica, uint32_t slot, uint64_t sequence)
+{
+	struct shared_file *file = &replica->stored.shared;
+	if (replica->stored.slot != slot || replica->stored.sequence != sequence) {
+		struct shared_file found;
+		if (!read_slot(replica, slot, 0, &found, sizeof found) || !was_whole(replica, sequence)) {
+			return false;
+		}
+		if (found.device != file->device || found.inode != file->inode) {
+			quorate_replica_end_query(replica);
+		}
+		*file = found;
+		file->path[sizeof file->path - 1] = '\0';
+		replica->stored.slot = slot;
+		replica->stored.sequence = sequence;
+	}
+	if (!replica->stored.is_open) {
+		struct stat status;
+		replica->stored.is_open =
+			(replica->stored.descriptor = open(file->path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) >= 0;
+		if (!replica->stored.is_open || fstat(replica->stored.descriptor, &status) != 0 || status.st_dev != file->device ||
+		    status.st_ino != file->inode) {
+			quorate_replica_end_query(replica);
+		}
+	}
+	return replica->stored.is_open;
+}
+
+/* The caller's thread must not wait for the disk, since nothing could end that at its deadline. */
+static bool read_stored(struct replica *replica, const struct shared_page *page, uint64_t sequence, size_t offset, void *bytes, size_t size)
+{
+	char whole[SLOT_SIZE];
+	if (!open_stored(replica, page->slot, sequence)) {
+		return false;
+	}
+	bool is_snapshot = replica->stored.shared.is_snapshot;
+	if (quorate_read_run(replica->stored.descriptor, is_snapshot ? page->position : page->position >> 32, 1,
+			     is_snapshot ? NULL : &(uint32_t){ (uint32_t)page->position }, false, size == SLOT_SIZE ? bytes : whole) != 0) {
+		return false;
+	}
+	if (size < SLOT_SIZE) {
+		memcpy(bytes, whole + offset, size);
+	}
+	return true;
+}
+
 /* Returns false unless the page is still that of the snapshot. */
 static bool read_page(struct replica *replica, uint32_t index, size_t offset, void *bytes, size_t size)
 {
 	uint64_t sequence;
 	for (int attempt = 0; attempt < YIELDS && begin_reading(replica, &sequence); attempt++) {
 		const struct shared_page *page = find_page(replica, index, sequence);
-		bool is_read = page != NULL && page->commit <= replica->commit && read_slot(replica, page->slot, offset, bytes, size) &&
+		bool is_read = page != NULL && page->commit <= replica->commit &&
+			       (page->position == 0 ? read_slot(replica, page->slot, offset, bytes, size)
+						    : read_stored(replica, page, sequence, offset, bytes, size)) &&
 			       !quorate_replica_is_gone(replica);
 		if (was_whole(replica, sequence)) {
 			return is_read;

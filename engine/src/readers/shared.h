@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 /* Raise it with any change to this file, or to what a reader answers. */
-#define SHARED_FORMAT "3"
+#define SHARED_FORMAT "4"
 #define SLOT_SIZE 4096
 
 struct shared_node {
@@ -41,6 +41,16 @@ struct shared_node {
 /* Where a page is, and the commit that has written it. With slot 0, only the node can read it. */
 struct shared_page {
 	uint32_t slot, commit;
+	/* Unless this is 0, the slot names a file. It is the offset in a snapshot; for a segment, that is the upper half, and the checksum
+	 * the lower one. */
+	uint64_t position;
+};
+
+/* A file that never changes. Raft may have removed it. */
+struct shared_file {
+	uint64_t device, inode;
+	bool is_snapshot;
+	char path[2048];
 };
 
 /* The table of a database has two levels of slots: a branch lists leaves, and a leaf has pages. */

@@ -13,6 +13,7 @@ struct page_table {
 	/* NULL while readers cannot find the database. */
 	struct shared_database *database;
 	const char *name;
+	bool is_on_disk;
 	/* No later page has a slot. */
 	uint32_t last_page;
 	_Atomic uint64_t version;
@@ -22,7 +23,9 @@ struct page_table *quorate_table_open(struct patches *patches, const char *name)
 {
 	struct page_table *table = patches == NULL || patches->arena == NULL ? NULL : malloc(sizeof *table);
 	if (table != NULL) {
-		*table = (struct page_table){ .arena = quorate_arena_use(patches->arena), .name = name };
+		*table = (struct page_table){ .arena = quorate_arena_use(patches->arena),
+					      .name = name,
+					      .is_on_disk = patches->disk.is_used };
 	}
 	return table;
 }
@@ -33,8 +36,26 @@ void *quorate_page_new(struct page_table *table, size_t size)
 	return page != NULL ? page : sqlite3_malloc64(size);
 }
 
+void *quorate_page_copy(struct page_table *table, void *page, size_t size)
+{
+	if (quorate_is_place(page)) {
+		quorate_keep_place(page);
+		return page;
+	}
+	void *copy = quorate_page_new(table, size);
+	return copy == NULL ? NULL : memcpy(copy, page, size);
+}
+
+bool quorate_table_is_on_disk(const struct page_table *table)
+{
+	return table != NULL && table->is_on_disk;
+}
+
 void quorate_page_free(struct page_table *table, void *page)
 {
+	if (quorate_is_place(page)) {
+		return quorate_free_place(page);
+	}
 	uint32_t slot = table == NULL ? 0 : quorate_arena_slot_of(table->arena, page);
 	if (slot != 0) {
 		quorate_arena_give_back(table->arena, slot);
@@ -128,7 +149,19 @@ void quorate_table_write(struct page_table *table, uint32_t number, const void *
 {
 	struct shared_page *entry = entry_of(table, number);
 	if (entry != NULL) {
-		*entry = (struct shared_page){ quorate_arena_slot_of(table->arena, page), table->database->commit + 1 };
+		*entry = quorate_is_place(page) ? quorate_share_place(page)
+						: (struct shared_page){ .slot = quorate_arena_slot_of(table->arena, page) };
+		entry->commit = table->database->commit + 1;
+	}
+}
+
+void quorate_table_move(struct page_table *table, uint32_t number, const void *place)
+{
+	struct shared_page *entry = entry_of(table, number);
+	if (entry != NULL) {
+		uint32_t commit = entry->commit;
+		*entry = quorate_share_place(place);
+		entry->commit = commit;
 	}
 }
 

@@ -46,8 +46,8 @@ int quorate_receive_request(struct gateway *gateway, struct handle *request, int
 {
 	struct request_call call = { gateway, request, type, schema, buffer, answer };
 	quorate_end_claim(&CONTAINER_OF(gateway, struct conn, gateway)->origin.claim);
-	enum hold hold = is_new(gateway) ? quorate_lease_hold(gateway->raft->patches, &call) : RUN;
-	if (hold == HELD && quorate_client_of(gateway) != NULL) {
+	enum hold hold = !is_new(gateway) ? RUN : quorate_feed_holds(&call) ? HELD : quorate_lease_hold(gateway->raft->patches, &call);
+	if (hold == HELD && quorate_client_of(gateway) != NULL && quorate_client_of(gateway)->shared.state != AWAITS_LEASE) {
 		quorate_move(quorate_client_of(gateway), AWAITS_LEASE);
 	}
 	return hold == RUN ? quorate_handle_request(&call, 0) : hold == NO_MEMORY ? DQLITE_NOMEM : 0;

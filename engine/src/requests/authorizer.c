@@ -97,6 +97,10 @@ int quorate_restrict(struct client *client, sqlite3 *db)
 				client->memory.spills ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE"
 						      : "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
 				NULL, NULL, NULL);
+	/* Otherwise DROP TABLE would write, and hold in memory, each page of the table. */
+	if (code == SQLITE_OK && client->is_on_disk) {
+		code = sqlite3_exec(db, "PRAGMA secure_delete = FAST", NULL, NULL, NULL);
+	}
 	code = code != SQLITE_OK ? code : sqlite3_set_authorizer(db, authorize, client);
 	/* The authorizer does not see the functions of a stored schema, so they are replaced. Each has one argument or two. */
 	for (const struct rule *rule = rules; rule < end_of_rules; rule++) {

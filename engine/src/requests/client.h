@@ -82,6 +82,7 @@ struct client {
 	struct writers *writers;
 	sqlite3_file *file;
 	pthread_t loop;
+	bool is_on_disk;
 
 	/* The loop uses these at any time. */
 	struct {

@@ -20,7 +20,8 @@ bool quorate_is_brief(const struct client *client, const char *text)
 	for (size_t i = 0; text != NULL && i < sizeof verbs / sizeof *verbs; i++) {
 		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
 			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
-			       client->parking.first == NULL && !quorate_has_written_virtual_table(client->db);
+			       client->parking.first == NULL && !quorate_has_written_virtual_table(client->db) &&
+			       !(client->is_on_disk && quorate_has_auto_vacuum(client->file));
 		}
 	}
 	return false;

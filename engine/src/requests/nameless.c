@@ -1,5 +1,6 @@
 /* Gives files without a name only such room and such descriptors as the log does not need. */
 #include "requests/nameless.h"
+#include "chores.h"
 #include "node.h"
 #include "requests/requests.h"
 
@@ -39,7 +40,8 @@ static int find_room(struct client *client, struct nameless *file, uint64_t byte
 	if (quorate_has_quota() && disk.f_type == TMPFS_MAGIC && !quorate_has_room(BULK, (int64_t)bytes)) {
 		return ENOMEM;
 	}
-	uint64_t needed = on_disk + 2 * bytes + ROOM_FOR_LOG + SNAPSHOTS * (uint64_t)client->memory.database_size;
+	uint64_t needed =
+		on_disk + 2 * bytes + ROOM_FOR_LOG + (client->is_on_disk ? 1 : SNAPSHOTS) * (uint64_t)client->memory.database_size;
 	return (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize < needed ? ENOSPC : 0;
 }
 
@@ -70,17 +72,9 @@ int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, s
 	return 0;
 }
 
-static void *close_file(void *file)
-{
-	close((int)(intptr_t)file);
-	return NULL;
-}
-
 void quorate_nameless_close(struct nameless *file)
 {
 	on_disk -= file->size;
-	if (file->is_open && !quorate_start_thread(NULL, close_file, (void *)(intptr_t)file->descriptor)) {
-		close(file->descriptor);
-	}
+	quorate_close_slowly(file->is_open ? file->descriptor : -1);
 	*file = (struct nameless){ 0 };
 }

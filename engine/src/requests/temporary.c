@@ -9,8 +9,9 @@
 #include <string.h>
 
 #define PART_SIZE (64 << 10)
-/* A connection may hold so many bytes before its files move, and no more than a fraction of the memory. */
+/* A connection may hold so many bytes before its files move, in each kind of storage, and no more than a fraction of the memory. */
 #define MOST_IN_MEMORY (256 * MIB)
+#define MOST_ON_DISK (16 * MIB)
 #define MEMORY_FRACTION 16
 /* While the disk has no room, it is asked again for one of so many parts. */
 #define PARTS_PER_TRY 64
@@ -172,6 +173,8 @@ int quorate_open_temporary(sqlite3_vfs *vfs, sqlite3_file *base)
 		threshold = quorate_least(MOST_IN_MEMORY,
 					  quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size()) / MEMORY_FRACTION);
 	}
-	*(struct temporary *)base = (struct temporary){ .base = { &methods }, .threshold = threshold };
+	bool is_on_disk = quorate_running != NULL && quorate_running->is_on_disk;
+	*(struct temporary *)base =
+		(struct temporary){ .base = { &methods }, .threshold = is_on_disk ? quorate_least(threshold, MOST_ON_DISK) : threshold };
 	return SQLITE_OK;
 }

@@ -19,6 +19,8 @@
 #define MOST_PAGES 4096
 /* The milliseconds after which a pin that is not used is dropped. Its client may hang for ever. */
 #define PIN_TIMEOUT 120000
+/* In place of a code: disk/fetches.c sends the answer. */
+#define IS_FETCHED SQLITE_ROW
 
 struct pin {
 	/* Only compared: raft may have taken over the connection. */
@@ -131,8 +133,7 @@ static int put_state(struct gateway *gateway, bool has_names, struct buffer *ans
 		return code;
 	}
 	queue *item;
-	QUEUE_FOREACH(item, &gateway->registry->dbs)
-	{
+	QUEUE_FOREACH (item, &gateway->registry->dbs) {
 		struct db *db = QUEUE_DATA(item, struct db, queue);
 		if (code == SQLITE_OK && is_listed(db) && quorate_role_sees(gateway, db->filename)) {
 			code = quorate_put(answer, db->filename, strlen(db->filename) + 1);
@@ -179,8 +180,7 @@ static int pin_all(struct patches *patches, struct gateway *gateway, struct buff
 	drop_pins(patches, gateway, 0);
 	uint64_t count = 0;
 	queue *item;
-	QUEUE_FOREACH(item, &gateway->registry->dbs)
-	{
+	QUEUE_FOREACH (item, &gateway->registry->dbs) {
 		struct db *db = QUEUE_DATA(item, struct db, queue);
 		if (is_listed(db)) {
 			int code = add_pin(patches, gateway, db);
@@ -215,21 +215,26 @@ const void *quorate_page_of(const struct moment *moment, uint64_t index)
 	return index >= snapshot->page_count || index * snapshot->page_size == LOCK_BYTE ? NULL : snapshot->pages[index];
 }
 
+uint64_t quorate_digest(const void *page, size_t size)
+{
+	return XXH64(page, size, 0) | 1;
+}
+
 /* Returns an odd number, or DIGEST_WRITTEN for a page that was written between the two moments. Each write of a page gives it a new
- * address, and a pinned one is not used again. */
+ * address, and a pinned one is not used again. A page that has moved to a file looks written too. */
 static uint64_t digest_of(const struct pin *pin, uint64_t index)
 {
 	const void *page = quorate_page_of(&pin->pinned, index);
 	if (page != quorate_page_of(&pin->later, index)) {
 		return DIGEST_WRITTEN;
 	}
-	return page == NULL ? 1 : XXH64(page, pin->pinned.snapshot.page_size, 0) | 1;
+	return page == NULL || quorate_is_place(page) ? 1 : quorate_digest(page, pin->pinned.snapshot.page_size);
 }
 
-static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t action, uint64_t first, uint64_t count,
-		     struct buffer *answer)
+static int put_pages(struct patches *patches, const struct request_call *call, uint64_t action, uint64_t first, uint64_t count)
 {
-	struct pin **place = use_pins(patches, gateway);
+	struct buffer *answer = call->buffer;
+	struct pin **place = use_pins(patches, call->gateway);
 	if (place == NULL) {
 		return SQLITE_ABORT;
 	}
@@ -245,11 +250,19 @@ static int put_pages(struct patches *patches, struct gateway *gateway, uint64_t 
 	if (fits && action == COPY_DIGESTS && pin->later.file == NULL) {
 		code = quorate_hold(&pin->later, pin->db);
 	}
-	for (uint64_t index = first; code == SQLITE_OK && index < first + count; index++) {
-		code = action == COPY_DIGESTS ? quorate_put_word(answer, digest_of(pin, index))
-					      : quorate_put(answer, quorate_page_of(&pin->pinned, index), snapshot->page_size);
+	size_t start = answer->offset;
+	void *places[MOST_PAGES];
+	for (uint64_t i = 0; code == SQLITE_OK && i < count; i++) {
+		const void *page = quorate_page_of(&pin->pinned, first + i);
+		uint64_t digest = action == COPY_DIGESTS ? digest_of(pin, first + i) : 1;
+		places[i] = quorate_is_place(page) && digest != DIGEST_WRITTEN ? (void *)page : NULL;
+		code = action == COPY_DIGESTS ? quorate_put_word(answer, digest)
+					      : quorate_put(answer, places[i] == NULL ? page : NULL, snapshot->page_size);
 	}
-	return code;
+	if (code != SQLITE_OK || !quorate_has_places(places, count)) {
+		return code;
+	}
+	return quorate_fetch(call, REQUEST_COPY, start, places, count, action == COPY_DIGESTS) ? IS_FETCHED : SQLITE_NOMEM;
 }
 
 static int without_database(const struct gateway *gateway)
@@ -269,8 +282,11 @@ static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *re
 	return code != SQLITE_OK ? code : quorate_load(gateway, before, count, request);
 }
 
-static int run(struct patches *patches, struct gateway *gateway, struct cursor *request, struct buffer *answer)
+static int run(struct patches *patches, const struct request_call *call)
 {
+	struct gateway *gateway = call->gateway;
+	struct cursor *request = &call->request->cursor;
+	struct buffer *answer = call->buffer;
 	uint64_t action, first, count;
 	/* A name follows the three numbers. */
 	if (uint64__decode(request, &action) != 0 || uint64__decode(request, &first) != 0 || uint64__decode(request, &count) != 0 ||
@@ -284,7 +300,7 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		return pin_database(patches, gateway, request->p, answer);
 	case COPY_PAGES:
 	case COPY_DIGESTS:
-		return put_pages(patches, gateway, action, first, count, answer);
+		return put_pages(patches, call, action, first, count);
 	case COPY_LOG:
 	case COPY_LOG_AND_PIN: {
 		bool is_complete = false;
@@ -303,7 +319,8 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 	}
 	case COPY_STAGE: {
 		uint64_t digest = 0;
-		int code = gateway->leader == NULL ? without_database(gateway) : quorate_stage_pages(gateway, first, count, request, &digest);
+		int code =
+			gateway->leader == NULL ? without_database(gateway) : quorate_stage_pages(gateway, first, count, request, &digest);
 		return code != SQLITE_OK ? code : quorate_put_word(answer, digest);
 	}
 	case COPY_COUNTERS:
@@ -314,6 +331,8 @@ static int run(struct patches *patches, struct gateway *gateway, struct cursor *
 		sqlite3_set_last_insert_rowid(gateway->leader->conn, (int64_t)first);
 		quorate_set_changes(gateway->leader->conn, (int64_t)count);
 		return quorate_put_word(answer, 0);
+	case COPY_LIMITS:
+		return quorate_put_limits(patches, answer);
 	case COPY_SESSIONS:
 		return quorate_list_sessions(patches->node, count == WITH_CERTIFICATES, answer);
 	case COPY_END_SESSION:
@@ -351,10 +370,10 @@ bool quorate_copies_handle(const struct request_call *call)
 	}
 	request->schema = 0;
 	size_t start = answer->offset;
-	int code = run(gateway->raft->patches, gateway, &request->cursor, answer);
+	int code = run(gateway->raft->patches, call);
 	if (code == SQLITE_OK) {
 		call->answer(request, code, REQUEST_COPY, 0);
-	} else {
+	} else if (code != IS_FETCHED) {
 		answer->offset = start;
 		quorate_answer_failure(call, code, message_of(gateway, code));
 	}
@@ -365,6 +384,8 @@ void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
 {
 	drop_pins(patches, gateway, 0);
 	quorate_dumps_drop(patches, gateway);
+	quorate_forget_fetches(patches, gateway);
+	quorate_feed_forget(patches, gateway);
 }
 
 static struct patches *patches_of_fsm(struct raft_fsm *fsm)

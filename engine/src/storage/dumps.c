@@ -11,12 +11,15 @@
 #include "src/protocol.h"
 #include "src/request.h"
 
+#define NO_ROOM "out of memory: the node has no room for a whole copy; use `quorate backup`"
+
 struct dump {
 	struct patches *patches;
 	/* Its gateway is NULL once the connection is closed. */
 	struct request_call call;
 	struct moment moment;
-	/* Where the next page belongs in the answer, and its index. */
+	/* The offset of the first page in the answer; where the next one belongs, and its index. */
+	size_t start;
 	char *place;
 	size_t copied;
 	int64_t claim;
@@ -33,7 +36,8 @@ static bool copy_pages(void *context, uint64_t until)
 			return true;
 		}
 		const void *page = quorate_page_of(&dump->moment, dump->copied);
-		page == NULL ? memset(dump->place, 0, pages->page_size) : memcpy(dump->place, page, pages->page_size);
+		page == NULL || quorate_is_place(page) ? memset(dump->place, 0, pages->page_size)
+						       : memcpy(dump->place, page, pages->page_size);
 		dump->place += pages->page_size;
 	}
 	struct dump **place = &dump->patches->dumps;
@@ -42,11 +46,15 @@ static bool copy_pages(void *context, uint64_t until)
 	}
 	*place = dump->next;
 	quorate_end_claim(&dump->claim);
+	bool has_places = !is_dropped && quorate_has_places(pages->pages, pages->page_count);
+	bool is_fetched =
+		has_places && quorate_fetch(&dump->call, DQLITE_RESPONSE_FILES, dump->start, pages->pages, pages->page_count, false);
 	quorate_release(&dump->moment);
-	if (dump->call.gateway != NULL && is_dropped) {
+	if (dump->call.gateway != NULL && (is_dropped || has_places != is_fetched)) {
 		dump->call.buffer->offset = sizeof(struct message);
-		quorate_answer_failure(&dump->call, SQLITE_ABORT, "the node has installed a snapshot during the dump; try again");
-	} else if (dump->call.gateway != NULL) {
+		quorate_answer_failure(&dump->call, is_dropped ? SQLITE_ABORT : OVER_LIMIT,
+				       is_dropped ? "the node has installed a snapshot during the dump; try again" : NO_ROOM);
+	} else if (dump->call.gateway != NULL && !is_fetched) {
 		dump->call.answer(dump->call.request, 0, DQLITE_RESPONSE_FILES, 0);
 	}
 	free(dump);
@@ -69,13 +77,23 @@ static bool lay_out(struct dump *dump, const char *name)
 	text__encode(&name, &place);
 	uint64__encode(&size, &place);
 	dump->place = place;
+	dump->start = (size_t)(place - (char *)dump->call.buffer->data);
 	place += size;
 	text__encode(&wal, &place);
 	uint64__encode(&none, &place);
 	return true;
 }
 
-/* dqlite gets each other dump that fails, and so gives the errors. */
+/* dqlite gets each other dump that fails, and so gives the errors. It cannot read pages on disk. */
+static bool refuse(const struct request_call *call, bool lacks_room)
+{
+	lacks_room |= quorate_is_on_disk(call->gateway->raft->patches);
+	if (lacks_room) {
+		quorate_answer_failure(call, OVER_LIMIT, NO_ROOM);
+	}
+	return lacks_room;
+}
+
 bool quorate_dumps_handle(const struct request_call *call)
 {
 	struct cursor cursor = call->request->cursor;
@@ -84,23 +102,21 @@ bool quorate_dumps_handle(const struct request_call *call)
 	struct db *db = is_dump ? registry__get(call->gateway->registry, request.filename) : NULL;
 	struct dump *dump = db == NULL ? NULL : malloc(sizeof *dump);
 	if (dump == NULL) {
-		return false;
+		return db != NULL && refuse(call, false);
 	}
 	struct patches *patches = call->gateway->raft->patches;
 	size_t start = call->buffer->offset;
 	*dump = (struct dump){ .patches = patches, .call = *call, .next = patches->dumps };
 	bool is_held = quorate_hold(&dump->moment, db) == SQLITE_OK;
 	int64_t size = (int64_t)dump->moment.snapshot.page_count * (int64_t)dump->moment.snapshot.page_size;
-	bool lacks_room = is_held && (size > LARGE_WORK || quorate_has_quota()) && !quorate_claim(&dump->claim, size > LARGE_WORK ? BULK : LONG_ANSWER, size);
+	bool lacks_room = is_held && (size > LARGE_WORK || quorate_has_quota()) &&
+			  !quorate_claim(&dump->claim, size > LARGE_WORK ? BULK : LONG_ANSWER, size);
 	if (!is_held || lacks_room || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {
 		call->buffer->offset = start;
 		quorate_release(&dump->moment);
 		quorate_end_claim(&dump->claim);
 		free(dump);
-		if (lacks_room) {
-			quorate_answer_failure(call, OVER_LIMIT, "out of memory: the node has no room for a whole copy; use `quorate backup`");
-		}
-		return lacks_room;
+		return refuse(call, lacks_room);
 	}
 	patches->dumps = dump;
 	return true;

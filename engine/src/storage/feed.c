@@ -1,9 +1,10 @@
 /* COPY_LOG: the committed entries of the log, each with its time, for `quorate backup --follow`. src/dqlite/copies/feed.rs is the client.
  *
- * The client polls, and gets what raft has in memory anyway, so no write ever waits for it. All of this runs on the node's loop. */
+ * The client polls, and gets what raft keeps anyway, so no write ever waits for it. All of this runs on the node's loop. */
 #include "node.h"
 #include "storage/storage.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <xxhash.h>
@@ -54,18 +55,26 @@ static bool is_commit(const struct raft_entry *entry)
 	return entry->type == RAFT_COMMAND && place_of_time(&entry->buf) != NULL;
 }
 
-/* Returns the time of the first commit that the log has from `index` on, in the direction of `step`. */
-static uint64_t time_from(const struct raft *raft, raft_index index, int step, uint64_t otherwise)
+/* Returns NULL for an entry that the log lacks, or that is being read from the disk. Only a command has its bytes. */
+static const struct raft_entry *entry_at(struct raft *raft, raft_index index)
 {
-	for (const struct raft_entry *entry; index > 0 && (entry = logGet(raft->log, index)) != NULL; index += (raft_index)step) {
+	const struct raft_entry *entry = logGet(raft->log, index);
+	return entry != NULL && entry->type == RAFT_COMMAND ? quorate_whole_entry(raft, index, FOR_FEED) : entry;
+}
+
+/* Sets the time of the first commit that the log has from `index` on, in the direction of `step`, if there is one. Returns false if that is
+ * not known yet. */
+static bool find_time(struct raft *raft, raft_index index, int step, uint64_t *time)
+{
+	for (const struct raft_entry *entry; index > 0 && (entry = entry_at(raft, index)) != NULL; index += (raft_index)step) {
 		if (is_commit(entry)) {
-			uint64_t time;
-			memcpy(&time, place_of_time(&entry->buf), sizeof time);
+			memcpy(time, place_of_time(&entry->buf), sizeof *time);
 			size_t hashed = entry->buf.len < ANSWER_SIZE ? entry->buf.len : ANSWER_SIZE;
-			return time != 0 ? ByteFlipLe64(time) : XXH64(entry->buf.base, hashed, 0) % LARGEST_HASH + 1;
+			*time = *time != 0 ? ByteFlipLe64(*time) : XXH64(entry->buf.base, hashed, 0) % LARGEST_HASH + 1;
+			return true;
 		}
 	}
-	return otherwise;
+	return logGet(raft->log, index) == NULL;
 }
 
 static int put_all(struct buffer *answer, const uint64_t *words, size_t count)
@@ -84,6 +93,59 @@ bool quorate_is_feed_request(const struct request_call *call)
 	return uint64__decode(&cursor, &action) == 0 && IN(action, COPY_LOG, COPY_LOG_AND_PIN);
 }
 
+struct waiting_request {
+	struct request_call call;
+	struct waiting_request *next;
+};
+
+static bool can_answer(struct raft *raft, raft_index after)
+{
+	uint64_t time;
+	return raft->state != RAFT_LEADER || raft->last_applied < raft->patches->lease.inherited || after > raft->last_applied ||
+	       (find_time(raft, after, -1, &time) && find_time(raft, after + 1, 1, &time));
+}
+
+bool quorate_feed_holds(const struct request_call *call)
+{
+	struct raft *raft = call->gateway->raft;
+	struct cursor cursor = call->request->cursor;
+	uint64_t action, after;
+	if (!raft->patches->disk.is_used || call->type != REQUEST_COPY || !quorate_is_feed_request(call) ||
+	    uint64__decode(&cursor, &action) != 0 || uint64__decode(&cursor, &after) != 0 ||
+	    can_answer(raft, after == 0 ? raft->last_applied : after)) {
+		return false;
+	}
+	struct waiting_request *request = malloc(sizeof *request);
+	if (request != NULL) {
+		*request = (struct waiting_request){ *call, raft->patches->feed.waiting };
+		raft->patches->feed.waiting = request;
+	}
+	return request != NULL;
+}
+
+void quorate_resume_feed(struct patches *patches)
+{
+	struct waiting_request *next = patches->feed.waiting;
+	patches->feed.waiting = NULL;
+	for (struct waiting_request *request; (request = next) != NULL; free(request)) {
+		const struct request_call *call = &request->call;
+		next = request->next;
+		if (quorate_receive_request(call->gateway, call->request, call->type, call->schema, call->buffer, call->answer) != 0) {
+			conn__stop(CONTAINER_OF(call->gateway, struct conn, gateway));
+		}
+	}
+}
+
+void quorate_feed_forget(struct patches *patches, const struct gateway *gateway)
+{
+	for (struct waiting_request **place = &patches->feed.waiting, *request; (request = *place) != NULL; place = &request->next) {
+		if (request->call.gateway == gateway) {
+			*place = request->next;
+			return free(request);
+		}
+	}
+}
+
 /* A new client takes the place of the one that has been silent for longest. */
 static struct feed_reader *reader_of(struct feed *feed, const struct gateway *gateway)
 {
@@ -96,7 +158,7 @@ static struct feed_reader *reader_of(struct feed *feed, const struct gateway *ga
 
 int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete)
 {
-	const struct raft *raft = gateway->raft;
+	struct raft *raft = gateway->raft;
 	struct patches *patches = raft->patches;
 	/* lease.c has held the request until a majority has confirmed the leader. */
 	if (raft->state != RAFT_LEADER || raft->last_applied == 0 || raft->last_applied < patches->lease.inherited) {
@@ -105,19 +167,18 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 	after = after == 0 ? raft->last_applied : after;
 	raft_index asked = after;
 	bool is_applied = after <= raft->last_applied;
-	uint64_t now = tick(&patches->feed);
+	uint64_t now = tick(&patches->feed), next_time = now + 1, own_time = 0;
+	/* They have left the memory while the request waited for the lease. */
+	if (!find_time(raft, raft->last_applied + 1, 1, &next_time) || (is_applied && !find_time(raft, after, -1, &own_time))) {
+		return CONNECT_AGAIN;
+	}
 	uint64_t head[] = {
-		raft->current_term,
-		raft->last_applied,
-		now,
-		time_from(raft, raft->last_applied + 1, 1, now + 1) - 1,
-		is_applied ? logTermOf(raft->log, after) : 0,
-		is_applied ? time_from(raft, after, -1, 0) : 0,
+		raft->current_term, raft->last_applied, now, next_time - 1, is_applied ? logTermOf(raft->log, after) : 0, own_time
 	};
 	int code = put_all(answer, head, sizeof head / sizeof *head);
 	size_t end = answer->offset + ANSWER_SIZE;
 	for (const struct raft_entry *entry;
-	     code == SQLITE_OK && after < raft->last_applied && answer->offset < end && (entry = logGet(raft->log, after + 1)) != NULL;) {
+	     code == SQLITE_OK && after < raft->last_applied && answer->offset < end && (entry = entry_at(raft, after + 1)) != NULL;) {
 		uint64_t size = is_commit(entry) ? entry->buf.len : 0;
 		if (offset > size) {
 			return SQLITE_RANGE;

@@ -204,10 +204,11 @@ static void return_if_unlocked(struct vfsMainFile *file)
 }
 
 /* Reports whether a WAL of so many frames needs a checkpoint whoever reads. A version costs time for each page of the database, so a
- * large one waits for longer. */
+ * large one waits for longer. On disk, that must not take memory in proportion to the data. */
 static bool needs_checkpoint(const struct vfsDatabase *database, const struct vfsConfig *config, unsigned frames)
 {
-	return frames >= 2 * config->checkpoint_threshold + database->n_pages / 16;
+	unsigned more = database->n_pages / 16, most = quorate_table_is_on_disk(database->table) ? 2048 : UINT_MAX;
+	return frames >= 2 * config->checkpoint_threshold + (more < most ? more : most);
 }
 
 /* Closes the gate, and returns true, if the commit that is about to be published needs that. */

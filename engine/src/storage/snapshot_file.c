@@ -1,5 +1,5 @@
 /* Reads a snapshot from its file in pieces. dqlite would have all of it in memory for each follower that gets it. */
-#include "common.h"
+#include "chores.h"
 
 #include <fcntl.h>
 #include <lz4frame.h>
@@ -11,7 +11,18 @@
 #define PIECE (256 * 1024)
 
 struct snapshot_file {
+	struct chore chore;
+	/* For a piece that a thread reads: whether it does, whether this was closed meanwhile, and who goes on. */
+	bool is_reading, is_closed;
+	uv_write_t *write;
+	uv_write_cb resume;
+	/* What it has read. */
+	bool has_piece;
+	long size;
+	char *piece;
 	int descriptor;
+	/* Opening reads nothing, since the loop does it. */
+	bool has_header;
 	/* NULL unless the file is compressed. */
 	LZ4F_dctx *decoder;
 	/* The bytes of the snapshot that are still to come, and the part of `input` that is not used yet. */
@@ -22,7 +33,9 @@ struct snapshot_file {
 
 void quorate_snapshot_close(struct snapshot_file *file)
 {
-	if (file != NULL) {
+	if (file != NULL && file->is_reading) {
+		file->is_closed = true;
+	} else if (file != NULL) {
 		LZ4F_freeDecompressionContext(file->decoder);
 		close(file->descriptor);
 		free(file);
@@ -66,10 +79,6 @@ struct snapshot_file *quorate_snapshot_open(const char *path)
 		free(file);
 		return NULL;
 	}
-	if (!read_header(file)) {
-		quorate_snapshot_close(file);
-		return NULL;
-	}
 	return file;
 }
 
@@ -92,6 +101,14 @@ static long decode(struct snapshot_file *file)
 
 long quorate_snapshot_read(struct snapshot_file *file, char **piece)
 {
+	if (file->has_piece) {
+		file->has_piece = false;
+		*piece = file->piece;
+		return file->size;
+	}
+	if (!file->has_header && !(file->has_header = read_header(file))) {
+		return -1;
+	}
 	if (file->left == 0) {
 		return 0;
 	}
@@ -110,6 +127,37 @@ long quorate_snapshot_read(struct snapshot_file *file, char **piece)
 	return size;
 }
 
+static void read_piece(struct chore *chore)
+{
+	struct snapshot_file *file = (struct snapshot_file *)chore;
+	file->size = quorate_snapshot_read(file, &file->piece);
+}
+
+static void on_read(struct chore *chore)
+{
+	struct snapshot_file *file = (struct snapshot_file *)chore;
+	file->is_reading = false;
+	file->has_piece = true;
+	if (file->is_closed) {
+		quorate_snapshot_close(file);
+	} else {
+		file->resume(file->write, 0);
+	}
+}
+
+bool quorate_snapshot_reads_ahead(struct snapshot_file *file, struct raft_io *io, uv_write_t *write, uv_write_cb resume)
+{
+	if (file->has_piece || io->raft == NULL || !quorate_is_on_disk(io->raft->patches)) {
+		return false;
+	}
+	file->chore = (struct chore){ .run = read_piece, .done = on_read };
+	file->is_reading = true;
+	file->write = write;
+	file->resume = resume;
+	quorate_begin_chore(io->raft->patches, &file->chore);
+	return true;
+}
+
 int quorate_snapshot_find(const char *directory, const char *name, struct raft_buffer *found, bool *is_compressed)
 {
 	size_t size = strlen(directory) + strlen(name) + 2;
@@ -119,7 +167,8 @@ int quorate_snapshot_find(const char *directory, const char *name, struct raft_b
 	}
 	snprintf(path, size, "%s/%s", directory, name);
 	struct snapshot_file *file = quorate_snapshot_open(path);
-	if (file == NULL) {
+	if (file == NULL || !read_header(file)) {
+		quorate_snapshot_close(file);
 		raft_free(path);
 		return RAFT_IOERR;
 	}

@@ -39,6 +39,10 @@ bool quorate_will_spool(const struct raft_io *io, size_t size)
 
 void *quorate_allocate_payload(const struct raft_io *io, const char *directory, bool is_snapshot, size_t size)
 {
+	/* Only a stand-in: see disk/incoming.c. */
+	if (is_snapshot && io->raft != NULL && quorate_is_on_disk(io->raft->patches)) {
+		return raft_malloc(1);
+	}
 	if (!is_snapshot || !quorate_will_spool(io, size) || atomic_exchange(&spool.is_taken, true)) {
 		return raft_malloc(size);
 	}
@@ -85,7 +89,8 @@ void quorate_note_stored(void *payload, size_t size)
 
 static void advise(void *start, size_t size, int advice)
 {
-	uintptr_t page = (uintptr_t)getpagesize(), from = ((uintptr_t)start + page - 1) / page * page, to = ((uintptr_t)start + size) / page * page;
+	uintptr_t page = (uintptr_t)getpagesize(), from = ((uintptr_t)start + page - 1) / page * page,
+		  to = ((uintptr_t)start + size) / page * page;
 	if (from < to) {
 		/* A failure, as for locked memory, costs only time or memory. */
 		madvise((void *)from, to - from, advice);

@@ -35,8 +35,10 @@ struct moment {
 	struct vfsSnapshot snapshot;
 };
 int quorate_hold(struct moment *moment, struct db *db);
+/* It may be a place. */
 const void *quorate_page_of(const struct moment *moment, uint64_t index);
 void quorate_release(struct moment *moment);
+uint64_t quorate_digest(const void *page, size_t size);
 
 /* The state of feed.c. */
 #define MOST_FEED_READERS 8
@@ -49,9 +51,16 @@ struct feed {
 		/* The entries at which its last answer began and ended, and the loop's time until which they count. */
 		uint64_t asked, read, until;
 	} readers[MOST_FEED_READERS];
+	/* The requests that wait for a segment. */
+	struct waiting_request *waiting;
 };
 /* feed.c. The first is for a request COPY. The second appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
 bool quorate_is_feed_request(const struct request_call *call);
+/* The first reports whether it keeps a request that has arrived, until its entries are read from the disk. The second has those arrive
+ * again. */
+bool quorate_feed_holds(const struct request_call *call);
+void quorate_resume_feed(struct patches *patches);
+void quorate_feed_forget(struct patches *patches, const struct gateway *gateway);
 int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete);
 
 /* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with

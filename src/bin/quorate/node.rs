@@ -84,10 +84,14 @@ pub(crate) struct Options {
     /// Serve /livez, /readyz and Prometheus's /metrics over HTTP at this address, without TLS
     #[arg(long, value_name = "HOST:PORT")]
     monitor: Option<String>,
-    /// Refuse writes that would make all databases larger than SIZE, such as 2GiB; auto derives it from the memory of
-    /// the voters. By default the node only warns
+    /// Refuse writes that would make all databases larger than SIZE, such as 2GiB; auto derives it from the memory or
+    /// the disk of the voters. By default the node only warns
     #[arg(long, value_name = "SIZE")]
     quota: Option<String>,
+    /// Keep the databases in memory, or on disk, where they may be larger than the memory. --dir is converted, and
+    /// keeps its mode; a new one has memory
+    #[arg(long, value_name = "MODE", value_parser = ["memory", "disk"], ignore_case = true)]
+    storage: Option<String>,
     /// Accept an address other than the one recorded in --dir, because the node has moved
     #[arg(long)]
     moved: bool,
@@ -403,6 +407,7 @@ impl Options {
         node = set(node, self.bind.as_deref(), NodeBuilder::bind_address);
         node = set(node, self.monitor.as_deref(), NodeBuilder::monitor);
         node = set(node, self.quota.as_deref(), NodeBuilder::quota);
+        node = set(node, self.storage.as_deref(), NodeBuilder::storage);
         node = set(node, millis(self.stop_timeout), NodeBuilder::stop_timeout);
         node = set(node, self.failure_domain, NodeBuilder::failure_domain);
         node = set(

@@ -150,7 +150,13 @@ pub(super) fn copies(
     settle: Duration,
 ) -> Result<Comparison> {
     match leader.channel.has_own_engine() && node.channel.has_own_engine() {
-        true => by_pins(leader, node, name, settle),
+        true => match by_pins(leader, node, name, settle)? {
+            // With `storage=disk`, the end of a snapshot makes all pages look written.
+            Comparison::Equal { written } if written > u64::from(STEP) => {
+                by_pins(leader, node, name, settle)
+            }
+            comparison => Ok(comparison),
+        },
         false => by_dumps(leader, node, name, size, settle),
     }
 }

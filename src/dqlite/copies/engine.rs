@@ -8,7 +8,7 @@ use crate::dqlite::copies::link::{Link, receive_patiently, text};
 use crate::dqlite::copies::pages::{self, Sink, invalid, read_text, read_word, unwrapped};
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{
-    COPY_DIGESTS, COPY_PAGES, COPY_PIN, COPY_STATE, REQUEST_COPY,
+    COPY_DIGESTS, COPY_LIMITS, COPY_PAGES, COPY_PIN, COPY_STATE, DATA_LIMIT_MASK, REQUEST_COPY,
 };
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, ErrorKind, Result};
@@ -92,6 +92,35 @@ pub(super) fn ask<R>(
 ) -> Result<R> {
     request(link, what, pages.start.into(), pages.len() as u64)?;
     link.run(|channel, _| read(&mut channel.body()).map_err(unreadable))
+}
+
+/// The size of all databases, and what the nodes can hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Limits {
+    /// In bytes.
+    pub size: u64,
+    /// The id of each node that has told the leader, with its quota, or else the bytes that it is safe for.
+    pub nodes: Vec<(u64, u64)>,
+}
+
+/// Returns `None` if the node runs another libdqlite, or an earlier release.
+pub(super) fn limits(link: &mut Link) -> Result<Option<Limits>> {
+    const SQLITE_MISUSE: i32 = 21;
+    if !link.channel.has_own_engine() {
+        return Ok(None);
+    }
+    let answer = ask(link, (COPY_LIMITS, ""), 0..0, |body| {
+        let (size, mut nodes) = (read_word(body)?, Vec::new());
+        while !body.is_empty() {
+            nodes.push((read_word(body)?, read_word(body)? & DATA_LIMIT_MASK));
+        }
+        Ok(Some(Limits { size, nodes }))
+    });
+    answer.or_else(|error| {
+        (error.code() == Some(SQLITE_MISUSE))
+            .then_some(None)
+            .ok_or(error)
+    })
 }
 
 /// Returns `None` if the node runs another libdqlite.

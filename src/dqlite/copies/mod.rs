@@ -34,6 +34,7 @@ use std::time::Duration;
 
 pub use crate::dqlite::copies::commit::Commit;
 pub use crate::dqlite::copies::compare::{Comparison, Lag};
+pub use crate::dqlite::copies::engine::Limits;
 pub use crate::dqlite::copies::image::Images;
 #[cfg(feature = "sqlite-store")]
 pub use crate::dqlite::copies::integrity::{Verified, verify};
@@ -81,6 +82,11 @@ impl Copies {
         };
         names.iter_mut().for_each(|names| names.sort_unstable());
         Ok(names)
+    }
+
+    /// Returns what the leader knows of the room for the data, if it can tell.
+    pub fn limits(&self) -> Result<Option<Limits>> {
+        engine::limits(&mut self.open(self.client.own_database())?.0)
     }
 
     /// Connects to the leader, to read its log.

@@ -25,6 +25,8 @@ macro_rules! from_header {
 from_header! {
     COPY_LOAD: u64,
     COPY_STAGE: u64,
+    COPY_LIMITS: u64,
+    DATA_LIMIT_MASK: u64,
     THE_STAGED: u64,
     LARGEST_ENTRY: u64,
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use crate::config::{QUOTA_FORM, Quota, parse_quota};
+use crate::config::{QUOTA_FORM, Quota, STORAGE_FORM, Storage, parse_quota, parse_storage};
 use crate::embedded::node::Node;
 use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::consensus::outdated::Peers;
@@ -44,6 +44,7 @@ pub struct NodeBuilder {
     pub(super) bind_address: Option<String>,
     pub(super) monitor: Option<String>,
     quota: Option<String>,
+    storage: Option<String>,
     pub(super) tls: TlsConfig,
     pub(super) dial: Option<Arc<DialFn>>,
     /// Whether other processes of the machine can connect through a socket in the data directory.
@@ -86,6 +87,7 @@ impl NodeBuilder {
             bind_address: None,
             monitor: None,
             quota: None,
+            storage: None,
             tls: TlsConfig::new(TlsMode::Disable),
             dial: None,
             is_shared: false,
@@ -131,7 +133,7 @@ impl NodeBuilder {
     }
 
     /// Refuses writes that would make all databases together larger than a size such as `2GiB`. With `auto`, the size follows from the
-    /// memory of the voters: see `docs/sizing.md`. It needs quorate's engine.
+    /// memory of the voters, or from their disks: see `docs/sizing.md`. It needs quorate's engine.
     pub fn quota(mut self, size: &str) -> Self {
         self.quota = Some(size.into());
         self
@@ -142,6 +144,22 @@ impl NodeBuilder {
         let parse =
             |value| parse_quota(value).ok_or_else(|| OptionValue { option, value }.bad(QUOTA_FORM));
         self.quota.as_deref().map(parse).transpose()
+    }
+
+    /// Sets where the node keeps its databases while it runs: `memory`, or `disk`, where they may be larger than the memory. The
+    /// directory is converted at the start, and keeps its mode if this is not set; a new one has `memory`. See `docs/sizing.md`. `disk`
+    /// needs quorate's engine.
+    pub fn storage(mut self, mode: &str) -> Self {
+        self.storage = Some(mode.into());
+        self
+    }
+
+    pub(super) fn parsed_storage(&self) -> Result<Option<Storage>> {
+        let option = "storage";
+        let parse = |value| {
+            parse_storage(value).ok_or_else(|| OptionValue { option, value }.bad(STORAGE_FORM))
+        };
+        self.storage.as_deref().map(parse).transpose()
     }
 
     /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
@@ -356,6 +374,10 @@ impl NodeBuilder {
         if self.parsed_quota()?.is_some() && !library.patches.has_limits() {
             let message =
                 "the option quota needs the engine of this version of quorate, with its patches";
+            return Err(Error::new(ErrorKind::Unsupported, message));
+        }
+        if self.parsed_storage()? == Some(Storage::Disk) && !library.patches.has_disk() {
+            let message = "storage=disk needs the engine of this version of quorate, with its patches, on a 64-bit system";
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
         if self.monitor.is_some() && !library.patches.can_watch() {

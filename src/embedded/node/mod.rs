@@ -49,7 +49,7 @@
 //!   are unlocked in the child.
 //! - A data directory belongs to one node. It records the node's id and address, and starting with a different id or
 //!   address fails.
-//! - The whole log is verified at every start. If it is corrupt and no other node has a replica, the node does not
+//! - The whole log is verified at every start, except after an orderly stop with `storage=disk`. If it is corrupt and no other node has a replica, the node does not
 //!   start; see [`salvage()`]. A node that has lost entries does not vote until it has caught up, and nodes with a
 //!   different [`History`] ignore each other.
 //! - libdqlite checks its invariants with assertions, and a failed assertion aborts the process. In releases after
@@ -132,8 +132,10 @@ use crate::embedded::node::engine::library::Library;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::monitor::Monitor;
 use crate::embedded::node::storage::listing::record_end;
+use crate::embedded::node::storage::seal;
 use crate::embedded::node::transport::socket::remove_socket;
 
+use crate::config::Storage;
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
 use crate::process::Own;
@@ -149,6 +151,7 @@ pub struct Node {
     bind_address: String,
     local_address: String,
     monitor: Option<Own<Monitor>>,
+    storage: Storage,
     // Dropped after `running`, so that the directory is released only when the node no longer writes there.
     directory: Directory,
 }
@@ -257,6 +260,9 @@ impl Node {
             None => Ok(()),
             Some(Ok(())) => {
                 record_end(self.directory.path());
+                if self.storage == Storage::Disk && self.running.failure().is_none() {
+                    seal::write(self.directory.path());
+                }
                 Ok(())
             }
             Some(Err(error)) => {

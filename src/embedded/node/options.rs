@@ -47,6 +47,7 @@ impl NodeBuilder {
             "bind_address" => self.bind_address(value),
             "monitor" => self.monitor(value),
             "quota" => self.quota(value),
+            "storage" => self.storage(value),
             "moved" => self.moved(written.boolean()?),
             "stop_timeout" => self.stop_timeout(written.duration()?),
             "failure_domain" => self.failure_domain(written.number()?),

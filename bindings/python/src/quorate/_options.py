@@ -119,6 +119,7 @@ class Options(TypedDict, total=False):
     startup_parameters: Value
     statement_cache: int | str
     stop_timeout: Duration
+    storage: Value
     store: Value
     target_session_attrs: Value
     target_standbys: int | str
@@ -167,6 +168,7 @@ class NodeOptions(TypedDict, total=False):
     sslrootcert: Value
     sslservername: Value
     stop_timeout: Duration
+    storage: Value
     target_standbys: int | str
     target_voters: int | str
 
@@ -197,5 +199,6 @@ class AppOptions(TypedDict, total=False):
     sslmode: Value
     sslservername: Value
     stop_timeout: Duration
+    storage: Value
     target_standbys: int | str
     target_voters: int | str

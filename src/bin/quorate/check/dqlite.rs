@@ -70,6 +70,7 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
                 .map(|node| &*node.address)
                 .collect();
             copies::check(&client, config, &leader.address, &others, options, report);
+            copies::report_room(&client, &leader.address, &list, time_limit, report);
             report_roles(&client, &leader.address, time_limit, report);
             writes::check(&client, config, &leader.address, options, report);
         }

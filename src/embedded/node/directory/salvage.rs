@@ -162,6 +162,7 @@ pub(crate) fn keep_copy(directory: &Path) -> Result<PathBuf> {
                 crate::embedded::node::directory::unjoined::NAME,
                 BEHIND,
                 election::MARK.0,
+                crate::embedded::node::storage::mode::ON_DISK,
                 crate::embedded::node::directory::tls_record::NAME,
             ],
         ]

@@ -352,6 +352,14 @@ impl RawNode {
         unsafe { self.patches.set_watcher(watcher, wants_totals) };
     }
 
+    /// For a node that is patched and not started, before [`set_quota`](Self::set_quota).
+    pub(crate) fn use_disk(&mut self) -> Result<()> {
+        let message = "storage=disk needs a file descriptor and the system call memfd_create, which the node did not get";
+        // SAFETY: the node is not started.
+        let is_used = unsafe { self.patches.use_disk() };
+        (is_used.then_some(())).ok_or_else(|| Error::new(ErrorKind::Node, message))
+    }
+
     /// For a node that is patched and not started.
     pub(crate) fn set_quota(&mut self, quota: Option<Quota>) {
         // SAFETY: the node is not started.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::config::Storage;
 use crate::embedded::node::consensus::election::{self, Follower};
 use crate::embedded::node::consensus::log_size::{self, DEFAULT_SNAPSHOT_PARAMS};
 use crate::embedded::node::directory::Directory;
@@ -11,6 +12,7 @@ use crate::embedded::node::engine::version::check_sqlite;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::lifecycle::startup::Startup;
 use crate::embedded::node::monitor::{Starting, Subject};
+use crate::embedded::node::storage::mode;
 use crate::embedded::node::transport::Transport;
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::embedded::node::{Node, NodeBuilder};
@@ -51,11 +53,14 @@ impl NodeBuilder {
         let monitor = Starting::new(subject, self.monitor.as_deref())?;
         let own = NodeInfo::voter(self.id, &self.address);
         downgrade::check(directory.path(), library.version())?;
+        let has_disk = library.patches.has_disk();
+        let storage = mode::choose(directory.path(), self.parsed_storage()?, has_disk)?;
         let mut startup = Startup::begin(
             directory.path(),
             &own,
             self.auto_recovery,
             self.peers.as_deref(),
+            storage,
         )?;
         let outer =
             Address::parse(self.bind_address.as_deref().unwrap_or(&self.address))?.resolve()?;
@@ -104,6 +109,10 @@ impl NodeBuilder {
             self.configure(library, Some(&mut raw))?;
             let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
+            if storage == Storage::Disk {
+                raw.use_disk()?;
+                mode::record(directory.path(), storage)?;
+            }
             raw.set_quota(self.parsed_quota()?);
             raw.patches().withhold(self.is_withheld);
             raw.set_watcher(monitor.watcher(), self.monitor.is_some());
@@ -118,6 +127,7 @@ impl NodeBuilder {
             startup.guard(&mut raw, &own, self.auto_recovery, self.logger.clone())?;
             raw.start()?;
             startup.keep_log();
+            mode::record(directory.path(), storage)?;
             if let Some(params) = params {
                 raw.keep(log_size::follow(directory.path().to_owned(), params)?);
             }
@@ -135,6 +145,7 @@ impl NodeBuilder {
             bind_address: outer.unwrap_or_else(|| bind_address.clone()),
             local_address: bind_address,
             monitor: None,
+            storage,
             directory,
         };
         for (level, message) in node.messages() {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use crate::config::Storage;
 use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
 use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
@@ -15,8 +16,9 @@ use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::patches::Failure;
 use crate::embedded::node::storage::listing::{Closed, END, METADATA, record_end};
 use crate::embedded::node::storage::progress::{PROGRESS, Progress, Record, Recorder};
-use crate::embedded::node::storage::repair;
+use crate::embedded::node::storage::seal::Seal;
 use crate::embedded::node::storage::survey::{Survey, voters};
+use crate::embedded::node::storage::{mode, repair};
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -45,9 +47,11 @@ impl Startup {
         own: &NodeInfo,
         auto_recovery: Option<bool>,
         peers: Option<&Peers>,
+        storage: Storage,
     ) -> Result<Startup> {
         history::check(directory)?;
-        let mut survey = Survey::of(directory)?;
+        let seal = Some(Seal::take(directory)?).filter(|_| storage == Storage::Disk);
+        let mut survey = Survey::trusting(directory, &seal.unwrap_or_default())?;
         if survey.listing.is_empty() {
             repair::sync_parents(directory)?;
             if has_only_first_term(directory, &survey, own.id)? {
@@ -59,6 +63,9 @@ impl Startup {
             }
         }
         let mut warnings = Vec::new();
+        if survey.damage.is_empty() && storage == Storage::Disk {
+            mode::make_room(directory, &survey.listing, survey.snapshot)?;
+        }
         if !survey.damage.is_empty() {
             if !auto_recovery.unwrap_or_else(|| survey.had_other_voters(own.id)) {
                 return Err(salvage::refusal(directory, &survey.damage));

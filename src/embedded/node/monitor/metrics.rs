@@ -236,7 +236,7 @@ fn work(text: &mut Text, report: &Report) {
         text.one(&format!("quorate_{name}"), value, help);
     }
     if let Some(limit) = report.data_limit {
-        let help = "The quota for all databases, or else the size for which the memory is safe.";
+        let help = "The quota for all databases, or else the size for which the memory or the disk is safe.";
         text.one("quorate_data_limit_bytes", limit, help);
     }
     if let Some(account) = &report.memory {
@@ -261,6 +261,8 @@ fn memory(text: &mut Text, memory: &Memory) {
     let help =
         "What the kernel counts against that limit and cannot reclaim, also of other processes.";
     text.one("quorate_memory_used_bytes", memory.used, help);
+    let help = "The pages that were read from the files of the data directory, with storage=disk.";
+    text.one("quorate_page_reads_total", memory.reads, help);
     let name = "quorate_memory_bytes";
     text.family(name, "gauge", "The memory of the node, by its owner.");
     for (owner, bytes) in [

@@ -8,7 +8,7 @@ use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Quota;
+use crate::config::{Quota, cache_of_tests};
 use crate::dqlite::wire::extensions::AUTOMATIC_QUOTA;
 use crate::embedded::node::engine::version::Version;
 use crate::embedded::node::patches::failure::Failure;
@@ -78,6 +78,8 @@ pub(crate) struct Functions {
     /// Nor these two.
     set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
     has_account: bool,
+    use_disk: Option<unsafe extern "C" fn(*mut c_void) -> bool>,
+    set_kept_log: Option<unsafe extern "C" fn(*mut c_void, usize)>,
     withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
@@ -119,6 +121,9 @@ impl Functions {
                     .map(|found| *found),
                 set_quota: (library.get(b"quorate_engine_set_quota\0").ok()).map(|found| *found),
                 has_account: library.get::<*const ()>(b"quorate_engine_claim\0").is_ok(),
+                use_disk: (library.get(b"quorate_engine_use_disk\0").ok()).map(|found| *found),
+                set_kept_log: (library.get(b"quorate_engine_set_kept_log\0").ok())
+                    .map(|found| *found),
                 withhold: (library.get(b"quorate_engine_withhold\0").ok()).map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
@@ -131,6 +136,10 @@ impl Functions {
 
     pub(super) fn has_limits(&self) -> bool {
         self.set_quota.is_some()
+    }
+
+    pub(super) fn has_disk(&self) -> bool {
+        self.use_disk.is_some() && cfg!(target_pointer_width = "64")
     }
 
     pub(super) fn can_watch(&self) -> bool {
@@ -211,6 +220,20 @@ impl Node {
             // SAFETY: guaranteed by the caller.
             unsafe { set(self.patches.as_ptr(), option) };
         }
+    }
+
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn use_disk(self) -> bool {
+        // SAFETY: guaranteed by the caller.
+        let is_used =
+            (self.functions.use_disk).is_some_and(|set| unsafe { set(self.patches.as_ptr()) });
+        if let Some((set, bytes)) = self.functions.set_kept_log.zip(cache_of_tests()) {
+            // SAFETY: as above.
+            unsafe { set(self.patches.as_ptr(), bytes) };
+        }
+        is_used
     }
 
     pub(super) fn can_filter(self) -> bool {

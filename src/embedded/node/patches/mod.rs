@@ -64,6 +64,11 @@ impl Patches {
         matches!(self, Patches::Linked(functions) if functions.has_limits())
     }
 
+    /// Reports whether a node knows `storage=disk`.
+    pub(super) fn has_disk(&self) -> bool {
+        matches!(self, Patches::Linked(functions) if functions.has_disk())
+    }
+
     /// Runs `create`, which creates a node, and returns the patches for that node.
     pub(super) fn create<T>(&'static self, create: impl FnOnce() -> T) -> (T, NodePatches) {
         match self {
@@ -176,6 +181,16 @@ impl NodePatches {
             // SAFETY: guaranteed by the caller.
             unsafe { node.set_quota(quota) };
         }
+    }
+
+    /// Reports whether the node will keep its databases on disk.
+    ///
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn use_disk(&mut self) -> bool {
+        // SAFETY: guaranteed by the caller.
+        matches!(self, NodePatches::Linked(node, _) if unsafe { node.use_disk() })
     }
 
     /// Sets whether the engine refuses to open databases. Another libdqlite never does.

@@ -81,7 +81,7 @@ pub(crate) struct Report {
     pub(crate) log: Log,
     pub(crate) totals: Totals,
     pub(crate) commits: Commits,
-    /// The quota in bytes, or else the size for which the memory is safe.
+    /// The quota in bytes, or else the size for which the memory or the disk is safe.
     pub(crate) data_limit: Option<u64>,
     pub(crate) memory: Option<Memory>,
 }
@@ -100,6 +100,8 @@ pub(crate) struct Memory {
     pub(crate) pages: u64,
     pub(crate) old_pages: u64,
     pub(crate) log: u64,
+    /// The number of pages that the process has read from snapshots and segments.
+    pub(crate) reads: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

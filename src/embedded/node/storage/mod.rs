@@ -11,16 +11,20 @@
 //! | `terms` | the terms that tell clusters apart |
 //! | `progress` | the record of how far the node has got |
 //! | `torn` | the proof that a write was never completed |
+//! | `seal` | the files that need no examination after an orderly stop |
 //! | `survey` | what is damaged, and what is whole |
 //! | `replay` | the pages of the databases that a log has |
 //! | `repair` | everything that changes the files |
+//! | `mode` | the record of `storage=disk` |
 
 mod checksum;
 pub(crate) mod format;
 pub(super) mod listing;
+pub(super) mod mode;
 pub(super) mod progress;
 pub(super) mod repair;
 pub(crate) mod replay;
+pub(super) mod seal;
 pub(super) mod survey;
 pub(super) mod terms;
 mod torn;

@@ -13,6 +13,7 @@ use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
 };
 use crate::embedded::node::storage::progress::{PROGRESS, Record};
+use crate::embedded::node::storage::seal::Seal;
 use crate::embedded::node::storage::terms::are_foreign;
 use crate::embedded::node::storage::torn;
 use crate::error::Result;
@@ -104,6 +105,11 @@ pub(crate) struct Survey {
 impl Survey {
     /// Reads the whole log, one file at a time. Changes nothing.
     pub(crate) fn of(directory: &Path) -> Result<Survey> {
+        Survey::trusting(directory, &Seal::default())
+    }
+
+    /// Likewise, but leaves out the snapshot and the segments before it, as far as they are sealed.
+    pub(crate) fn trusting(directory: &Path, seal: &Seal) -> Result<Survey> {
         // In this order, the log of a node that runs is not behind its record.
         let record = Record::read(directory);
         let listing = Listing::of(directory)?;
@@ -115,9 +121,9 @@ impl Survey {
         let terms = [read(directory, METADATA[0])?, read(directory, METADATA[1])?];
         let decoded = terms.iter().filter_map(|file| Metadata::decode(file));
         survey.metadata = decoded.max().unwrap_or_default();
-        let incomplete = survey.read_snapshots(directory)?;
+        let incomplete = survey.read_snapshots(directory, seal)?;
         survey.newest_members = survey.members.clone();
-        let mut pieces = survey.read_closed(directory)?;
+        let mut pieces = survey.read_closed(directory, seal)?;
         let closed_end = survey.closed_end();
         let open = survey.read_open(directory, closed_end)?;
         survey.is_replaced = survey.metadata.term < survey.known_term
@@ -224,7 +230,7 @@ impl Survey {
 
     /// Finds the newest whole snapshot. Returns the files that newer ones lack: libdqlite passes over these snapshots,
     /// which matters only if the log does not reach back to an older one.
-    fn read_snapshots(&mut self, directory: &Path) -> Result<Vec<Damage>> {
+    fn read_snapshots(&mut self, directory: &Path, seal: &Seal) -> Result<Vec<Damage>> {
         let mut incomplete = Vec::new();
         for snapshot in self.listing.snapshots.iter().rev() {
             let [data_name, meta_name] = snapshot.names();
@@ -241,7 +247,10 @@ impl Survey {
             let fault = "is cut short or has a wrong checksum";
             match format::snapshot_members(&read(directory, &meta_name)?) {
                 None => self.damage.push(Damage::new(meta_name, fault)),
-                Some(_) if !format::is_whole_snapshot(data).map_err(failed)? => {
+                Some(_)
+                    if !seal.has(directory, &data_name)
+                        && !format::is_whole_snapshot(data).map_err(failed)? =>
+                {
                     self.damage.push(Damage::new(data_name, fault));
                 }
                 Some(members) => {
@@ -254,10 +263,15 @@ impl Survey {
         Ok(incomplete)
     }
 
-    fn read_closed(&mut self, directory: &Path) -> Result<Vec<Piece>> {
+    fn read_closed(&mut self, directory: &Path, seal: &Seal) -> Result<Vec<Piece>> {
         let mut pieces = Vec::new();
         for closed in self.listing.closed.clone() {
             let file = closed.name();
+            // libdqlite drops the last closed segment if it is damaged, and fails for any other.
+            let is_covered = closed.last < self.snapshot_index().min(self.closed_end());
+            if is_covered && seal.has(directory, &file) {
+                continue;
+            }
             let segment = read(directory, &file)?;
             let runs = format::runs(&segment);
             self.note(&runs);

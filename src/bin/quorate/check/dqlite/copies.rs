@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::{Comparison, Copies};
 use quorate::dqlite::node::copy::are_of_two_histories;
+use quorate::dqlite::store::NodeInfo;
 use quorate::{Config, Result};
 
 use super::nodes::SETTLE;
@@ -87,6 +88,44 @@ pub(super) fn check(
         if let Err(error) = check() {
             let text = format!("its replicas are not compared: {}", error.message());
             report.warning("not-compared", node, text, "");
+        }
+    }
+}
+
+/// Warns of each member that cannot hold the data.
+pub(super) fn report_room(
+    client: &ClusterClient,
+    leader: &str,
+    members: &[NodeInfo],
+    time_limit: Duration,
+    report: &mut Report,
+) {
+    let limits = match Copies::new(client.only(leader), time_limit).limits() {
+        Ok(Some(limits)) => limits,
+        Ok(None) => return,
+        Err(error) => {
+            return report.skipped(
+                "room",
+                format!(
+                    "the limits of the nodes cannot be read: {}",
+                    error.message()
+                ),
+            );
+        }
+    };
+    for (id, limit) in limits
+        .nodes
+        .into_iter()
+        .filter(|(_, limit)| *limit < limits.size)
+    {
+        if let Some(member) = members.iter().find(|member| member.id == id) {
+            let text = format!(
+                "the databases have {} MiB, and it has room for {} MiB",
+                limits.size.div_ceil(1 << 20),
+                limit >> 20
+            );
+            let advice = "start it with --storage disk, or give it more memory, a larger disk or a larger --quota; or delete data";
+            report.warning("too-small", &member.address, text, advice);
         }
     }
 }

@@ -1,0 +1,52 @@
+/* Turns the storage on disk on, and ends it. */
+#include "disk/disk.h"
+#include "node.h"
+
+#include <stdlib.h>
+
+#include "src/raft/uv.h"
+
+EXPORTED bool quorate_engine_use_disk(struct patches *patches);
+EXPORTED void quorate_engine_set_kept_log(struct patches *patches, size_t bytes);
+
+/* For a node that is not started, before its quota is set. Returns false if it cannot. */
+bool quorate_engine_use_disk(struct patches *patches)
+{
+	OWNS(patches);
+	queue_init(&patches->disk.files);
+	patches->disk.kept_log = KEPT_LOG;
+	/* Raft has a path through a descriptor. */
+	patches->disk.path = realpath(((const struct uv *)patches->node->raft_io.impl)->dir, NULL);
+	return patches->disk.is_used = sizeof(void *) == sizeof(uint64_t) && patches->arena != NULL;
+}
+
+/* For tests, after the above. */
+void quorate_engine_set_kept_log(struct patches *patches, size_t bytes)
+{
+	OWNS(patches);
+	patches->disk.kept_log = bytes;
+}
+
+bool quorate_is_on_disk(const struct patches *patches)
+{
+	return patches != NULL && patches->disk.is_used;
+}
+
+void quorate_disk_tick(struct patches *patches)
+{
+	if (patches->disk.is_used) {
+		quorate_check_files(patches);
+		quorate_resume_readers_of_log(patches);
+	}
+}
+
+void quorate_disk_end(struct patches *patches)
+{
+	if (patches->disk.is_used) {
+		quorate_segments_end(patches);
+		quorate_free_layout(patches->disk.layout);
+		quorate_drop_incoming(patches->disk.installing);
+		quorate_forget_files(patches);
+	}
+	free(patches->disk.path);
+}

@@ -1,0 +1,183 @@
+"""A node with `storage=disk` has the results of SQLite, and needs less memory than its data has."""
+
+import os
+import random
+import sqlite3
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+
+import pytest
+import quorate
+from disks import FREQUENT, RARE, DiskNodes, count_right, fill
+from dqlite_testing import default_program, wire
+from owners import MIB, ROWS
+from support import PATIENCE, cli, preloading, until
+
+SEED = int(os.environ.get("SEED", "1"))
+EVERYTHING = "SELECT id, body FROM t ORDER BY id"
+
+
+def statement(chance):
+    key, count, size = chance.randrange(3000), chance.choice([1, 5, 40, 300]), chance.choice([10, 900, 900, 9000])
+    body = f"printf('%.{size}c%d', '{chance.choice('abc')}', id)"
+    return chance.choices(
+        [
+            f"{ROWS.format(count)} REPLACE INTO t SELECT id, {body} FROM (SELECT i + {key} AS id FROM n)",
+            f"UPDATE t SET body = {body} WHERE id BETWEEN {key} AND {key + count}",
+            f"DELETE FROM t WHERE id BETWEEN {key} AND {key + count}",
+            "DROP INDEX IF EXISTS i",
+            "CREATE INDEX IF NOT EXISTS i ON t (substr(body, -9))",
+            "VACUUM",
+        ],
+        [50, 30, 12, 1, 1, 0.5],
+    )[0]
+
+
+@pytest.mark.parametrize("snapshots", [RARE, FREQUENT], ids=["segments", "snapshots"])
+def test_generated_work_has_the_results_of_sqlite(tmp_path, snapshots, is_long):
+    chance, names, reads = random.Random(SEED), ["test", "other"], 0
+    with DiskNodes(tmp_path, ["disk", "disk", "memory"], [*snapshots, "--network-latency", "60"]) as nodes, ExitStack() as stack:
+        judges = {name: stack.enter_context(closing(sqlite3.connect(":memory:", isolation_level=None))) for name in names}
+        for name, judge in judges.items():
+            with nodes.connect(name) as db:
+                for one in db, judge:
+                    one.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, body)")
+        for turn in range(30 if is_long else 5):
+            # The same rows whoever leads, also for readers and backups that began before.
+            with ExitStack() as sessions:
+                ours, readers = {name: sessions.enter_context(nodes.connect(name)) for name in names}, []
+                for _ in range(120):
+                    name, sql = chance.choice(names), statement(chance)
+                    for db in ours[name], judges[name]:
+                        db.execute(sql)
+                    if chance.random() < 0.03:
+                        reader = sessions.enter_context(nodes.connect(name))
+                        reader.executescript("BEGIN; SELECT max(id) FROM t")
+                        readers.append((reader, judges[name].execute(EVERYTHING).fetchall()))
+                    if chance.random() < 0.02:
+                        pinner = sessions.enter_context(closing(wire.Client(nodes.address(chance.randrange(3)), PATIENCE)))
+                        pinner.pin(name)
+                for reader, rows in [*readers, *((ours[name], judges[name].execute(EVERYTHING).fetchall()) for name in names)]:
+                    assert reader.execute(EVERYTHING).fetchall() == rows
+            if turn % 2 == 0:
+                nodes.await_equal()
+            leader = nodes.leader()
+            reads += nodes.figure(leader, "page_reads_total")
+            stopped = chance.choice([[leader], [leader], range(3)])
+            for index in stopped:
+                chance.choice([nodes.kill, nodes.stop])(index)
+                nodes.modes[index] = chance.choice(["disk", "disk", "memory"])
+            for index in stopped:
+                nodes.launch(index)
+            for index in stopped:
+                nodes.running(index).wait_until_ready(PATIENCE)
+        nodes.await_equal()
+    print(f"\n{reads} pages were read from files")
+    assert reads > 1000
+
+
+def test_the_data_is_larger_than_the_memory(tmp_path, limit, request):
+    mebibytes = 128 if request.node.callspec.params["limit"] == "cgroup" else 320
+    size = mebibytes + 64
+    with DiskNodes(tmp_path, ["disk"], limits=[limit(mebibytes * MIB)], quota="auto", environment=None) as nodes:
+        with nodes.connect() as db:
+            fill(db, size, rows=2048)
+        nodes.modes[0] = None
+        for end in nodes.kill, nodes.stop:
+            end(0)
+            nodes.restart(0)
+            with nodes.connect() as db:
+                assert count_right(db) == size * 1024
+        cli("backup", nodes.url(), tmp_path / "backup")
+        with nodes.connect() as db:
+            assert db.execute("SELECT count(*) FROM (SELECT body FROM t ORDER BY body DESC LIMIT -1 OFFSET 1)").fetchone() == (size * 1024 - 1,)
+            with pytest.raises(quorate.OperationalError, match="memory limit"):
+                db.execute("UPDATE t SET body = body || 'x'")
+            db.executescript("CREATE INDEX i ON t (substr(body, -9)); DROP TABLE t; VACUUM")
+            assert db.execute("PRAGMA page_count").fetchone()[0] < 10
+        nodes.check()
+
+
+@pytest.mark.parametrize("snapshots", [RARE, FREQUENT], ids=["segments", "snapshots"])
+def test_a_slow_disk_holds_up_no_loop(tmp_path, snapshots):
+    journal = tmp_path / "reads"
+    slow = preloading("slow_reads.c", journal)
+    with DiskNodes(tmp_path, ["disk"] * 3, [*snapshots, "--network-latency", "60"], limits=[slow] * 3) as nodes:
+        leader = nodes.leader()
+        with nodes.connect() as db, ThreadPoolExecutor() as threads:
+            db.executescript("PRAGMA auto_vacuum = FULL; VACUUM")
+            for number in range(25):
+                db.execute(f"CREATE TABLE wide{number} ({', '.join(f'column{column}' for column in range(30))})")
+            nodes.kill(follower := (leader + 1) % 3)
+            fill(db, 1, rows=32)
+            term = nodes.progress(leader).term
+            journal.touch()
+            backup = threads.submit(cli, "backup", nodes.url(), tmp_path / "backup")
+            nodes.restart(follower)
+            with nodes.connect() as new:
+                new.executescript("BEGIN; DELETE FROM t WHERE id <= 40; SAVEPOINT s; UPDATE t SET body = 1 WHERE id = 700; ROLLBACK TO s")
+                new.execute("COMMIT")
+            with closing(wire.Client(nodes.address(leader), PATIENCE)) as client:
+                assert len(client.dump("test")["test"]) > MIB
+            backup.result()
+            until("the follower", lambda: nodes.progress(follower).applied == nodes.progress(leader).applied)
+            reads = journal.read_text().split()
+            journal.unlink()
+            nodes.await_equal()
+            assert nodes.progress(leader).term == term and nodes.leader() == leader
+            assert reads.count("thread") > 20 and reads.count("loop") == 0
+            assert count_right(db) == 1024 - 40
+
+
+def test_the_archiver_reads_entries_from_their_segments(tmp_path):
+    def restored(name):
+        done = cli("restore", tmp_path / "archive", nodes.url(name), "--database", "test", status=None)
+        return f"{4 * 1024} rows" in done
+
+    def follow():
+        process = stack.enter_context(subprocess.Popen([default_program(), "backup", "--follow", nodes.url(), tmp_path / "archive"]))
+        stack.callback(process.kill)
+        return process
+
+    def listing():
+        return cli("restore", tmp_path / "archive", "--list", status=None)
+
+    with DiskNodes(tmp_path, ["disk"], RARE) as nodes, ExitStack() as stack:
+        with nodes.connect() as db:
+            fill(db, 1, rows=64)
+            archiver = follow()
+            until("a base backup", lambda: "covers" in listing())
+            archiver.terminate()
+            archiver.wait()
+            fill(db, 3, rows=64)
+        nodes.kill(0)
+        nodes.restart(0)
+        follow()
+        until("the last commit", lambda: restored(f"copy{time.monotonic_ns()}"))
+        # After a gap, it would have begun another.
+        assert listing().count("covers") == 1
+
+
+@pytest.mark.parametrize("snapshots", ["5000,5000", "20,20"], ids=["segments", "snapshots"])
+def test_local_reads_take_pages_from_the_files(tmp_path, monkeypatch, snapshots):
+    monkeypatch.setenv("QUORATE_TEST_DISK", "200000")
+    with quorate.Pool(f"dqlite://{tmp_path}/data/test", storage="disk", snapshot_params=snapshots) as pool:
+        with closing(quorate.connect(f"dqlite://{tmp_path}/data/test", autocommit=True)) as db:
+            fill(db, 4, rows=64)
+            assert count_right(db) == 4096
+        before = pool.stats()["local_reads"]
+        for key in random.Random(SEED).sample(range(1, 4096), 500):
+            assert pool.query_row("SELECT body FROM t WHERE id = ?", [key]) == (f"{key:0950}",)
+        assert pool.stats()["local_reads"] - before > 400
+
+
+def test_check_warns_of_a_member_that_is_too_small(tmp_path, limit):
+    small = limit(232 * MIB if limit(1)[0] == "prlimit" else 64 * MIB)
+    with DiskNodes(tmp_path, ["disk", "memory"], limits=[[], small]) as nodes:
+        with nodes.connect() as db:
+            fill(db, 1)
+            assert "has room for" not in cli("check", nodes.url(), status=None)
+            fill(db, 6)
+        assert f"{nodes.address(1)}  the databases have 8 MiB, and it has room for" in cli("check", nodes.url(), status=None)

@@ -1,0 +1,129 @@
+"""The files of `storage=disk`: their conversion, their damage, and a full disk."""
+
+import itertools
+import os
+import sqlite3
+import tarfile
+from contextlib import closing, suppress
+from pathlib import Path
+
+import pytest
+import quorate
+from disks import FREQUENT, RARE, DiskNodes, count_right, fill
+from dqlite_testing import NotReady
+from owners import MIB
+from support import cli, until
+
+SAMPLES = sorted((Path(__file__).parents[1] / "data/released").glob("directories-*.tar.xz"))
+PAGED = bytes.fromhex("04224d187840")
+
+
+def content(directory, **options):
+    with closing(quorate.connect(f"dqlite://{directory}/main", node_process="caller", **options)) as db:
+        assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+        tables = [name for (name,) in db.execute("SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY 1").fetchall()]
+        return {name: db.execute(f'SELECT * FROM "{name}"').fetchall() for name in tables}
+
+
+@pytest.mark.parametrize("sample", SAMPLES, ids=lambda path: path.name[12:-7])
+def test_a_released_directory_converts_there_and_back(tmp_path, sample):
+    for copy in "judge", "ours":
+        with tarfile.open(sample) as archive:
+            archive.extractall(tmp_path / copy, filter="tar")
+    (judge,), (ours,) = ([*(tmp_path / copy).glob("**/alone")] for copy in ("judge", "ours"))
+    expected = content(judge)
+    assert len(expected["counted"]) == 1100
+    for options in {"storage": "disk"}, {}:
+        assert content(ours, **options) == expected
+        newest = max(ours.glob("snapshot-*[0-9]"), key=lambda path: [*map(int, path.name.split("-")[1:])])
+        assert (ours / "quorate-on-disk").exists() and newest.read_bytes().startswith(PAGED)
+    assert content(ours, storage="memory") == expected and not (ours / "quorate-on-disk").exists()
+
+
+def damage(path, key):
+    """Changes one byte of each copy of a row, and reports whether the file has one."""
+    data, row = path.read_bytes(), f"{key:0950}".encode()
+    with path.open("r+b") as file:
+        found = start = data.find(row)
+        while start >= 0:
+            os.pwrite(file.fileno(), b"9", start + 5)
+            start = data.find(row, start + 1)
+    return found >= 0
+
+
+def damage_node(nodes, index):
+    until("the pages to leave the memory", lambda: nodes.memory(index)["data"] < 2 * MIB)
+    files = [*nodes.folder(index).glob("0*-0*"), *nodes.snapshots(index)]
+    assert sum(damage(path, 100) for path in files)
+
+
+@pytest.mark.parametrize("finder", ["query", "backup", "snapshot"])
+@pytest.mark.parametrize("snapshots", [RARE, FREQUENT], ids=["segments", "snapshots"])
+def test_damage_stops_the_node_and_does_not_spread(tmp_path, snapshots, finder):
+    if (finder, snapshots) == ("snapshot", RARE):
+        snapshots = ["--snapshot-threshold", "100", "--snapshot-trailing", "100"]
+    with DiskNodes(tmp_path, ["disk"] * 3, [*snapshots, "--network-latency", "60"]) as nodes:
+        with nodes.connect() as db:
+            fill(db, 4, rows=64)
+        damage_node(nodes, leader := nodes.leader())
+        numbers = itertools.count(1)
+        with nodes.connect() as db:
+            if finder == "query":
+                with pytest.raises(quorate.OperationalError, match="a file of the node is damaged"):
+                    db.execute("SELECT body FROM t WHERE id = 100").fetchall()
+            elif finder == "backup":
+                assert "damaged" in cli("backup", nodes.url(), tmp_path / "backup", status=1)
+            while finder == "snapshot" and nodes.running(leader).poll() is None:
+                with suppress(quorate.OperationalError):
+                    db.execute(f"PRAGMA user_version = {next(numbers)}")
+        assert nodes.running(leader).wait(30) == 1 and "is damaged near byte" in nodes.running(leader).output()
+        nodes.kill(leader)
+        nodes.restart(leader)
+        assert "the original files are in" in nodes.running(leader).output()
+        nodes.await_equal()
+        with nodes.connect() as db:
+            assert count_right(db) == 4096
+
+
+def test_a_file_that_has_changed_since_the_stop_is_examined(tmp_path):
+    with DiskNodes(tmp_path, ["disk"], FREQUENT) as nodes:
+        with nodes.connect() as db:
+            fill(db, 4, rows=64)
+        nodes.stop(0)
+        assert damage(nodes.snapshots(0)[-1], 100)
+        with pytest.raises(NotReady, match="wrong checksum"):
+            nodes.restart(0)
+
+
+@pytest.mark.long
+def test_the_automatic_quota_leaves_room_on_the_disk(tmp_path):
+    (disk := tmp_path / "0").mkdir()
+    assert os.system(f"mount -t tmpfs -o size=400m,mode=700 none {disk}") == 0
+    try:
+        with DiskNodes(tmp_path, ["disk"], quota="auto", environment=None) as nodes:
+            with nodes.connect() as db:
+                with pytest.raises(quorate.OperationalError, match="quota of"):
+                    fill(db, 100)
+                rows = count_right(db)
+                for step in range(300):
+                    db.execute("UPDATE t SET body = ? || substr(body, 2) WHERE id <= 1000", (str(1 - step % 2),))
+                assert rows > 50 * 1024 and "cannot write" not in nodes.running(0).output()
+                # Another program takes the rest of the disk.
+                with suppress(OSError), (disk / "other").open("wb", buffering=0) as other:
+                    while True:
+                        other.write(bytes(MIB))
+                with pytest.raises(quorate.Error):
+                    while True:
+                        rows -= db.execute("DELETE FROM t WHERE id = (SELECT max(id) FROM t)").rowcount
+                        db.execute("REPLACE INTO t VALUES (-1, randomblob(500000))")
+            nodes.kill(0)
+            nodes.restart(0)
+            with nodes.connect() as db:
+                assert count_right(db) in (rows - 1, rows)
+                cli("backup", nodes.url(), tmp_path / "backup")
+                db.executescript("DROP TABLE t; VACUUM")
+                fill(db, 20)
+            with closing(sqlite3.connect(next((tmp_path / "backup").glob("**/test.*")))) as copy:
+                assert copy.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+    finally:
+        assert os.system(f"umount {disk}") == 0
