@@ -38,7 +38,8 @@ def statement(chance):
 @pytest.mark.parametrize("snapshots", [RARE, FREQUENT], ids=["segments", "snapshots"])
 def test_generated_work_has_the_results_of_sqlite(tmp_path, snapshots, is_long):
     chance, names, reads = random.Random(SEED), ["test", "other"], 0
-    with DiskNodes(tmp_path, ["disk", "disk", "memory"], [*snapshots, "--network-latency", "60"]) as nodes, ExitStack() as stack:
+    arguments = [*snapshots, "--network-latency", "60"]
+    with DiskNodes(tmp_path, ["disk", "disk", "memory"], arguments) as nodes, ExitStack() as stack:
         judges = {name: stack.enter_context(closing(sqlite3.connect(":memory:", isolation_level=None))) for name in names}
         for name, judge in judges.items():
             with nodes.connect(name) as db:
@@ -92,7 +93,8 @@ def test_the_data_is_larger_than_the_memory(tmp_path, limit, request):
                 assert count_right(db) == size * 1024
         cli("backup", nodes.url(), tmp_path / "backup")
         with nodes.connect() as db:
-            assert db.execute("SELECT count(*) FROM (SELECT body FROM t ORDER BY body DESC LIMIT -1 OFFSET 1)").fetchone() == (size * 1024 - 1,)
+            sort = "SELECT count(*) FROM (SELECT body FROM t ORDER BY body DESC LIMIT -1 OFFSET 1)"
+            assert db.execute(sort).fetchone() == (size * 1024 - 1,)
             with pytest.raises(quorate.OperationalError, match="memory limit"):
                 db.execute("UPDATE t SET body = body || 'x'")
             db.executescript("CREATE INDEX i ON t (substr(body, -9)); DROP TABLE t; VACUUM")
@@ -117,7 +119,8 @@ def test_a_slow_disk_holds_up_no_loop(tmp_path, snapshots):
             backup = threads.submit(cli, "backup", nodes.url(), tmp_path / "backup")
             nodes.restart(follower)
             with nodes.connect() as new:
-                new.executescript("BEGIN; DELETE FROM t WHERE id <= 40; SAVEPOINT s; UPDATE t SET body = 1 WHERE id = 700; ROLLBACK TO s")
+                new.executescript("BEGIN; DELETE FROM t WHERE id <= 40; SAVEPOINT s; UPDATE t SET body = 1 WHERE id = 700")
+                new.execute("ROLLBACK TO s")
                 new.execute("COMMIT")
             with closing(wire.Client(nodes.address(leader), PATIENCE)) as client:
                 assert len(client.dump("test")["test"]) > MIB
@@ -137,7 +140,8 @@ def test_the_archiver_reads_entries_from_their_segments(tmp_path):
         return f"{4 * 1024} rows" in done
 
     def follow():
-        process = stack.enter_context(subprocess.Popen([default_program(), "backup", "--follow", nodes.url(), tmp_path / "archive"]))
+        command = [default_program(), "backup", "--follow", nodes.url(), tmp_path / "archive"]
+        process = stack.enter_context(subprocess.Popen(command))
         stack.callback(process.kill)
         return process
 
