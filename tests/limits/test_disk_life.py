@@ -52,7 +52,7 @@ class Writer:
         with self.pool:
             while not self.stop.wait(0.005):
                 began = time.monotonic()
-                self.pool.execute("INSERT INTO ledger VALUES (?, ?)", [self.acknowledged + 1, chance.randrange(MEBIBYTES * 1024)])
+                self.pool.exec("INSERT INTO ledger VALUES (?, ?)", [self.acknowledged + 1, chance.randrange(MEBIBYTES * 1024)])
                 self.acknowledged += 1
                 self.longest = max(self.longest, time.monotonic() - began)
 
