@@ -183,6 +183,9 @@ static enum effect effect_of(sqlite3 *db, int action, const char *first, const c
 		return WRITES_ROWS;
 	case SQLITE_PRAGMA:
 		return effect_of_pragma(db, first, second);
+	case SQLITE_ATTACH:
+		/* Beside two running statements, reading the new schema leaves that database in use until the transaction ends. */
+		return sqlite3_get_autocommit(db) ? DEFINES : CHANGES_DATABASE;
 	case SQLITE_DETACH:
 		return uses_attached_database(db) ? CHANGES_DATABASE : DEFINES;
 	case SQLITE_ALTER_TABLE:
