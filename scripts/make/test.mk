@@ -107,7 +107,7 @@ test-power-xfs test-power-btrfs: power-programs
 	$(POWER) --seed $(SEED) --file-system $(@:test-power-%=%) --cuts 30
 
 test-power-single: power-programs
-	$(POWER) --seed $(SEED) --lives alone embedded restore
+	$(POWER) --seed $(SEED) --lives alone embedded restore convert
 	$(POWER) --lives alone --operations write --no-sync '*/open-*'
 	$(POWER) --lives embedded --operations write --no-sync '*/open-*'
 	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
@@ -116,7 +116,7 @@ test-power-single: power-programs
 test-power-quick: faults-judge
 	@scripts/install-deps.sh power
 	$(DEBUG_BUILD)
-	printf '%s\n' cluster 'alone embedded' 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
+	printf '%s\n' 'cluster convert' 'alone embedded' 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
 
 # Continuous backup and point-in-time recovery: tests/archive/README.md.
 .PHONY: test-archive test-archive-quick

@@ -251,6 +251,28 @@ def restore(life: Life) -> None:
     life.write(1)
 
 
+def convert(life: Life) -> None:
+    """A directory with two snapshots goes to `storage=disk` and back."""
+
+    def take_snapshot() -> None:
+        before = files(0, "snapshot-*.meta")
+        life.write(1, is_done=lambda: bool(files(0, "snapshot-*.meta") - before))
+
+    life.begin(None, nodes=[options(0, "--storage", "memory")])
+    life.start(0)
+    take_snapshot()
+    take_snapshot()
+    life.stop(0)
+    for mode in "disk", "memory":
+        life.begin(f"to-{mode}", nodes=[options(0, "--storage", mode)])
+        life.start(0)
+        life.write(1)
+        life.begin(None)
+        take_snapshot()
+        life.begin(f"to-{mode}")
+        life.stop(0)
+
+
 def migrate(archive: Path, folders: list[str], life: Life) -> None:
     with tarfile.open(archive) as packed:
         packed.extractall("released")
@@ -275,6 +297,7 @@ LIVES: dict[str, tuple[int, Callable[[Life], None]]] = {
     "crowd": (3, crowd),
     "rot": (3, rot),
     "restore": (1, restore),
+    "convert": (1, convert),
 }
 for archive in sorted(RELEASED.glob("directories-*.tar.xz")):
     release = archive.name.split(".")[0].removeprefix("directories-")
