@@ -428,10 +428,13 @@ void quorate_move_to_snapshot(struct sqlite3_file *held, const struct vfsSnapsho
 void quorate_move_to_segment(struct sqlite3_vfs *vfs, const struct logged_page *copies, size_t count, struct stored_file *file,
 			     const char *start);
 void quorate_make_moves(struct sqlite3_vfs *vfs);
+/* For an idle connection: whether it reads an old version, or keeps moves from being made without writing. */
+bool quorate_keeps_files(struct sqlite3_file *file);
 /* As of the last checkpoint. */
 bool quorate_has_auto_vacuum(struct sqlite3_file *file);
 
-/* snapshots.c. The first two return false for a node that is not on disk, and otherwise set a code of raft. The second runs on a thread. */
+/* snapshots.c. The first two return false for a node that is not on disk, and otherwise set a code of raft. The first also serves
+ * raft_recover in either mode. The second runs on a thread. */
 bool quorate_load_paged(struct raft_io *io, const char *name, struct raft_snapshot *snapshot, char *message, int *result);
 bool quorate_put_paged(struct raft_io *io, const char *name, const struct raft_snapshot *snapshot, char *message, int *result);
 int quorate_restore_paged(struct registry *registry, struct raft_buffer *stand_in,

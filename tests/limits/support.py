@@ -15,7 +15,11 @@ PATIENCE = 30
 
 
 def host():
-    return f"127.91.{random.randint(1, 250)}.{random.randint(1, 250)}"
+    """Another run may have nodes in some of the subnets."""
+    while True:
+        subnet = f"127.91.{random.randint(1, 250)}"
+        with suppress(OSError), socket.create_server((f"{subnet}.1", 9101)):
+            return f"{subnet}.{random.randint(1, 250)}"
 
 
 def until(what, condition):

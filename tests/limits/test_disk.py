@@ -86,7 +86,12 @@ def test_the_data_is_larger_than_the_memory(tmp_path, limit, request):
         with nodes.connect() as db:
             fill(db, size, rows=2048)
         nodes.modes[0] = None
-        for end in nodes.kill, nodes.stop:
+
+        def recover(index):
+            nodes.kill(index)
+            subprocess.run([*nodes.prefix(index), default_program(), "recover", nodes.folder(index), "--yes"], check=True)
+
+        for end in nodes.kill, nodes.stop, recover:
             end(0)
             nodes.restart(0)
             with nodes.connect() as db:
@@ -100,6 +105,27 @@ def test_the_data_is_larger_than_the_memory(tmp_path, limit, request):
             db.executescript("CREATE INDEX i ON t (substr(body, -9)); DROP TABLE t; VACUUM")
             assert db.execute("PRAGMA page_count").fetchone()[0] < 10
         nodes.check()
+
+
+@pytest.mark.parametrize("limit", ["as"], indirect=True)
+def test_a_restarted_leader_needs_a_follower_that_is_far_behind(tmp_path, limit):
+    arguments = [*RARE, "--network-latency", "60"]
+    with DiskNodes(tmp_path, ["disk"] * 3, arguments, limits=[limit(352 * MIB)] * 3, environment=None) as nodes:
+        until("three voters", lambda: cli("sql", nodes.url(), ".cluster").count("voter") == 3)
+        leader = nodes.leader()
+        behind, lost = (leader + 1) % 3, (leader + 2) % 3
+        with nodes.connect() as db:
+            fill(db, 1)
+            until("the follower", lambda: nodes.progress(behind).applied == nodes.progress(leader).applied)
+            nodes.stop(behind)
+            fill(db, 158, rows=2048)
+        for index in lost, leader:
+            nodes.kill(index)
+        for index in leader, behind:
+            nodes.launch(index)
+        with nodes.connect() as db:
+            fill(db, 1)
+            assert count_right(db) == 160 * 1024
 
 
 @pytest.mark.parametrize("snapshots", [RARE, FREQUENT], ids=["segments", "snapshots"])

@@ -4,7 +4,8 @@ import itertools
 import os
 import sqlite3
 import tarfile
-from contextlib import closing, suppress
+import time
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
@@ -95,35 +96,87 @@ def test_a_file_that_has_changed_since_the_stop_is_examined(tmp_path):
             nodes.restart(0)
 
 
-@pytest.mark.long
-def test_the_automatic_quota_leaves_room_on_the_disk(tmp_path):
+def test_the_directory_shrinks_with_its_data(tmp_path):
+    def has_shrunk():
+        with suppress(FileNotFoundError):
+            return all(path.stat().st_size < MIB for path in nodes.snapshots(0))
+
+    with DiskNodes(tmp_path, ["disk"], environment=None) as nodes, nodes.connect() as db:
+        fill(db, 100, rows=2048)
+        db.executescript("DROP TABLE t; VACUUM")
+        until("a snapshot", lambda: nodes.snapshots(0)[-1].stat().st_size < MIB)
+        db.execute("PRAGMA user_version = 1")
+        until("a small directory", has_shrunk)
+
+
+@pytest.fixture
+def disk(tmp_path):
     (disk := tmp_path / "0").mkdir()
     assert os.system(f"mount -t tmpfs -o size=400m,mode=700 none {disk}") == 0
-    try:
-        with DiskNodes(tmp_path, ["disk"], quota="auto", environment=None) as nodes:
-            with nodes.connect() as db:
-                with pytest.raises(quorate.OperationalError, match="quota of"):
-                    fill(db, 100)
-                rows = count_right(db)
-                for step in range(300):
-                    db.execute("UPDATE t SET body = ? || substr(body, 2) WHERE id <= 1000", (str(1 - step % 2),))
-                assert rows > 50 * 1024 and "cannot write" not in nodes.running(0).output()
-                # Another program takes the rest of the disk.
-                with suppress(OSError), (disk / "other").open("wb", buffering=0) as other:
-                    while True:
-                        other.write(bytes(MIB))
-                with pytest.raises(quorate.Error):
-                    while True:
-                        rows -= db.execute("DELETE FROM t WHERE id = (SELECT max(id) FROM t)").rowcount
-                        db.execute("REPLACE INTO t VALUES (-1, randomblob(500000))")
-            nodes.kill(0)
+    yield disk
+    assert os.system(f"umount {disk}") == 0
+
+
+def take_the_rest(disk):
+    with suppress(OSError), (disk / "other").open("wb", buffering=0) as other:
+        while True:
+            other.write(bytes(MIB))
+
+
+@pytest.mark.long
+def test_a_conversion_without_room_keeps_the_mode(tmp_path, disk):
+    with DiskNodes(tmp_path, ["memory"], FREQUENT) as nodes:
+        with nodes.connect() as db:
+            fill(db, 60)
+        nodes.stop(0)
+        take_the_rest(disk)
+        os.truncate(disk / "other", (disk / "other").stat().st_size - 40 * MIB)
+        nodes.modes[0] = "disk"
+        with pytest.raises(NotReady, match="cannot convert .* No space left"):
             nodes.restart(0)
-            with nodes.connect() as db:
-                assert count_right(db) in (rows - 1, rows)
-                cli("backup", nodes.url(), tmp_path / "backup")
-                db.executescript("DROP TABLE t; VACUUM")
-                fill(db, 20)
-            with closing(sqlite3.connect(next((tmp_path / "backup").glob("**/test.*")))) as copy:
-                assert copy.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
-    finally:
-        assert os.system(f"umount {disk}") == 0
+        assert not (disk / "quorate-on-disk").exists()
+
+
+@pytest.mark.long
+def test_idle_readers_do_not_fill_the_disk(tmp_path, disk):
+    with DiskNodes(tmp_path, ["disk"], quota="auto", environment=None) as nodes, ExitStack() as stack:
+        db, readers = stack.enter_context(nodes.connect()), []
+        fill(db, 40)
+        # Each keeps the snapshot of its time, also in a database that nobody writes.
+        for number in range(1, 10):
+            readers.append(reader := stack.enter_context(nodes.connect([f"other{number}", "test"][number % 2])))
+            fill(reader, 1 - number % 2)
+            for first in range(0, 40960, 1024):
+                db.execute("UPDATE t SET body = ?1 || substr(body, 2) WHERE id BETWEEN ?2 AND ?2 + 1023", (str(number), first))
+            reader.executescript("BEGIN; SELECT max(id) FROM t")
+            # Only then it counts as idle.
+            time.sleep(1)
+        with pytest.raises(quorate.OperationalError, match="was idle and kept old versions"):
+            count_right(readers[0])
+        assert "cannot write" not in nodes.running(0).output()
+
+
+@pytest.mark.long
+def test_the_automatic_quota_leaves_room_on_the_disk(tmp_path, disk):
+    with DiskNodes(tmp_path, ["disk"], quota="auto", environment=None) as nodes:
+        with nodes.connect() as db:
+            with pytest.raises(quorate.OperationalError, match="quota of"):
+                fill(db, 100)
+            rows = count_right(db)
+            for step in range(300):
+                db.execute("UPDATE t SET body = ? || substr(body, 2) WHERE id <= 1000", (str(1 - step % 2),))
+            assert rows > 50 * 1024 and "cannot write" not in nodes.running(0).output()
+            take_the_rest(disk)
+            with pytest.raises(quorate.Error):
+                while True:
+                    rows -= db.execute("DELETE FROM t WHERE id = (SELECT max(id) FROM t)").rowcount
+                    db.execute("REPLACE INTO t VALUES (-1, randomblob(500000))")
+        nodes.kill(0)
+        nodes.restart(0)
+        with nodes.connect() as db:
+            assert count_right(db) in (rows - 1, rows)
+            cli("backup", nodes.url(), tmp_path / "backup")
+            db.executescript("DROP TABLE t; VACUUM")
+            fill(db, 20)
+        with closing(sqlite3.connect(next((tmp_path / "backup").glob("**/test.*")))) as copy:
+            assert copy.execute("PRAGMA integrity_check").fetchall() == [("ok",)]

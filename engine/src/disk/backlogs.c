@@ -3,6 +3,7 @@
 #include "node.h"
 #include "raft/raft.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,10 +16,19 @@ static struct raft_entry *copy_entries(struct raft *raft, const struct raft_appe
 {
 	size_t size = message->n_entries * sizeof *message->entries;
 	for (unsigned i = 0; i < message->n_entries; i++) {
+		size += message->entries[i].buf.len;
+	}
+	if (size > 2 * KEPT_LOG && message->n_entries > 1 && !quorate_has_room(LIGHT_WORK, (int64_t)size)) {
+		snprintf(raft->io->errmsg, sizeof raft->io->errmsg,
+			 "there is no memory for one message of %zu MiB; start the other voters, or give this node more memory",
+			 size >> 20);
+		quorate_warn(raft->io, "bring a follower up to date", 0);
+		return NULL;
+	}
+	for (unsigned i = 0; i < message->n_entries; i++) {
 		if (quorate_whole_entry(raft, message->prev_log_index + 1 + i, FOR_FOLLOWERS) == NULL) {
 			return NULL;
 		}
-		size += message->entries[i].buf.len;
 	}
 	struct raft_entry *copies = quorate_has_room(LIGHT_WORK, (int64_t)size) ? raft_malloc(size) : NULL;
 	for (size_t i = 0, used = message->n_entries * sizeof *copies; copies != NULL && i < message->n_entries;
@@ -47,7 +57,10 @@ void *quorate_complete_part(struct raft *raft, unsigned index, struct raft_appen
 	for (unsigned i = 0; i < message->n_entries; i++) {
 		is_cold |= quorate_is_cold(&message->entries[i]);
 	}
-	struct raft_entry *copies = is_cold ? copy_entries(raft, message) : NULL;
+	/* Once the leader has applied what is committed, the rest is a part or is small. */
+	const struct raft_entry *next = raft->last_applied < raft->commit_index ? logGet(raft->log, raft->last_applied + 1) : NULL;
+	bool is_early = follower->part_end == 0 && next != NULL && quorate_is_cold(next);
+	struct raft_entry *copies = is_cold && !is_early ? copy_entries(raft, message) : NULL;
 	follower->awaits_segment = is_cold && copies == NULL;
 	if (follower->awaits_segment) {
 		message->n_entries = 0;

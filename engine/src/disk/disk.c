@@ -6,13 +6,15 @@
 
 #include "src/raft/uv.h"
 
-EXPORTED bool quorate_engine_use_disk(struct patches *patches);
+EXPORTED bool quorate_engine_use_disk(struct patches *patches, uint64_t committed);
 EXPORTED void quorate_engine_set_kept_log(struct patches *patches, size_t bytes);
 
-/* For a node that is not started, before its quota is set. Returns false if it cannot. */
-bool quorate_engine_use_disk(struct patches *patches)
+/* For a node that is not started, before its quota is set. Its log is known to be committed up to that entry. Returns false if it
+ * cannot. */
+bool quorate_engine_use_disk(struct patches *patches, uint64_t committed)
 {
 	OWNS(patches);
+	patches->disk.committed = committed;
 	queue_init(&patches->disk.files);
 	patches->disk.kept_log = KEPT_LOG;
 	/* Raft has a path through a descriptor. */
@@ -34,10 +36,19 @@ bool quorate_is_on_disk(const struct patches *patches)
 
 void quorate_disk_tick(struct patches *patches)
 {
-	if (patches->disk.is_used) {
-		quorate_check_files(patches);
-		quorate_resume_readers_of_log(patches);
+	struct raft *raft = &patches->node->raft;
+	struct on_disk *disk = &patches->disk;
+	if (!disk->is_used) {
+		return;
 	}
+	/* A leader sends only what it has applied in parts, and the rest of its log may not fit in memory. */
+	if (patches->node->running && raft->commit_index < disk->committed && disk->committed <= raft->last_stored) {
+		raft->commit_index = disk->committed;
+	}
+	quorate_check_files(patches);
+	quorate_resume_readers_of_log(patches);
+	quorate_take_early_snapshot(patches);
+	quorate_watch_room(patches);
 }
 
 void quorate_disk_end(struct patches *patches)

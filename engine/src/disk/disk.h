@@ -27,6 +27,8 @@ struct on_disk {
 	bool is_used;
 	/* KEPT_LOG, or less in tests. */
 	size_t kept_log;
+	/* The commit index before the start. */
+	raft_index committed;
 	/* places.c: all files, and the path of their directory for other processes, or NULL. */
 	char *path;
 	queue files;
@@ -41,12 +43,14 @@ struct on_disk {
 	struct layout *layout;
 	struct stored_file *newest;
 	uint64_t next_snapshot;
+	/* When the last one has ended or failed, and the bytes of the last two. */
+	uint64_t snapshot_at, newer_size, older_size;
 	/* incoming.c: the snapshot that raft is being told of, and the one that it installs. */
 	struct incoming *delivered, *installing;
 	/* fetches.c */
 	struct fetch *fetches;
-	/* room.c: the bytes of the directory and of the free space beside it. */
-	uint64_t capacity, next_measure;
+	/* room.c: the bytes of the directory and of the free space beside it, and the latter alone. */
+	uint64_t capacity, free, next_measure;
 };
 
 /* places.c. The file takes over the descriptor and `sums`, also if this returns NULL. Those are NULL for a snapshot; a segment has the
@@ -60,6 +64,8 @@ struct shared_page quorate_share_place(const void *place);
 bool quorate_read_places(void *const *pages, size_t count, char *bytes);
 /* Stops the node if a read has failed. */
 void quorate_check_files(struct patches *patches);
+/* Reports whether a file that raft has removed still takes space. */
+bool quorate_keeps_removed_files(struct patches *patches);
 void quorate_forget_files(struct patches *patches);
 /* Of the whole process. */
 uint64_t quorate_pages_read(void);
@@ -96,6 +102,11 @@ void quorate_free_layout(struct layout *layout);
 bool quorate_make_room(struct raft_io *io, uint64_t size);
 /* Returns the bytes of data that the disk and the memory are safe for. */
 uint64_t quorate_disk_limit(struct patches *patches);
+/* Ends idle readers whose files take the room of the next snapshot. */
+void quorate_watch_room(struct patches *patches);
+
+/* snapshots.c. Takes one if pages cannot move to segments, or the data has shrunk to less than half of one that is kept. */
+void quorate_take_early_snapshot(struct patches *patches);
 
 /* incoming.c. The first takes over the payload of a snapshot, and is called again for one that waits. The second is for the thread that
  * installs it, and returns as the functions of paged.c. */

@@ -169,3 +169,9 @@ bool quorate_has_auto_vacuum(sqlite3_file *file)
 	mtx_unlock(&database->mtx);
 	return has_it;
 }
+
+bool quorate_keeps_files(sqlite3_file *base)
+{
+	const struct vfsMainFile *file = (struct vfsMainFile *)base;
+	return file->database != file->home || (file->home->moves.count > 0 && file->sharedMask != 0 && file->exclMask == 0);
+}

@@ -187,6 +187,18 @@ void quorate_check_files(struct patches *patches)
 	}
 }
 
+bool quorate_keeps_removed_files(struct patches *patches)
+{
+	queue *item;
+	QUEUE_FOREACH (item, &patches->disk.files) {
+		struct stat status;
+		if (fstat(QUEUE_DATA(item, struct stored_file, link)->descriptor, &status) == 0 && status.st_nlink == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* A database with a connection outlives its node. */
 void quorate_forget_files(struct patches *patches)
 {

@@ -86,13 +86,15 @@ static uint64_t capacity_of(const char *directory)
 struct measuring {
 	struct chore chore;
 	struct patches *patches;
-	uint64_t capacity;
+	uint64_t began, capacity, free;
 };
 
 static void measure(struct chore *chore)
 {
 	struct measuring *measuring = (struct measuring *)chore;
-	measuring->capacity = capacity_of(((const struct uv *)measuring->patches->node->raft_io.impl)->dir);
+	const struct uv *files = measuring->patches->node->raft_io.impl;
+	measuring->capacity = capacity_of(files->dir);
+	measuring->free = free_space(files->dir);
 }
 
 static void on_measured(struct chore *chore)
@@ -100,16 +102,17 @@ static void on_measured(struct chore *chore)
 	struct measuring *measuring = (struct measuring *)chore;
 	struct on_disk *disk = &measuring->patches->disk;
 	disk->capacity = measuring->capacity == 0 ? disk->capacity : measuring->capacity;
-	disk->next_measure = quorate_now() + MEASURE_PAUSE;
+	disk->free = measuring->free;
+	disk->next_measure = disk->snapshot_at > measuring->began ? 0 : quorate_now() + MEASURE_PAUSE;
 	free(measuring);
 }
 
-uint64_t quorate_disk_limit(struct patches *patches)
+static void measure_if_due(struct patches *patches)
 {
 	struct on_disk *disk = &patches->disk;
 	struct measuring *measuring = quorate_now() < disk->next_measure ? NULL : malloc(sizeof *measuring);
 	if (measuring != NULL) {
-		*measuring = (struct measuring){ { .run = measure, .done = on_measured }, .patches = patches };
+		*measuring = (struct measuring){ { .run = measure, .done = on_measured }, .patches = patches, .began = quorate_now() };
 		disk->next_measure = UINT64_MAX;
 		if (patches->node->running) {
 			quorate_begin_chore(patches, &measuring->chore);
@@ -118,7 +121,23 @@ uint64_t quorate_disk_limit(struct patches *patches)
 			on_measured(&measuring->chore);
 		}
 	}
-	int64_t capacity = (int64_t)disk->capacity, memory = (int64_t)quorate_memory_size(), addresses = (int64_t)quorate_address_size();
+}
+
+void quorate_watch_room(struct patches *patches)
+{
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	measure_if_due(patches);
+	if (patches->node->running && patches->disk.free < 2 * pages.data_size + BASE_SIZE && quorate_keeps_removed_files(patches)) {
+		quorate_end_readers_of_files(patches, patches->disk.snapshot_at);
+	}
+}
+
+uint64_t quorate_disk_limit(struct patches *patches)
+{
+	measure_if_due(patches);
+	int64_t capacity = (int64_t)patches->disk.capacity, memory = (int64_t)quorate_memory_size(),
+		addresses = (int64_t)quorate_address_size();
 	int64_t for_lists =
 		quorate_least(memory - quorate_least(memory / 2, BASE_MEMORY), addresses - quorate_least(addresses, BASE_ADDRESSES));
 	int64_t by_disk = (capacity - quorate_least(capacity, BASE_SIZE)) / COPIES;

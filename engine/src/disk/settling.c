@@ -121,11 +121,9 @@ bool quorate_settle_log(struct patches *patches, bool is_urgent)
 	bool has_freed = cool_entries(patches, is_urgent ? 0 : disk->kept_log);
 	has_freed |= settle_pages(patches, is_urgent ? 0 : disk->kept_log);
 	quorate_make_moves(&patches->node->vfs);
-	/* A snapshot needs neither the memory for a segment nor a descriptor for each. */
-	if (disk->is_short && patches->node->running && raft->snapshot.put.data == NULL &&
-	    raft->last_applied > logSnapshotIndex(raft->log)) {
-		disk->is_short = false;
-		quorate_take_snapshot(raft);
+	/* Other callers may be within a callback of raft's files, where no snapshot can begin. */
+	if (is_urgent && disk->is_short) {
+		quorate_take_early_snapshot(patches);
 	}
 	return has_freed || (disk->loading[FOR_PAGES] != NULL && !disk->is_short) || raft->snapshot.put.data != NULL;
 }
@@ -175,10 +173,11 @@ void quorate_resume_readers_of_log(struct patches *patches)
 /* The entries are those of one segment, whose content is their batch. */
 int quorate_cool_loaded(struct raft_io *io, struct raft_entry *entries, size_t count, uint64_t last)
 {
-	if (io->raft == NULL || !quorate_is_on_disk(io->raft->patches) || count == 0) {
+	struct uv *files = io->impl;
+	if (count == 0 || !(files->only_counts || (io->raft != NULL && quorate_is_on_disk(io->raft->patches)))) {
 		return 0;
 	}
-	((struct uv *)io->impl)->last_closed = last;
+	files->last_closed = last;
 	void *content = entries[0].batch;
 	int code = 0;
 	for (struct raft_entry *entry = entries; entry < entries + count; entry++) {

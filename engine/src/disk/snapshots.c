@@ -11,6 +11,8 @@
 #include <string.h>
 
 #include "src/lib/byte.h"
+#include "src/raft/log.h"
+#include "src/raft/replication.h"
 #include "src/raft/uv.h"
 
 /* The milliseconds after a snapshot has failed. Raft would try again with each entry. */
@@ -60,25 +62,33 @@ static int convert(struct raft_io *io, const char *name)
 	return code;
 }
 
+static bool add_stand_in(struct raft_snapshot *snapshot)
+{
+	snapshot->n_bufs = 1;
+	return (snapshot->bufs = raft_calloc(1, sizeof *snapshot->bufs)) != NULL;
+}
+
 bool quorate_load_paged(struct raft_io *io, const char *name, struct raft_snapshot *snapshot, char *message, int *result)
 {
 	struct patches *patches = patches_of(io);
+	const struct uv *files = io->impl;
+	if (files->only_counts) {
+		*result = add_stand_in(snapshot) ? 0 : RAFT_NOMEM;
+		return true;
+	}
 	if (patches == NULL) {
 		return false;
 	}
-	const struct uv *files = io->impl;
 	forget_layout(&patches->disk);
 	int code = quorate_read_layout(files->dir, name, true, &patches->disk.layout);
 	bool converts = code == EPROTO;
 	if (converts && (code = convert(io, name)) == 0) {
 		code = quorate_read_layout(files->dir, name, true, &patches->disk.layout);
 	}
-	snapshot->n_bufs = 1;
-	if (code == 0 && (snapshot->bufs = raft_calloc(1, sizeof *snapshot->bufs)) == NULL) {
-		code = ENOMEM;
-	}
+	code = code == 0 && !add_stand_in(snapshot) ? ENOMEM : code;
 	char what[2 * NAME_SIZE];
-	snprintf(what, sizeof what, converts ? "cannot convert %s for storage=disk" : "cannot read %s", name);
+	snprintf(what, sizeof what,
+		 converts ? "cannot convert %s for storage=disk, which needs room for a copy of the data" : "cannot read %s", name);
 	*result = explain(code, what, message);
 	return true;
 }
@@ -140,6 +150,35 @@ static struct stored_file *adopt(struct patches *patches)
 	return file;
 }
 
+static void note_snapshot(struct on_disk *disk)
+{
+	disk->snapshot_at = quorate_now();
+	disk->next_measure = disk->next_measure == UINT64_MAX ? UINT64_MAX : 0;
+	if (disk->layout != NULL) {
+		disk->older_size = disk->newer_size;
+		disk->newer_size = 0;
+		for (size_t i = 0; i < disk->layout->count; i++) {
+			disk->newer_size += disk->layout->databases[i].page_count * SLOT_SIZE;
+		}
+	}
+}
+
+void quorate_take_early_snapshot(struct patches *patches)
+{
+	struct raft *raft = &patches->node->raft;
+	struct on_disk *disk = &patches->disk;
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	uint64_t too_large = 2 * pages.data_size + KEPT_LOG;
+	/* A snapshot needs neither the memory for a segment nor a descriptor for each. */
+	bool is_wanted = disk->is_short || disk->newer_size > too_large || disk->older_size > too_large;
+	if (is_wanted && patches->node->running && IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER) && raft->snapshot.pending.term == 0 &&
+	    !replicationInstallSnapshotBusy(raft) && raft->snapshot.put.data == NULL && raft->last_applied > logSnapshotIndex(raft->log)) {
+		disk->is_short = false;
+		quorate_take_snapshot(raft);
+	}
+}
+
 bool quorate_may_take_snapshot(struct patches *patches)
 {
 	if (!quorate_is_on_disk(patches)) {
@@ -168,6 +207,7 @@ void quorate_end_snapshot(struct patches *patches)
 		disk->settled = disk->settled_before;
 		disk->next_snapshot = quorate_now() + PAUSE;
 	}
+	note_snapshot(disk);
 	quorate_release_file(disk->newest);
 	disk->newest = NULL;
 	forget_layout(disk);
@@ -231,6 +271,7 @@ int quorate_restore_paged(struct registry *registry, struct raft_buffer *stand_i
 		free(list.pages);
 	}
 	quorate_release_file(file);
+	note_snapshot(disk);
 	forget_layout(disk);
 	quorate_drop_incoming(disk->installing);
 	disk->installing = NULL;

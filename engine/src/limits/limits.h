@@ -163,14 +163,15 @@ void quorate_read_account(uint64_t figures[FIGURES]);
 bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes);
 /* For the loop. The first reports whether more memory may be free in a moment. The last is for when a statement has woken it. */
 bool quorate_relieve(struct patches *patches, enum urgency urgency);
+/* Ends the idle read transactions that began before that time of quorate_now and keep pages in their files, and idle backups. */
+void quorate_end_readers_of_files(struct patches *patches, uint64_t before);
 void quorate_relief_tick(struct patches *patches);
 void quorate_answer_waiters(struct patches *patches);
 /* Returns the bytes of the entries in memory behind `after`, up to `last`. */
 int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last);
 #define LOST_SNAPSHOT                                                                                                                      \
-	"out of memory: the node has ended this transaction or result, which was idle and kept old versions of the data; begin again, "    \
-	"and "                                                                                                                             \
-	"keep transactions short"
+	"out of memory or disk space: the node has ended this transaction or result, which was idle and kept old versions of the "         \
+	"data; begin again, and keep transactions short"
 
 /* intake.c, for the loop. The first is called again for a request that waits. The last is for after raft has had a message or a tick. */
 enum admission quorate_admit_request(struct conn *connection, int64_t size);

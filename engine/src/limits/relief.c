@@ -131,14 +131,21 @@ static bool shorten_log(struct patches *patches, enum urgency urgency, uint64_t 
 	return quorate_take_snapshot(raft) == 0;
 }
 
-/* Returns the old version that the client of a connection reads while it runs nothing, or NULL. */
-static const void *idle_version(struct conn *connection)
+/* Returns the file of a connection whose client runs nothing, or NULL. */
+static sqlite3_file *idle_file(struct conn *connection)
 {
 	struct client *client = quorate_client_of(&connection->gateway);
 	bool is_blocked =
 		client != NULL && client->shared.state == ANSWERING && uv_stream_get_write_queue_size(connection->transport.stream) > 0;
 	bool is_idle = client != NULL && (client->shared.state == IDLE || is_blocked) && connection->gateway.leader->close_cb == NULL;
-	return is_idle && !connection->closed ? quorate_old_version(client->file) : NULL;
+	return is_idle && !connection->closed ? client->file : NULL;
+}
+
+/* Returns the old version that such a client reads, or NULL. */
+static const void *idle_version(struct conn *connection)
+{
+	sqlite3_file *file = idle_file(connection);
+	return file == NULL ? NULL : quorate_old_version(file);
 }
 
 static const struct session *session_of(struct conn *connection)
@@ -178,6 +185,23 @@ static void end_oldest_readers(struct patches *patches, uint64_t now)
 		}
 	}
 	warn(patches, now, "has ended idle read transactions, whose old pages it had no memory for");
+}
+
+void quorate_end_readers_of_files(struct patches *patches, uint64_t before)
+{
+	uint64_t now = quorate_now();
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		sqlite3_file *file = idle_file(connection);
+		if (file != NULL && !connection->gateway.leader->client->has_lock && quorate_keeps_files(file) &&
+		    session_of(connection)->transaction_at < before && session_of(connection)->changed_at + IDLE_READER <= now) {
+			connection->origin.has_lost_snapshot = true;
+			conn__on_leadership_lost(connection);
+			warn(patches, now, "has ended idle read transactions, whose old files it had no disk space for");
+		}
+	}
+	quorate_drop_idle_pins(patches, IDLE_PIN);
 }
 
 /* This and the next report whether they have found memory that is freed now, or will be by itself. */

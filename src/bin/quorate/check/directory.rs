@@ -204,7 +204,7 @@ fn check_files(path: &Path, report: &mut Report) -> Option<Inspection> {
     let found = found.ok()?;
     for damage in &found.damage {
         let advice = format!(
-            "if its node runs, first save the data with quorate backup; then see quorate salvage {subject}"
+            "if its node runs, first save the data with quorate backup, which with storage=disk stops the node if it needs the damaged page; then see quorate salvage {subject}"
         );
         report.problem("damaged", &subject, damage.to_string(), advice);
     }

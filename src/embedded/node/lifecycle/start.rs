@@ -110,8 +110,7 @@ impl NodeBuilder {
             let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
             raw.patch(self.has_exact_values, self.disk_mode)?;
             if storage == Storage::Disk {
-                raw.use_disk()?;
-                mode::record(directory.path(), storage)?;
+                raw.use_disk(startup.known_commit()?)?;
             }
             raw.set_quota(self.parsed_quota()?);
             raw.patches().withhold(self.is_withheld);

@@ -132,6 +132,14 @@ impl Startup {
                 && identity::recorded(directory)?.is_none())
     }
 
+    /// Returns the entry up to which this log is known to be committed, or 0.
+    pub(crate) fn known_commit(&self) -> Result<u64> {
+        let is_whole = Behind::read(&self.directory)?.is_none();
+        let record = self.survey.record.filter(|one| is_whole && !one.is_copy);
+        let committed = record.map(|one| one.progress.committed);
+        Ok((committed.filter(|index| *index <= self.survey.last_entry().1)).unwrap_or(0))
+    }
+
     /// Begins the log of a first node, unless it has one.
     pub(crate) fn found(&mut self, own: &NodeInfo) -> Result<()> {
         // No other machine can call a node at an abstract socket, and libdqlite begins its log.

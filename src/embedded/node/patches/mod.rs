@@ -188,9 +188,9 @@ impl NodePatches {
     /// # Safety
     ///
     /// The node must not be started.
-    pub(super) unsafe fn use_disk(&mut self) -> bool {
+    pub(super) unsafe fn use_disk(&mut self, committed: u64) -> bool {
         // SAFETY: guaranteed by the caller.
-        matches!(self, NodePatches::Linked(node, _) if unsafe { node.use_disk() })
+        matches!(self, NodePatches::Linked(node, _) if unsafe { node.use_disk(committed) })
     }
 
     /// Sets whether the engine refuses to open databases. Another libdqlite never does.

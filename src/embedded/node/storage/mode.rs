@@ -32,7 +32,7 @@ pub(crate) fn choose(directory: &Path, option: Option<Storage>, has_disk: bool) 
     }
 }
 
-/// Records `disk` before the engine converts anything, and `memory` once the data is known to fit.
+/// Records the mode in which a node has started. Either mode reads the files that a failed start has left.
 pub(crate) fn record(directory: &Path, mode: Storage) -> Result<()> {
     match (mode, is_recorded(directory)) {
         (Storage::Disk, false) => repair::write(directory, ON_DISK, TEXT.as_bytes()),

@@ -124,7 +124,7 @@ pub(super) fn report_room(
                 limits.size.div_ceil(1 << 20),
                 limit >> 20
             );
-            let advice = "start it with --storage disk, or give it more memory, a larger disk or a larger --quota; or delete data";
+            let advice = "give it more memory, a larger disk or a larger --quota, or --storage disk if it lacks that; or delete data";
             report.warning("too-small", &member.address, text, advice);
         }
     }
