@@ -132,7 +132,7 @@ def test_a_conversion_without_room_keeps_the_mode(tmp_path, disk):
         take_the_rest(disk)
         os.truncate(disk / "other", (disk / "other").stat().st_size - 40 * MIB)
         nodes.modes[0] = "disk"
-        with pytest.raises(NotReady, match="cannot convert .* No space left"):
+        with pytest.raises(NotReady, match=r"cannot convert .* No space left"):
             nodes.restart(0)
         assert not (disk / "quorate-on-disk").exists()
 
