@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "src/raft/log.h"
+#include "src/raft/uv.h"
 
 /* The least milliseconds between two times that a node trims the heap by itself. */
 #define TRIM_PAUSE 5000
@@ -25,7 +26,11 @@ static void *run_chore(void *argument)
 static void on_closed(uv_handle_t *wake)
 {
 	struct chore *chore = CONTAINER_OF(wake, struct chore, wake);
+	struct uv *files = chore->files;
 	chore->done(chore);
+	if (files != NULL && --files->chores == 0) {
+		uvMaybeFireCloseCb(files);
+	}
 }
 
 static void on_run(uv_async_t *wake)
@@ -39,12 +44,20 @@ static void on_run(uv_async_t *wake)
 
 void quorate_begin_chore(struct patches *patches, struct chore *chore)
 {
+	chore->files = NULL;
 	/* This fails only for the first such handle of a loop, which is dqlite's. */
 	uv_async_init(&patches->node->loop, &chore->wake, on_run);
 	chore->has_thread = quorate_start_thread(&chore->thread, run_chore, chore);
 	if (!chore->has_thread) {
 		run_chore(chore);
 	}
+}
+
+void quorate_begin_chore_on_files(struct patches *patches, struct chore *chore)
+{
+	quorate_begin_chore(patches, chore);
+	chore->files = patches->node->raft_io.impl;
+	chore->files->chores++;
 }
 
 struct slices {

@@ -10,8 +10,11 @@ struct chore {
 	uv_async_t wake;
 	pthread_t thread;
 	bool has_thread;
+	struct uv *files;
 };
 void quorate_begin_chore(struct patches *patches, struct chore *chore);
+/* For a `run` that uses raft's `struct uv`, which is not closed before. */
+void quorate_begin_chore_on_files(struct patches *patches, struct chore *chore);
 /* Has each turn of the loop call `step`, until that returns false. It should return by the time `until` of uv_hrtime. This fails if the
  * node is not running, or without memory. */
 bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, uint64_t until), void *context);

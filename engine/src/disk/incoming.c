@@ -91,7 +91,7 @@ bool quorate_fills_window(struct arrival *arrival, size_t size, size_t left)
 	arrival->waits_since = 1;
 	incoming->is_writing = true;
 	incoming->chore = (struct chore){ .run = write_window, .done = on_written };
-	quorate_begin_chore(incoming->patches, &incoming->chore);
+	quorate_begin_chore_on_files(incoming->patches, &incoming->chore);
 	return true;
 }
 

@@ -115,7 +115,7 @@ static void measure_if_due(struct patches *patches)
 		*measuring = (struct measuring){ { .run = measure, .done = on_measured }, .patches = patches, .began = quorate_now() };
 		disk->next_measure = UINT64_MAX;
 		if (patches->node->running) {
-			quorate_begin_chore(patches, &measuring->chore);
+			quorate_begin_chore_on_files(patches, &measuring->chore);
 		} else {
 			measure(&measuring->chore);
 			on_measured(&measuring->chore);

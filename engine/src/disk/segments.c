@@ -260,7 +260,7 @@ struct segment *quorate_want_segment(struct patches *patches, raft_index index, 
 				     is_changing(&patches->node->raft),	 segment, 0 };
 	if (patches->node->running) {
 		patches->disk.loading[reader] = loading;
-		quorate_begin_chore(patches, &loading->chore);
+		quorate_begin_chore_on_files(patches, &loading->chore);
 		return NULL;
 	}
 	load(&loading->chore);
