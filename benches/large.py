@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measure one node as its data grows: large.py MEGABYTES... [-- OPTIONS OF THE NODE]
 
-It needs `make install PREFIX=$PWD/target/prefix`. "Memory" is the peak of anonymous and shared memory, which Linux cannot take back.
-"Written" is the bytes that the node writes for each byte that is loaded. A start ends with the first answer.
+It needs `make install PREFIX=$PWD/target/prefix`. "Memory" is the peak of anonymous and shared memory, which Linux cannot
+take back. "Written" is the bytes that the node writes for each byte that is loaded. A start ends with the first answer.
 """
 
 from __future__ import annotations
