@@ -87,28 +87,28 @@
 #define ARROW_FLAG_MAP_KEYS_SORTED 4
 
 struct ArrowSchema {
-	const char *format;
-	const char *name;
-	const char *metadata;
-	int64_t flags;
-	int64_t n_children;
-	struct ArrowSchema **children;
-	struct ArrowSchema *dictionary;
-	void (*release)(struct ArrowSchema *);
-	void *private_data;
+    const char *format;
+    const char *name;
+    const char *metadata;
+    int64_t flags;
+    int64_t n_children;
+    struct ArrowSchema **children;
+    struct ArrowSchema *dictionary;
+    void (*release)(struct ArrowSchema *);
+    void *private_data;
 };
 
 struct ArrowArray {
-	int64_t length;
-	int64_t null_count;
-	int64_t offset;
-	int64_t n_buffers;
-	int64_t n_children;
-	const void **buffers;
-	struct ArrowArray **children;
-	struct ArrowArray *dictionary;
-	void (*release)(struct ArrowArray *);
-	void *private_data;
+    int64_t length;
+    int64_t null_count;
+    int64_t offset;
+    int64_t n_buffers;
+    int64_t n_children;
+    const void **buffers;
+    struct ArrowArray **children;
+    struct ArrowArray *dictionary;
+    void (*release)(struct ArrowArray *);
+    void *private_data;
 };
 
 #endif
@@ -117,11 +117,11 @@ struct ArrowArray {
 #define ARROW_C_STREAM_INTERFACE
 
 struct ArrowArrayStream {
-	int (*get_schema)(struct ArrowArrayStream *, struct ArrowSchema *out);
-	int (*get_next)(struct ArrowArrayStream *, struct ArrowArray *out);
-	const char *(*get_last_error)(struct ArrowArrayStream *);
-	void (*release)(struct ArrowArrayStream *);
-	void *private_data;
+    int (*get_schema)(struct ArrowArrayStream *, struct ArrowSchema *out);
+    int (*get_next)(struct ArrowArrayStream *, struct ArrowArray *out);
+    const char *(*get_last_error)(struct ArrowArrayStream *);
+    void (*release)(struct ArrowArrayStream *);
+    void *private_data;
 };
 
 #endif
@@ -151,6 +151,8 @@ struct ArrowArrayStream {
  */
 #define QUORATE_VERSION_PATCH 0
 
+
+
 /**
  * The bytes of a mailbox.
  */
@@ -171,115 +173,115 @@ struct ArrowArrayStream {
  */
 enum quorate_status
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * The call succeeded.
-	 */
-	QUORATE_STATUS_OK = 0,
-	/**
-	 * A connection string or an option is invalid: an unknown name, or a value out of range.
-	 */
-	QUORATE_STATUS_CONFIG = 1,
-	/**
-	 * The call was invalid: a wrong number of parameters, two threads on one connection, or a handle that is no longer
-	 * usable, such as a committed transaction.
-	 */
-	QUORATE_STATUS_MISUSE = 2,
-	/**
-	 * A value cannot be converted to the requested type, or a column does not exist.
-	 */
-	QUORATE_STATUS_CONVERSION = 3,
-	/**
-	 * The query returned no row, and one was required.
-	 */
-	QUORATE_STATUS_NO_ROWS = 4,
-	/**
-	 * The pool or the connection is closed.
-	 */
-	QUORATE_STATUS_CLOSED = 5,
-	/**
-	 * The deadline of the call passed.
-	 */
-	QUORATE_STATUS_TIMEOUT = 6,
-	/**
-	 * The deadline passed while the call waited for a connection: all of them were in use.
-	 */
-	QUORATE_STATUS_POOL_TIMEOUT = 7,
-	/**
-	 * The call was cancelled through its cancel handle.
-	 */
-	QUORATE_STATUS_CANCELLED = 8,
-	/**
-	 * No connection could be made: refused, unreachable, or the name was not found.
-	 */
-	QUORATE_STATUS_CONNECT = 9,
-	/**
-	 * The TLS handshake failed, or a certificate or key is unusable.
-	 */
-	QUORATE_STATUS_TLS = 10,
-	/**
-	 * The server refused the user or the password.
-	 */
-	QUORATE_STATUS_AUTHENTICATION = 11,
-	/**
-	 * No node of the cluster is the leader, or the leader could not be reached.
-	 */
-	QUORATE_STATUS_NO_LEADER = 12,
-	/**
-	 * The node that received the request is not the leader, or has lost leadership.
-	 */
-	QUORATE_STATUS_NOT_LEADER = 13,
-	/**
-	 * A connection broke while it was in use.
-	 */
-	QUORATE_STATUS_DISCONNECTED = 14,
-	/**
-	 * The server sent something that the protocol does not allow.
-	 */
-	QUORATE_STATUS_PROTOCOL = 15,
-	/**
-	 * The database is locked by another connection.
-	 */
-	QUORATE_STATUS_BUSY = 16,
-	/**
-	 * The statement violated a constraint of the table.
-	 */
-	QUORATE_STATUS_CONSTRAINT = 17,
-	/**
-	 * The server refused the statement for any other reason.
-	 */
-	QUORATE_STATUS_DATABASE = 18,
-	/**
-	 * The server, the installed library or this database does not support the request.
-	 */
-	QUORATE_STATUS_UNSUPPORTED = 19,
-	/**
-	 * A node store or a temporary file could not be read or written.
-	 */
-	QUORATE_STATUS_STORE = 20,
-	/**
-	 * An embedded node could not be created, started or stopped.
-	 */
-	QUORATE_STATUS_NODE = 21,
-	/**
-	 * The process was forked after the handle was created. The child must create its own.
-	 */
-	QUORATE_STATUS_FORKED = 22,
-	/**
-	 * A bug in this library.
-	 */
-	QUORATE_STATUS_INTERNAL = 23,
-	/**
-	 * A pointer that must not be NULL was NULL.
-	 */
-	QUORATE_STATUS_NULL_POINTER = 100,
-	/**
-	 * Not even one row fits into the caller's buffers. `bytes_needed` says how many bytes the row needs, and the
-	 * functions that fetch rows keep the row for the next call.
-	 */
-	QUORATE_STATUS_BUFFER_TOO_SMALL = 101,
+ {
+    /**
+     * The call succeeded.
+     */
+    QUORATE_STATUS_OK = 0,
+    /**
+     * A connection string or an option is invalid: an unknown name, or a value out of range.
+     */
+    QUORATE_STATUS_CONFIG = 1,
+    /**
+     * The call was invalid: a wrong number of parameters, two threads on one connection, or a handle that is no longer
+     * usable, such as a committed transaction.
+     */
+    QUORATE_STATUS_MISUSE = 2,
+    /**
+     * A value cannot be converted to the requested type, or a column does not exist.
+     */
+    QUORATE_STATUS_CONVERSION = 3,
+    /**
+     * The query returned no row, and one was required.
+     */
+    QUORATE_STATUS_NO_ROWS = 4,
+    /**
+     * The pool or the connection is closed.
+     */
+    QUORATE_STATUS_CLOSED = 5,
+    /**
+     * The deadline of the call passed.
+     */
+    QUORATE_STATUS_TIMEOUT = 6,
+    /**
+     * The deadline passed while the call waited for a connection: all of them were in use.
+     */
+    QUORATE_STATUS_POOL_TIMEOUT = 7,
+    /**
+     * The call was cancelled through its cancel handle.
+     */
+    QUORATE_STATUS_CANCELLED = 8,
+    /**
+     * No connection could be made: refused, unreachable, or the name was not found.
+     */
+    QUORATE_STATUS_CONNECT = 9,
+    /**
+     * The TLS handshake failed, or a certificate or key is unusable.
+     */
+    QUORATE_STATUS_TLS = 10,
+    /**
+     * The server refused the user or the password.
+     */
+    QUORATE_STATUS_AUTHENTICATION = 11,
+    /**
+     * No node of the cluster is the leader, or the leader could not be reached.
+     */
+    QUORATE_STATUS_NO_LEADER = 12,
+    /**
+     * The node that received the request is not the leader, or has lost leadership.
+     */
+    QUORATE_STATUS_NOT_LEADER = 13,
+    /**
+     * A connection broke while it was in use.
+     */
+    QUORATE_STATUS_DISCONNECTED = 14,
+    /**
+     * The server sent something that the protocol does not allow.
+     */
+    QUORATE_STATUS_PROTOCOL = 15,
+    /**
+     * The database is locked by another connection.
+     */
+    QUORATE_STATUS_BUSY = 16,
+    /**
+     * The statement violated a constraint of the table.
+     */
+    QUORATE_STATUS_CONSTRAINT = 17,
+    /**
+     * The server refused the statement for any other reason.
+     */
+    QUORATE_STATUS_DATABASE = 18,
+    /**
+     * The server, the installed library or this database does not support the request.
+     */
+    QUORATE_STATUS_UNSUPPORTED = 19,
+    /**
+     * A node store or a temporary file could not be read or written.
+     */
+    QUORATE_STATUS_STORE = 20,
+    /**
+     * An embedded node could not be created, started or stopped.
+     */
+    QUORATE_STATUS_NODE = 21,
+    /**
+     * The process was forked after the handle was created. The child must create its own.
+     */
+    QUORATE_STATUS_FORKED = 22,
+    /**
+     * A bug in this library.
+     */
+    QUORATE_STATUS_INTERNAL = 23,
+    /**
+     * A pointer that must not be NULL was NULL.
+     */
+    QUORATE_STATUS_NULL_POINTER = 100,
+    /**
+     * Not even one row fits into the caller's buffers. `bytes_needed` says how many bytes the row needs, and the
+     * functions that fetch rows keep the row for the next call.
+     */
+    QUORATE_STATUS_BUFFER_TOO_SMALL = 101,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -294,22 +296,22 @@ typedef int32_t quorate_status;
  */
 enum quorate_outcome
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * The statement was never sent completely, so no server can have run it; or it was part of a transaction
-	 * that was lost before its commit was sent, so nothing of it was applied.
-	 */
-	QUORATE_OUTCOME_NOT_SENT = 0,
-	/**
-	 * A server replied that it did not apply the statement.
-	 */
-	QUORATE_OUTCOME_REJECTED = 1,
-	/**
-	 * The statement may or may not have been applied.
-	 */
-	QUORATE_OUTCOME_UNKNOWN = 2,
+ {
+    /**
+     * The statement was never sent completely, so no server can have run it; or it was part of a transaction
+     * that was lost before its commit was sent, so nothing of it was applied.
+     */
+    QUORATE_OUTCOME_NOT_SENT = 0,
+    /**
+     * A server replied that it did not apply the statement.
+     */
+    QUORATE_OUTCOME_REJECTED = 1,
+    /**
+     * The statement may or may not have been applied.
+     */
+    QUORATE_OUTCOME_UNKNOWN = 2,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -324,59 +326,59 @@ typedef int32_t quorate_outcome;
  */
 enum quorate_type
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * SQL NULL. No member of `data` is used.
-	 */
-	QUORATE_TYPE_NULL = 0,
-	/**
-	 * A boolean: false if `data.integer` is 0, else true.
-	 */
-	QUORATE_TYPE_BOOL = 1,
-	/**
-	 * A signed 64-bit integer: `data.integer`.
-	 */
-	QUORATE_TYPE_INT64 = 2,
-	/**
-	 * A 64-bit IEEE 754 number: `data.real`.
-	 */
-	QUORATE_TYPE_DOUBLE = 3,
-	/**
-	 * UTF-8 text: `data.bytes`.
-	 */
-	QUORATE_TYPE_TEXT = 4,
-	/**
-	 * Bytes: `data.bytes`.
-	 */
-	QUORATE_TYPE_BLOB = 5,
-	/**
-	 * A timestamp: `data.timestamp`.
-	 */
-	QUORATE_TYPE_TIMESTAMP = 6,
-	/**
-	 * A date: `data.integer` is the number of days since 1970-01-01.
-	 */
-	QUORATE_TYPE_DATE = 7,
-	/**
-	 * A universally unique identifier: `data.uuid`.
-	 */
-	QUORATE_TYPE_UUID = 8,
-	/**
-	 * A decimal number in its text form: `data.bytes`.
-	 */
-	QUORATE_TYPE_DECIMAL = 9,
-	/**
-	 * A JSON document in its text form: `data.bytes`.
-	 */
-	QUORATE_TYPE_JSON = 10,
-	/**
-	 * Only as a parameter: a value of any other PostgreSQL type. `data.bytes` is the OID of the type, a space, and the
-	 * value in text format, such as `1186 2 days`. The parameter has that type even if the server would infer another
-	 * one from the statement.
-	 */
-	QUORATE_TYPE_TYPED = 11,
+ {
+    /**
+     * SQL NULL. No member of `data` is used.
+     */
+    QUORATE_TYPE_NULL = 0,
+    /**
+     * A boolean: false if `data.integer` is 0, else true.
+     */
+    QUORATE_TYPE_BOOL = 1,
+    /**
+     * A signed 64-bit integer: `data.integer`.
+     */
+    QUORATE_TYPE_INT64 = 2,
+    /**
+     * A 64-bit IEEE 754 number: `data.real`.
+     */
+    QUORATE_TYPE_DOUBLE = 3,
+    /**
+     * UTF-8 text: `data.bytes`.
+     */
+    QUORATE_TYPE_TEXT = 4,
+    /**
+     * Bytes: `data.bytes`.
+     */
+    QUORATE_TYPE_BLOB = 5,
+    /**
+     * A timestamp: `data.timestamp`.
+     */
+    QUORATE_TYPE_TIMESTAMP = 6,
+    /**
+     * A date: `data.integer` is the number of days since 1970-01-01.
+     */
+    QUORATE_TYPE_DATE = 7,
+    /**
+     * A universally unique identifier: `data.uuid`.
+     */
+    QUORATE_TYPE_UUID = 8,
+    /**
+     * A decimal number in its text form: `data.bytes`.
+     */
+    QUORATE_TYPE_DECIMAL = 9,
+    /**
+     * A JSON document in its text form: `data.bytes`.
+     */
+    QUORATE_TYPE_JSON = 10,
+    /**
+     * Only as a parameter: a value of any other PostgreSQL type. `data.bytes` is the OID of the type, a space, and the
+     * value in text format, such as `1186 2 days`. The parameter has that type even if the server would infer another
+     * one from the statement.
+     */
+    QUORATE_TYPE_TYPED = 11,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -391,22 +393,22 @@ typedef int32_t quorate_type;
  */
 enum quorate_retry
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Do not retry. Return the error of this attempt.
-	 */
-	QUORATE_RETRY_STOP = 0,
-	/**
-	 * Sleep for the delay that `quorate_retry_pause` returns, and retry the whole transaction, unless your deadline
-	 * comes first.
-	 */
-	QUORATE_RETRY_AGAIN = 1,
-	/**
-	 * The retry timed out. Return the error of the previous attempt, which has the original cause.
-	 */
-	QUORATE_RETRY_REPORT_PREVIOUS = 2,
+ {
+    /**
+     * Do not retry. Return the error of this attempt.
+     */
+    QUORATE_RETRY_STOP = 0,
+    /**
+     * Sleep for the delay that `quorate_retry_pause` returns, and retry the whole transaction, unless your deadline
+     * comes first.
+     */
+    QUORATE_RETRY_AGAIN = 1,
+    /**
+     * The retry timed out. Return the error of the previous attempt, which has the original cause.
+     */
+    QUORATE_RETRY_REPORT_PREVIOUS = 2,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -421,21 +423,21 @@ typedef int32_t quorate_retry;
  */
 enum quorate_row_outcome
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Its statement was not applied, and will not be.
-	 */
-	QUORATE_ROW_OUTCOME_NOT_WRITTEN = 0,
-	/**
-	 * Its statement was applied. With `ON CONFLICT DO NOTHING`, that may have changed nothing.
-	 */
-	QUORATE_ROW_OUTCOME_WRITTEN = 1,
-	/**
-	 * Its statement may have been applied, or may still be.
-	 */
-	QUORATE_ROW_OUTCOME_UNKNOWN = 2,
+ {
+    /**
+     * Its statement was not applied, and will not be.
+     */
+    QUORATE_ROW_OUTCOME_NOT_WRITTEN = 0,
+    /**
+     * Its statement was applied. With `ON CONFLICT DO NOTHING`, that may have changed nothing.
+     */
+    QUORATE_ROW_OUTCOME_WRITTEN = 1,
+    /**
+     * Its statement may have been applied, or may still be.
+     */
+    QUORATE_ROW_OUTCOME_UNKNOWN = 2,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -450,21 +452,21 @@ typedef int32_t quorate_row_outcome;
  */
 enum quorate_node_role
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Replicates the data and takes part in elections: only a voter can be the leader.
-	 */
-	QUORATE_NODE_ROLE_VOTER = 0,
-	/**
-	 * Replicates the data without a vote.
-	 */
-	QUORATE_NODE_ROLE_STAND_BY = 1,
-	/**
-	 * Neither replicates nor votes.
-	 */
-	QUORATE_NODE_ROLE_SPARE = 2,
+ {
+    /**
+     * Replicates the data and takes part in elections: only a voter can be the leader.
+     */
+    QUORATE_NODE_ROLE_VOTER = 0,
+    /**
+     * Replicates the data without a vote.
+     */
+    QUORATE_NODE_ROLE_STAND_BY = 1,
+    /**
+     * Neither replicates nor votes.
+     */
+    QUORATE_NODE_ROLE_SPARE = 2,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -479,62 +481,62 @@ typedef int32_t quorate_node_role;
  */
 enum quorate_field
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * `ERROR`, `FATAL` or `PANIC`, never translated. Picodata sends this field and no other.
-	 */
-	QUORATE_FIELD_SEVERITY = 1,
-	/**
-	 * The position of the error in the statement: a character index, counted from 1, into the SQL string that the
-	 * application passed. For a placeholder written as `?` or `:name` it is the first character of the placeholder.
-	 */
-	QUORATE_FIELD_POSITION = 2,
-	/**
-	 * The position of the error in `QUORATE_FIELD_INTERNAL_QUERY`, counted in the same way.
-	 */
-	QUORATE_FIELD_INTERNAL_POSITION = 3,
-	/**
-	 * The SQL of a statement that the server ran internally, such as one inside a function. It may contain row data.
-	 */
-	QUORATE_FIELD_INTERNAL_QUERY = 4,
-	/**
-	 * The context of the error: the functions and statements around it, innermost first, one per line.
-	 */
-	QUORATE_FIELD_WHERE = 5,
-	/**
-	 * The schema of the object that the error is about.
-	 */
-	QUORATE_FIELD_SCHEMA = 6,
-	/**
-	 * The table that the error is about.
-	 */
-	QUORATE_FIELD_TABLE = 7,
-	/**
-	 * The column that the error is about, such as one that must not be NULL.
-	 */
-	QUORATE_FIELD_COLUMN = 8,
-	/**
-	 * The data type that the error is about, such as a domain.
-	 */
-	QUORATE_FIELD_DATA_TYPE = 9,
-	/**
-	 * The constraint that was violated. Unique indexes count as constraints.
-	 */
-	QUORATE_FIELD_CONSTRAINT = 10,
-	/**
-	 * The file in the server's source that raised the error.
-	 */
-	QUORATE_FIELD_FILE = 11,
-	/**
-	 * The line in that file.
-	 */
-	QUORATE_FIELD_LINE = 12,
-	/**
-	 * The function in the server's source that raised the error.
-	 */
-	QUORATE_FIELD_ROUTINE = 13,
+ {
+    /**
+     * `ERROR`, `FATAL` or `PANIC`, never translated. Picodata sends this field and no other.
+     */
+    QUORATE_FIELD_SEVERITY = 1,
+    /**
+     * The position of the error in the statement: a character index, counted from 1, into the SQL string that the
+     * application passed. For a placeholder written as `?` or `:name` it is the first character of the placeholder.
+     */
+    QUORATE_FIELD_POSITION = 2,
+    /**
+     * The position of the error in `QUORATE_FIELD_INTERNAL_QUERY`, counted in the same way.
+     */
+    QUORATE_FIELD_INTERNAL_POSITION = 3,
+    /**
+     * The SQL of a statement that the server ran internally, such as one inside a function. It may contain row data.
+     */
+    QUORATE_FIELD_INTERNAL_QUERY = 4,
+    /**
+     * The context of the error: the functions and statements around it, innermost first, one per line.
+     */
+    QUORATE_FIELD_WHERE = 5,
+    /**
+     * The schema of the object that the error is about.
+     */
+    QUORATE_FIELD_SCHEMA = 6,
+    /**
+     * The table that the error is about.
+     */
+    QUORATE_FIELD_TABLE = 7,
+    /**
+     * The column that the error is about, such as one that must not be NULL.
+     */
+    QUORATE_FIELD_COLUMN = 8,
+    /**
+     * The data type that the error is about, such as a domain.
+     */
+    QUORATE_FIELD_DATA_TYPE = 9,
+    /**
+     * The constraint that was violated. Unique indexes count as constraints.
+     */
+    QUORATE_FIELD_CONSTRAINT = 10,
+    /**
+     * The file in the server's source that raised the error.
+     */
+    QUORATE_FIELD_FILE = 11,
+    /**
+     * The line in that file.
+     */
+    QUORATE_FIELD_LINE = 12,
+    /**
+     * The function in the server's source that raised the error.
+     */
+    QUORATE_FIELD_ROUTINE = 13,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -549,26 +551,26 @@ typedef int32_t quorate_field;
  */
 enum quorate_column_detail
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * 1 if the timestamps of the column have no time zone, like PostgreSQL's `timestamp`. They are a date and a local
-	 * time, not a point in time: `seconds` is that time as if it were UTC, and `utc_offset` is 0.
-	 */
-	QUORATE_COLUMN_DETAIL_WITHOUT_TIME_ZONE = 0,
-	/**
-	 * The maximum number of digits in a decimal number: 10 for `numeric(10, 2)`.
-	 */
-	QUORATE_COLUMN_DETAIL_PRECISION = 1,
-	/**
-	 * The number of these digits after the decimal point: 2 for `numeric(10, 2)`. Known if the precision is not 0.
-	 */
-	QUORATE_COLUMN_DETAIL_SCALE = 2,
-	/**
-	 * The OID of the type: PostgreSQL's `oid` in `pg_type`. For a domain, this is the OID of its base type.
-	 */
-	QUORATE_COLUMN_DETAIL_TYPE_NUMBER = 3,
+ {
+    /**
+     * 1 if the timestamps of the column have no time zone, like PostgreSQL's `timestamp`. They are a date and a local
+     * time, not a point in time: `seconds` is that time as if it were UTC, and `utc_offset` is 0.
+     */
+    QUORATE_COLUMN_DETAIL_WITHOUT_TIME_ZONE = 0,
+    /**
+     * The maximum number of digits in a decimal number: 10 for `numeric(10, 2)`.
+     */
+    QUORATE_COLUMN_DETAIL_PRECISION = 1,
+    /**
+     * The number of these digits after the decimal point: 2 for `numeric(10, 2)`. Known if the precision is not 0.
+     */
+    QUORATE_COLUMN_DETAIL_SCALE = 2,
+    /**
+     * The OID of the type: PostgreSQL's `oid` in `pg_type`. For a domain, this is the OID of its base type.
+     */
+    QUORATE_COLUMN_DETAIL_TYPE_NUMBER = 3,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -583,127 +585,127 @@ typedef int32_t quorate_column_detail;
  */
 enum quorate_stat
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * The maximum number of connections to one node.
-	 */
-	QUORATE_STAT_MAX_CONNS = 0,
-	/**
-	 * Open connections, both in use and idle.
-	 */
-	QUORATE_STAT_CONNECTIONS = 1,
-	/**
-	 * Open connections that are not in use.
-	 */
-	QUORATE_STAT_IDLE = 2,
-	/**
-	 * Connections in use.
-	 */
-	QUORATE_STAT_IN_USE = 3,
-	/**
-	 * Callers that are waiting for a connection now.
-	 */
-	QUORATE_STAT_WAITING = 4,
-	/**
-	 * The number of times that a connection was checked out of the pool.
-	 */
-	QUORATE_STAT_ACQUIRES = 5,
-	/**
-	 * The number of times that a caller had to wait because all connections were in use.
-	 */
-	QUORATE_STAT_WAITS = 6,
-	/**
-	 * The total time that callers have waited, in nanoseconds.
-	 */
-	QUORATE_STAT_WAIT_NANOSECONDS = 7,
-	/**
-	 * The number of connections opened.
-	 */
-	QUORATE_STAT_CONNECTS = 8,
-	/**
-	 * The number of failed attempts to open a connection.
-	 */
-	QUORATE_STAT_CONNECT_FAILURES = 9,
-	/**
-	 * The number of calls that failed because a connection broke, a deadline passed, or the node was not the
-	 * leader.
-	 */
-	QUORATE_STAT_FAILURES = 10,
-	/**
-	 * The number of times that another node became the leader.
-	 */
-	QUORATE_STAT_LEADER_CHANGES = 11,
-	/**
-	 * The number of times that the topology was read, failed attempts included.
-	 */
-	QUORATE_STAT_REFRESHES = 12,
-	/**
-	 * The number of times that reading the topology failed, and the last good one was kept.
-	 */
-	QUORATE_STAT_REFRESH_FAILURES = 13,
-	/**
-	 * The time since the topology was last read, in milliseconds; `UINT64_MAX` if it never was.
-	 */
-	QUORATE_STAT_TOPOLOGY_AGE_MILLISECONDS = 14,
-	/**
-	 * 1 if the last attempt to read the topology failed, so that an older one is in use; else 0.
-	 */
-	QUORATE_STAT_TOPOLOGY_FAILING = 15,
-	/**
-	 * With Picodata: the number of instances in the cluster, offline ones included.
-	 */
-	QUORATE_STAT_INSTANCES = 16,
-	/**
-	 * With Picodata: the number of instances that calls can currently be routed to.
-	 */
-	QUORATE_STAT_USABLE_INSTANCES = 17,
-	/**
-	 * With dqlite: the number of group commits. In a group commit, concurrent writes share one transaction.
-	 */
-	QUORATE_STAT_GROUPS = 18,
-	/**
-	 * The total number of writes in group commits.
-	 */
-	QUORATE_STAT_GROUPED_WRITES = 19,
-	/**
-	 * The largest number of writes in one group commit.
-	 */
-	QUORATE_STAT_LARGEST_GROUP = 20,
-	/**
-	 * Connections that are being opened. They also count as in use.
-	 */
-	QUORATE_STAT_OPENING = 21,
-	/**
-	 * The number of checkouts that found no idle connection, and had to wait for one or open one before they
-	 * succeeded.
-	 */
-	QUORATE_STAT_EMPTY_ACQUIRES = 22,
-	/**
-	 * The total time that those checkouts took, in nanoseconds.
-	 */
-	QUORATE_STAT_EMPTY_ACQUIRE_NANOSECONDS = 23,
-	/**
-	 * The number of checkouts that were cancelled or timed out.
-	 */
-	QUORATE_STAT_CANCELLED_ACQUIRES = 24,
-	/**
-	 * The number of connections that were closed because they had reached their maximum lifetime.
-	 */
-	QUORATE_STAT_LIFETIME_CLOSES = 25,
-	/**
-	 * The number of connections that were closed because they had been idle for too long.
-	 */
-	QUORATE_STAT_IDLE_CLOSES = 26,
-	/**
-	 * The number of statements that have shared a connection instead of waiting for one.
-	 */
-	QUORATE_STAT_MULTIPLEXED = 27,
-	/**
-	 * With an embedded database: the number of queries that have run on their caller's thread, without the node.
-	 */
-	QUORATE_STAT_LOCAL_READS = 28,
+ {
+    /**
+     * The maximum number of connections to one node.
+     */
+    QUORATE_STAT_MAX_CONNS = 0,
+    /**
+     * Open connections, both in use and idle.
+     */
+    QUORATE_STAT_CONNECTIONS = 1,
+    /**
+     * Open connections that are not in use.
+     */
+    QUORATE_STAT_IDLE = 2,
+    /**
+     * Connections in use.
+     */
+    QUORATE_STAT_IN_USE = 3,
+    /**
+     * Callers that are waiting for a connection now.
+     */
+    QUORATE_STAT_WAITING = 4,
+    /**
+     * The number of times that a connection was checked out of the pool.
+     */
+    QUORATE_STAT_ACQUIRES = 5,
+    /**
+     * The number of times that a caller had to wait because all connections were in use.
+     */
+    QUORATE_STAT_WAITS = 6,
+    /**
+     * The total time that callers have waited, in nanoseconds.
+     */
+    QUORATE_STAT_WAIT_NANOSECONDS = 7,
+    /**
+     * The number of connections opened.
+     */
+    QUORATE_STAT_CONNECTS = 8,
+    /**
+     * The number of failed attempts to open a connection.
+     */
+    QUORATE_STAT_CONNECT_FAILURES = 9,
+    /**
+     * The number of calls that failed because a connection broke, a deadline passed, or the node was not the
+     * leader.
+     */
+    QUORATE_STAT_FAILURES = 10,
+    /**
+     * The number of times that another node became the leader.
+     */
+    QUORATE_STAT_LEADER_CHANGES = 11,
+    /**
+     * The number of times that the topology was read, failed attempts included.
+     */
+    QUORATE_STAT_REFRESHES = 12,
+    /**
+     * The number of times that reading the topology failed, and the last good one was kept.
+     */
+    QUORATE_STAT_REFRESH_FAILURES = 13,
+    /**
+     * The time since the topology was last read, in milliseconds; `UINT64_MAX` if it never was.
+     */
+    QUORATE_STAT_TOPOLOGY_AGE_MILLISECONDS = 14,
+    /**
+     * 1 if the last attempt to read the topology failed, so that an older one is in use; else 0.
+     */
+    QUORATE_STAT_TOPOLOGY_FAILING = 15,
+    /**
+     * With Picodata: the number of instances in the cluster, offline ones included.
+     */
+    QUORATE_STAT_INSTANCES = 16,
+    /**
+     * With Picodata: the number of instances that calls can currently be routed to.
+     */
+    QUORATE_STAT_USABLE_INSTANCES = 17,
+    /**
+     * With dqlite: the number of group commits. In a group commit, concurrent writes share one transaction.
+     */
+    QUORATE_STAT_GROUPS = 18,
+    /**
+     * The total number of writes in group commits.
+     */
+    QUORATE_STAT_GROUPED_WRITES = 19,
+    /**
+     * The largest number of writes in one group commit.
+     */
+    QUORATE_STAT_LARGEST_GROUP = 20,
+    /**
+     * Connections that are being opened. They also count as in use.
+     */
+    QUORATE_STAT_OPENING = 21,
+    /**
+     * The number of checkouts that found no idle connection, and had to wait for one or open one before they
+     * succeeded.
+     */
+    QUORATE_STAT_EMPTY_ACQUIRES = 22,
+    /**
+     * The total time that those checkouts took, in nanoseconds.
+     */
+    QUORATE_STAT_EMPTY_ACQUIRE_NANOSECONDS = 23,
+    /**
+     * The number of checkouts that were cancelled or timed out.
+     */
+    QUORATE_STAT_CANCELLED_ACQUIRES = 24,
+    /**
+     * The number of connections that were closed because they had reached their maximum lifetime.
+     */
+    QUORATE_STAT_LIFETIME_CLOSES = 25,
+    /**
+     * The number of connections that were closed because they had been idle for too long.
+     */
+    QUORATE_STAT_IDLE_CLOSES = 26,
+    /**
+     * The number of statements that have shared a connection instead of waiting for one.
+     */
+    QUORATE_STAT_MULTIPLEXED = 27,
+    /**
+     * With an embedded database: the number of queries that have run on their caller's thread, without the node.
+     */
+    QUORATE_STAT_LOCAL_READS = 28,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -718,25 +720,25 @@ typedef int32_t quorate_stat;
  */
 enum quorate_log_level
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Something does not work, and will not recover by itself.
-	 */
-	QUORATE_LOG_LEVEL_ERROR = 1,
-	/**
-	 * Something does not work at the moment.
-	 */
-	QUORATE_LOG_LEVEL_WARN = 2,
-	/**
-	 * A change in the cluster.
-	 */
-	QUORATE_LOG_LEVEL_INFO = 3,
-	/**
-	 * Details for debugging.
-	 */
-	QUORATE_LOG_LEVEL_DEBUG = 4,
+ {
+    /**
+     * Something does not work, and will not recover by itself.
+     */
+    QUORATE_LOG_LEVEL_ERROR = 1,
+    /**
+     * Something does not work at the moment.
+     */
+    QUORATE_LOG_LEVEL_WARN = 2,
+    /**
+     * A change in the cluster.
+     */
+    QUORATE_LOG_LEVEL_INFO = 3,
+    /**
+     * Details for debugging.
+     */
+    QUORATE_LOG_LEVEL_DEBUG = 4,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -751,37 +753,37 @@ typedef int32_t quorate_log_level;
  */
 enum quorate_event_kind
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Another node became the leader: `address`.
-	 */
-	QUORATE_EVENT_KIND_LEADER = 1,
-	/**
-	 * The list of nodes in a dqlite cluster has changed: `count` is the new number of nodes.
-	 */
-	QUORATE_EVENT_KIND_NODES = 2,
-	/**
-	 * A Picodata instance has appeared.
-	 */
-	QUORATE_EVENT_KIND_INSTANCE_CAME = 3,
-	/**
-	 * A Picodata instance has disappeared. The event has its last known description.
-	 */
-	QUORATE_EVENT_KIND_INSTANCE_WENT = 4,
-	/**
-	 * A Picodata instance has a new address. `before` is the old one.
-	 */
-	QUORATE_EVENT_KIND_INSTANCE_MOVED = 5,
-	/**
-	 * A Picodata instance has a new state. `before` is the old one.
-	 */
-	QUORATE_EVENT_KIND_INSTANCE_STATE = 6,
-	/**
-	 * A Picodata instance became the master of its replicaset (`is_master`), or no longer is.
-	 */
-	QUORATE_EVENT_KIND_INSTANCE_ROLE = 7,
+ {
+    /**
+     * Another node became the leader: `address`.
+     */
+    QUORATE_EVENT_KIND_LEADER = 1,
+    /**
+     * The list of nodes in a dqlite cluster has changed: `count` is the new number of nodes.
+     */
+    QUORATE_EVENT_KIND_NODES = 2,
+    /**
+     * A Picodata instance has appeared.
+     */
+    QUORATE_EVENT_KIND_INSTANCE_CAME = 3,
+    /**
+     * A Picodata instance has disappeared. The event has its last known description.
+     */
+    QUORATE_EVENT_KIND_INSTANCE_WENT = 4,
+    /**
+     * A Picodata instance has a new address. `before` is the old one.
+     */
+    QUORATE_EVENT_KIND_INSTANCE_MOVED = 5,
+    /**
+     * A Picodata instance has a new state. `before` is the old one.
+     */
+    QUORATE_EVENT_KIND_INSTANCE_STATE = 6,
+    /**
+     * A Picodata instance became the master of its replicaset (`is_master`), or no longer is.
+     */
+    QUORATE_EVENT_KIND_INSTANCE_ROLE = 7,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -796,26 +798,26 @@ typedef int32_t quorate_event_kind;
  */
 enum quorate_transaction_mode
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * At its first read or write. A transaction that reads first may be unable to write later, and must then be
-	 * retried as a whole.
-	 */
-	QUORATE_TRANSACTION_MODE_DEFERRED = 0,
-	/**
-	 * Acquires the write lock when the transaction begins.
-	 */
-	QUORATE_TRANSACTION_MODE_IMMEDIATE = 1,
-	/**
-	 * Like immediate. In SQLite's journal modes other than WAL, it also blocks readers.
-	 */
-	QUORATE_TRANSACTION_MODE_EXCLUSIVE = 2,
-	/**
-	 * The mode set by the pool's option `transaction_mode`, which is immediate by default.
-	 */
-	QUORATE_TRANSACTION_MODE_CONFIGURED = 3,
+ {
+    /**
+     * At its first read or write. A transaction that reads first may be unable to write later, and must then be
+     * retried as a whole.
+     */
+    QUORATE_TRANSACTION_MODE_DEFERRED = 0,
+    /**
+     * Acquires the write lock when the transaction begins.
+     */
+    QUORATE_TRANSACTION_MODE_IMMEDIATE = 1,
+    /**
+     * Like immediate. In SQLite's journal modes other than WAL, it also blocks readers.
+     */
+    QUORATE_TRANSACTION_MODE_EXCLUSIVE = 2,
+    /**
+     * The mode set by the pool's option `transaction_mode`, which is immediate by default.
+     */
+    QUORATE_TRANSACTION_MODE_CONFIGURED = 3,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -830,29 +832,29 @@ typedef int32_t quorate_transaction_mode;
  */
 enum quorate_begin
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * As `QUORATE_TRANSACTION_MODE_DEFERRED`.
-	 */
-	QUORATE_BEGIN_DEFERRED = 0,
-	/**
-	 * As `QUORATE_TRANSACTION_MODE_IMMEDIATE`.
-	 */
-	QUORATE_BEGIN_IMMEDIATE = 1,
-	/**
-	 * As `QUORATE_TRANSACTION_MODE_EXCLUSIVE`.
-	 */
-	QUORATE_BEGIN_EXCLUSIVE = 2,
-	/**
-	 * Immediate, or deferred for a write before which the node has to finish open results.
-	 */
-	QUORATE_BEGIN_UNCHOSEN = 3,
-	/**
-	 * A statement begins none.
-	 */
-	QUORATE_BEGIN_NEVER = 4,
+ {
+    /**
+     * As `QUORATE_TRANSACTION_MODE_DEFERRED`.
+     */
+    QUORATE_BEGIN_DEFERRED = 0,
+    /**
+     * As `QUORATE_TRANSACTION_MODE_IMMEDIATE`.
+     */
+    QUORATE_BEGIN_IMMEDIATE = 1,
+    /**
+     * As `QUORATE_TRANSACTION_MODE_EXCLUSIVE`.
+     */
+    QUORATE_BEGIN_EXCLUSIVE = 2,
+    /**
+     * Immediate, or deferred for a write before which the node has to finish open results.
+     */
+    QUORATE_BEGIN_UNCHOSEN = 3,
+    /**
+     * A statement begins none.
+     */
+    QUORATE_BEGIN_NEVER = 4,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -867,97 +869,97 @@ typedef int32_t quorate_begin;
  */
 enum quorate_step
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Begins a transaction, or continues one that has written nothing.
-	 */
-	QUORATE_STEP_BEGIN = 0,
-	/**
-	 * Begins a transaction, and answers false if one is open.
-	 */
-	QUORATE_STEP_BEGIN_UNLESS_OPEN = 1,
-	/**
-	 * Begins the transaction that `sql` needs ahead of it, and answers whether it needs one.
-	 */
-	QUORATE_STEP_PREPARE = 2,
-	/**
-	 * Commits the transaction, if there is one.
-	 */
-	QUORATE_STEP_COMMIT = 3,
-	/**
-	 * The same, but keeps the transaction if SQLite refuses and keeps it, as for a deferred foreign key.
-	 */
-	QUORATE_STEP_COMMIT_OR_KEEP = 4,
-	/**
-	 * Rolls back the transaction, if there is one.
-	 */
-	QUORATE_STEP_ROLL_BACK = 5,
-	/**
-	 * Rolls back a transaction that a call has begun, or answers false if it may have written.
-	 */
-	QUORATE_STEP_ROLL_BACK_UNWRITTEN = 6,
-	/**
-	 * Rolls back, and answers as `quorate_connection_can_roll_back` would have.
-	 */
-	QUORATE_STEP_ROLL_BACK_ATTEMPT = 7,
-	/**
-	 * Has later transactions run `SET TRANSACTION` with `sql`, unless that is empty.
-	 */
-	QUORATE_STEP_CHARACTERIZE = 8,
-	/**
-	 * Runs `sql`, which begins no transaction and counts as no write.
-	 */
-	QUORATE_STEP_EXEC = 9,
-	/**
-	 * Runs the writes in `sql` in the open transaction of dqlite, or answers false and leaves none of them.
-	 */
-	QUORATE_STEP_TRY_EXEC = 10,
-	/**
-	 * Records that the transaction may have written, as by COPY.
-	 */
-	QUORATE_STEP_NOTE_WRITE = 11,
-	/**
-	 * Takes open rows off the connection, as the next statement would.
-	 */
-	QUORATE_STEP_SET_ROWS_ASIDE = 12,
-	/**
-	 * Receives all of them into memory.
-	 */
-	QUORATE_STEP_KEEP_ROWS = 13,
-	/**
-	 * Gives them the timeout and the cancel handle of this call.
-	 */
-	QUORATE_STEP_RENEW_ROWS = 14,
-	/**
-	 * Discards them if their statement has yet to reach its commit, and returns its error.
-	 */
-	QUORATE_STEP_FINISH_ROWS = 15,
-	/**
-	 * The same, also if an Arrow stream has them.
-	 */
-	QUORATE_STEP_FINISH_STREAM = 16,
-	/**
-	 * Ends them as `quorate_rows_free` does.
-	 */
-	QUORATE_STEP_ABANDON_ROWS = 17,
-	/**
-	 * Ends them if they were cancelled, so that the next statement does not fail for them.
-	 */
-	QUORATE_STEP_END_CANCELLED_ROWS = 18,
-	/**
-	 * Returns the error of unread rows that has aborted the transaction, as its next statement would.
-	 */
-	QUORATE_STEP_REPORT_ROWS = 19,
-	/**
-	 * Rolls back a transaction that SQLite has undone after an error, or answers false.
-	 */
-	QUORATE_STEP_ROLL_BACK_UNDONE = 20,
-	/**
-	 * The same after an interrupted write, for any transaction in which a call has failed.
-	 */
-	QUORATE_STEP_ROLL_BACK_INTERRUPTED = 21,
+ {
+    /**
+     * Begins a transaction, or continues one that has written nothing.
+     */
+    QUORATE_STEP_BEGIN = 0,
+    /**
+     * Begins a transaction, and answers false if one is open.
+     */
+    QUORATE_STEP_BEGIN_UNLESS_OPEN = 1,
+    /**
+     * Begins the transaction that `sql` needs ahead of it, and answers whether it needs one.
+     */
+    QUORATE_STEP_PREPARE = 2,
+    /**
+     * Commits the transaction, if there is one.
+     */
+    QUORATE_STEP_COMMIT = 3,
+    /**
+     * The same, but keeps the transaction if SQLite refuses and keeps it, as for a deferred foreign key.
+     */
+    QUORATE_STEP_COMMIT_OR_KEEP = 4,
+    /**
+     * Rolls back the transaction, if there is one.
+     */
+    QUORATE_STEP_ROLL_BACK = 5,
+    /**
+     * Rolls back a transaction that a call has begun, or answers false if it may have written.
+     */
+    QUORATE_STEP_ROLL_BACK_UNWRITTEN = 6,
+    /**
+     * Rolls back, and answers as `quorate_connection_can_roll_back` would have.
+     */
+    QUORATE_STEP_ROLL_BACK_ATTEMPT = 7,
+    /**
+     * Has later transactions run `SET TRANSACTION` with `sql`, unless that is empty.
+     */
+    QUORATE_STEP_CHARACTERIZE = 8,
+    /**
+     * Runs `sql`, which begins no transaction and counts as no write.
+     */
+    QUORATE_STEP_EXEC = 9,
+    /**
+     * Runs the writes in `sql` in the open transaction of dqlite, or answers false and leaves none of them.
+     */
+    QUORATE_STEP_TRY_EXEC = 10,
+    /**
+     * Records that the transaction may have written, as by COPY.
+     */
+    QUORATE_STEP_NOTE_WRITE = 11,
+    /**
+     * Takes open rows off the connection, as the next statement would.
+     */
+    QUORATE_STEP_SET_ROWS_ASIDE = 12,
+    /**
+     * Receives all of them into memory.
+     */
+    QUORATE_STEP_KEEP_ROWS = 13,
+    /**
+     * Gives them the timeout and the cancel handle of this call.
+     */
+    QUORATE_STEP_RENEW_ROWS = 14,
+    /**
+     * Discards them if their statement has yet to reach its commit, and returns its error.
+     */
+    QUORATE_STEP_FINISH_ROWS = 15,
+    /**
+     * The same, also if an Arrow stream has them.
+     */
+    QUORATE_STEP_FINISH_STREAM = 16,
+    /**
+     * Ends them as `quorate_rows_free` does.
+     */
+    QUORATE_STEP_ABANDON_ROWS = 17,
+    /**
+     * Ends them if they were cancelled, so that the next statement does not fail for them.
+     */
+    QUORATE_STEP_END_CANCELLED_ROWS = 18,
+    /**
+     * Returns the error of unread rows that has aborted the transaction, as its next statement would.
+     */
+    QUORATE_STEP_REPORT_ROWS = 19,
+    /**
+     * Rolls back a transaction that SQLite has undone after an error, or answers false.
+     */
+    QUORATE_STEP_ROLL_BACK_UNDONE = 20,
+    /**
+     * The same after an interrupted write, for any transaction in which a call has failed.
+     */
+    QUORATE_STEP_ROLL_BACK_INTERRUPTED = 21,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -972,17 +974,17 @@ typedef int32_t quorate_step;
  */
 enum quorate_dialect
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * The dialect of SQLite, and so of dqlite.
-	 */
-	QUORATE_DIALECT_SQLITE = 0,
-	/**
-	 * The dialect of PostgreSQL, and so of Picodata.
-	 */
-	QUORATE_DIALECT_POSTGRES = 1,
+ {
+    /**
+     * The dialect of SQLite, and so of dqlite.
+     */
+    QUORATE_DIALECT_SQLITE = 0,
+    /**
+     * The dialect of PostgreSQL, and so of Picodata.
+     */
+    QUORATE_DIALECT_POSTGRES = 1,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -997,21 +999,21 @@ typedef int32_t quorate_dialect;
  */
 enum quorate_copy_direction
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-	: int32_t
+  : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
-{
-	/**
-	 * Either direction.
-	 */
-	QUORATE_COPY_DIRECTION_ANY = 0,
-	/**
-	 * `COPY … FROM STDIN`: the application writes the data.
-	 */
-	QUORATE_COPY_DIRECTION_IN = 1,
-	/**
-	 * `COPY … TO STDOUT`: the application reads the data.
-	 */
-	QUORATE_COPY_DIRECTION_OUT = 2,
+ {
+    /**
+     * Either direction.
+     */
+    QUORATE_COPY_DIRECTION_ANY = 0,
+    /**
+     * `COPY … FROM STDIN`: the application writes the data.
+     */
+    QUORATE_COPY_DIRECTION_IN = 1,
+    /**
+     * `COPY … TO STDOUT`: the application reads the data.
+     */
+    QUORATE_COPY_DIRECTION_OUT = 2,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -1165,7 +1167,10 @@ typedef struct quorate_transaction quorate_transaction;
  * Called on the thread that logs the message: an application thread inside a call, the pool's background thread, or a
  * short-lived thread that looks for the leader.
  */
-typedef void (*quorate_log_fn)(void *user_data, int32_t level, const char *message, size_t message_len);
+typedef void (*quorate_log_fn)(void *user_data,
+                               int32_t level,
+                               const char *message,
+                               size_t message_len);
 
 /**
  * Called once with `user_data`, when the library will no longer call the callback that the data belongs to.
@@ -1183,20 +1188,23 @@ typedef void (*quorate_destroy_fn)(void *user_data);
  * long it takes, unless it uses `quorate_cancel_wait`. Called on the thread that needs the connection, or on a
  * short-lived thread that looks for the leader.
  */
-typedef int32_t (*quorate_dial_fn)(void *user_data, const char *address, size_t address_len, int64_t timeout_ms);
+typedef int32_t (*quorate_dial_fn)(void *user_data,
+                                   const char *address,
+                                   size_t address_len,
+                                   int64_t timeout_ms);
 
 /**
  * A pointer to bytes, and their length.
  */
 typedef struct quorate_bytes {
-	/**
-	 * The first byte. May be NULL if `length` is 0.
-	 */
-	const char *pointer;
-	/**
-	 * The number of bytes. For a string that the caller passes, `QUORATE_NUL_TERMINATED` is allowed too.
-	 */
-	size_t length;
+    /**
+     * The first byte. May be NULL if `length` is 0.
+     */
+    const char *pointer;
+    /**
+     * The number of bytes. For a string that the caller passes, `QUORATE_NUL_TERMINATED` is allowed too.
+     */
+    size_t length;
 } quorate_bytes;
 
 /**
@@ -1205,55 +1213,55 @@ typedef struct quorate_bytes {
  * The strings are valid during the call and are not NUL-terminated. Later versions add kinds, and members at the end.
  */
 typedef struct quorate_event {
-	/**
-	 * The number of bytes of this struct that the library has filled in. Check it in a program that may run with an
-	 * older library than it was built with.
-	 */
-	size_t size;
-	/**
-	 * A `quorate_event_kind`.
-	 */
-	int32_t kind;
-	/**
-	 * Whether the instance is the master of its replicaset.
-	 */
-	bool is_master;
-	/**
-	 * Whether the instance is the raft leader.
-	 */
-	bool is_leader;
-	/**
-	 * The number of nodes.
-	 */
-	uint64_t count;
-	/**
-	 * The address of the node or the instance.
-	 */
-	struct quorate_bytes address;
-	/**
-	 * The name of the instance.
-	 */
-	struct quorate_bytes name;
-	/**
-	 * The uuid of the instance.
-	 */
-	struct quorate_bytes uuid;
-	/**
-	 * The uuid of the instance's replicaset.
-	 */
-	struct quorate_bytes replicaset;
-	/**
-	 * The tier of the instance.
-	 */
-	struct quorate_bytes tier;
-	/**
-	 * The state of the instance, as the cluster reports it: `Online`, `Offline`, `Expelled`.
-	 */
-	struct quorate_bytes state;
-	/**
-	 * The old address or state.
-	 */
-	struct quorate_bytes before;
+    /**
+     * The number of bytes of this struct that the library has filled in. Check it in a program that may run with an
+     * older library than it was built with.
+     */
+    size_t size;
+    /**
+     * A `quorate_event_kind`.
+     */
+    int32_t kind;
+    /**
+     * Whether the instance is the master of its replicaset.
+     */
+    bool is_master;
+    /**
+     * Whether the instance is the raft leader.
+     */
+    bool is_leader;
+    /**
+     * The number of nodes.
+     */
+    uint64_t count;
+    /**
+     * The address of the node or the instance.
+     */
+    struct quorate_bytes address;
+    /**
+     * The name of the instance.
+     */
+    struct quorate_bytes name;
+    /**
+     * The uuid of the instance.
+     */
+    struct quorate_bytes uuid;
+    /**
+     * The uuid of the instance's replicaset.
+     */
+    struct quorate_bytes replicaset;
+    /**
+     * The tier of the instance.
+     */
+    struct quorate_bytes tier;
+    /**
+     * The state of the instance, as the cluster reports it: `Online`, `Offline`, `Expelled`.
+     */
+    struct quorate_bytes state;
+    /**
+     * The old address or state.
+     */
+    struct quorate_bytes before;
 } quorate_event;
 
 /**
@@ -1262,7 +1270,8 @@ typedef struct quorate_event {
  * Called on the thread that noticed the change: an application thread inside a call, or the pool's background thread.
  * It may read the pool's statistics (`quorate_pool_stat`), but must make no call that uses a connection.
  */
-typedef void (*quorate_event_fn)(void *user_data, const struct quorate_event *event);
+typedef void (*quorate_event_fn)(void *user_data,
+                                 const struct quorate_event *event);
 
 /**
  * An instance that a call can be routed to, with its current load.
@@ -1270,52 +1279,52 @@ typedef void (*quorate_event_fn)(void *user_data, const struct quorate_event *ev
  * The strings are valid during the call and are not NUL-terminated. A string that is not known has the length 0.
  */
 typedef struct quorate_candidate {
-	/**
-	 * The address that accepts connections, as `host:port`.
-	 */
-	struct quorate_bytes address;
-	/**
-	 * The name of the instance, such as `default_1_1`.
-	 */
-	struct quorate_bytes name;
-	/**
-	 * The uuid of the instance, in lower case with hyphens. It stays the same when the name or the address changes. If
-	 * the instances are not discovered from the cluster, this is the address.
-	 */
-	struct quorate_bytes uuid;
-	/**
-	 * The uuid of the replicaset.
-	 */
-	struct quorate_bytes replicaset;
-	/**
-	 * The tier.
-	 */
-	struct quorate_bytes tier;
-	/**
-	 * The response time in microseconds, as a moving average that decreases while the instance gets no calls; -1
-	 * if it never got one.
-	 */
-	int64_t latency_us;
-	/**
-	 * The number of connections of this pool to the instance that are in use.
-	 */
-	uint32_t in_use;
-	/**
-	 * The maximum number of connections of this pool to the instance.
-	 */
-	uint32_t max_conns;
-	/**
-	 * Whether the instance is the master of its replicaset: the one whose writes the others replicate.
-	 */
-	bool is_master;
-	/**
-	 * Whether the instance is the raft leader of the cluster.
-	 */
-	bool is_leader;
-	/**
-	 * Reserved for later versions; 0.
-	 */
-	uint64_t reserved[4];
+    /**
+     * The address that accepts connections, as `host:port`.
+     */
+    struct quorate_bytes address;
+    /**
+     * The name of the instance, such as `default_1_1`.
+     */
+    struct quorate_bytes name;
+    /**
+     * The uuid of the instance, in lower case with hyphens. It stays the same when the name or the address changes. If
+     * the instances are not discovered from the cluster, this is the address.
+     */
+    struct quorate_bytes uuid;
+    /**
+     * The uuid of the replicaset.
+     */
+    struct quorate_bytes replicaset;
+    /**
+     * The tier.
+     */
+    struct quorate_bytes tier;
+    /**
+     * The response time in microseconds, as a moving average that decreases while the instance gets no calls; -1
+     * if it never got one.
+     */
+    int64_t latency_us;
+    /**
+     * The number of connections of this pool to the instance that are in use.
+     */
+    uint32_t in_use;
+    /**
+     * The maximum number of connections of this pool to the instance.
+     */
+    uint32_t max_conns;
+    /**
+     * Whether the instance is the master of its replicaset: the one whose writes the others replicate.
+     */
+    bool is_master;
+    /**
+     * Whether the instance is the raft leader of the cluster.
+     */
+    bool is_leader;
+    /**
+     * Reserved for later versions; 0.
+     */
+    uint64_t reserved[4];
 } quorate_candidate;
 
 /**
@@ -1330,7 +1339,9 @@ typedef struct quorate_candidate {
  * Called on the thread that checks out a connection of the pool, possibly by several threads at once. It should
  * return within microseconds, and must not use the pool.
  */
-typedef size_t (*quorate_balance_fn)(void *user_data, const struct quorate_candidate *candidates, size_t candidates_len);
+typedef size_t (*quorate_balance_fn)(void *user_data,
+                                     const struct quorate_candidate *candidates,
+                                     size_t candidates_len);
 
 /**
  * The credentials for a new connection. The callback writes NUL-terminated strings into the buffers.
@@ -1339,42 +1350,42 @@ typedef size_t (*quorate_balance_fn)(void *user_data, const struct quorate_candi
  * considered truncated, which is an error. Later versions add members at the end.
  */
 typedef struct quorate_credentials {
-	/**
-	 * The number of bytes of this struct that the library has filled in.
-	 */
-	size_t size;
-	/**
-	 * The server: `host:port`, or the path of a Unix socket. It is not NUL-terminated.
-	 */
-	struct quorate_bytes address;
-	/**
-	 * How long the library waits for the callback, in milliseconds, or `QUORATE_TIMEOUT_NONE`.
-	 */
-	int64_t timeout_ms;
-	/**
-	 * The user name. It initially contains the configured user.
-	 */
-	char *user;
-	/**
-	 * The size of `user` in bytes.
-	 */
-	size_t user_size;
-	/**
-	 * The password. If the callback leaves it empty, the password from the configuration or its passfile is used.
-	 */
-	char *password;
-	/**
-	 * The size of `password` in bytes.
-	 */
-	size_t password_size;
-	/**
-	 * If the callback fails, it may write the reason here, for the error message. It must not contain secrets.
-	 */
-	char *reason;
-	/**
-	 * The size of `reason` in bytes.
-	 */
-	size_t reason_size;
+    /**
+     * The number of bytes of this struct that the library has filled in.
+     */
+    size_t size;
+    /**
+     * The server: `host:port`, or the path of a Unix socket. It is not NUL-terminated.
+     */
+    struct quorate_bytes address;
+    /**
+     * How long the library waits for the callback, in milliseconds, or `QUORATE_TIMEOUT_NONE`.
+     */
+    int64_t timeout_ms;
+    /**
+     * The user name. It initially contains the configured user.
+     */
+    char *user;
+    /**
+     * The size of `user` in bytes.
+     */
+    size_t user_size;
+    /**
+     * The password. If the callback leaves it empty, the password from the configuration or its passfile is used.
+     */
+    char *password;
+    /**
+     * The size of `password` in bytes.
+     */
+    size_t password_size;
+    /**
+     * If the callback fails, it may write the reason here, for the error message. It must not contain secrets.
+     */
+    char *reason;
+    /**
+     * The size of `reason` in bytes.
+     */
+    size_t reason_size;
 } quorate_credentials;
 
 /**
@@ -1384,7 +1395,8 @@ typedef struct quorate_credentials {
  * Called on a short-lived thread of the library. The call that needs the connection waits no longer than its own timeout and the
  * option `dial_timeout`, whatever the callback does.
  */
-typedef int32_t (*quorate_credentials_fn)(void *user_data, const struct quorate_credentials *credentials);
+typedef int32_t (*quorate_credentials_fn)(void *user_data,
+                                          const struct quorate_credentials *credentials);
 
 /**
  * Returns 1 to accept a server, and 0 to refuse it. `chain` is an array of `count` DER-encoded certificates, beginning
@@ -1392,128 +1404,132 @@ typedef int32_t (*quorate_credentials_fn)(void *user_data, const struct quorate_
  *
  * Called during each handshake, by several threads at once. It must make no call that uses a connection.
  */
-typedef int32_t (*quorate_verify_fn)(void *user_data, const char *name, size_t name_len, const struct quorate_bytes *chain, size_t count);
+typedef int32_t (*quorate_verify_fn)(void *user_data,
+                                     const char *name,
+                                     size_t name_len,
+                                     const struct quorate_bytes *chain,
+                                     size_t count);
 
 /**
  * A timestamp: a point in time, with a UTC offset.
  */
 typedef struct quorate_timestamp {
-	/**
-	 * Whole seconds since 1970-01-01T00:00:00Z.
-	 */
-	int64_t seconds;
-	/**
-	 * Nanoseconds after those seconds, 0 to 999,999,999.
-	 */
-	uint32_t nanoseconds;
-	/**
-	 * Seconds east of UTC: the offset that the timestamp was written with.
-	 */
-	int32_t utc_offset;
+    /**
+     * Whole seconds since 1970-01-01T00:00:00Z.
+     */
+    int64_t seconds;
+    /**
+     * Nanoseconds after those seconds, 0 to 999,999,999.
+     */
+    uint32_t nanoseconds;
+    /**
+     * Seconds east of UTC: the offset that the timestamp was written with.
+     */
+    int32_t utc_offset;
 } quorate_timestamp;
 
 /**
  * The content of a value. The type of the value says which member is used.
  */
 typedef union quorate_value_data {
-	/**
-	 * For `QUORATE_TYPE_BOOL`, `_INT64` and `_DATE`.
-	 */
-	int64_t integer;
-	/**
-	 * For `QUORATE_TYPE_DOUBLE`.
-	 */
-	double real;
-	/**
-	 * For `QUORATE_TYPE_TEXT`, `_BLOB`, `_DECIMAL` and `_JSON`.
-	 */
-	struct quorate_bytes bytes;
-	/**
-	 * For `QUORATE_TYPE_TIMESTAMP`.
-	 */
-	struct quorate_timestamp timestamp;
-	/**
-	 * For `QUORATE_TYPE_UUID`.
-	 */
-	uint8_t uuid[16];
+    /**
+     * For `QUORATE_TYPE_BOOL`, `_INT64` and `_DATE`.
+     */
+    int64_t integer;
+    /**
+     * For `QUORATE_TYPE_DOUBLE`.
+     */
+    double real;
+    /**
+     * For `QUORATE_TYPE_TEXT`, `_BLOB`, `_DECIMAL` and `_JSON`.
+     */
+    struct quorate_bytes bytes;
+    /**
+     * For `QUORATE_TYPE_TIMESTAMP`.
+     */
+    struct quorate_timestamp timestamp;
+    /**
+     * For `QUORATE_TYPE_UUID`.
+     */
+    uint8_t uuid[16];
 } quorate_value_data;
 
 /**
  * A value with its type. A parameter may also have a name.
  */
 typedef struct quorate_value {
-	/**
-	 * A `quorate_type`.
-	 */
-	int32_t kind;
-	/**
-	 * The number of bytes in `name`, or `UINT32_MAX` if the name ends at its first NUL.
-	 */
-	uint32_t name_length;
-	/**
-	 * The name of the parameter, with or without its prefix (`:id`, `@id`, `$id`, `id`), or NULL for a parameter
-	 * that is bound by its position. Either all parameters of a call have names, or none has. NULL in the values
-	 * of rows.
-	 */
-	const char *name;
-	/**
-	 * The content, in the member that belongs to `kind`.
-	 */
-	union quorate_value_data data;
+    /**
+     * A `quorate_type`.
+     */
+    int32_t kind;
+    /**
+     * The number of bytes in `name`, or `UINT32_MAX` if the name ends at its first NUL.
+     */
+    uint32_t name_length;
+    /**
+     * The name of the parameter, with or without its prefix (`:id`, `@id`, `$id`, `id`), or NULL for a parameter
+     * that is bound by its position. Either all parameters of a call have names, or none has. NULL in the values
+     * of rows.
+     */
+    const char *name;
+    /**
+     * The content, in the member that belongs to `kind`.
+     */
+    union quorate_value_data data;
 } quorate_value;
 
 /**
  * The result of a statement without rows.
  */
 typedef struct quorate_result {
-	/**
-	 * The row id of the last row that this connection inserted into a table with row ids (dqlite); 0 if there
-	 * is none.
-	 */
-	int64_t last_insert_id;
-	/**
-	 * The number of rows that the statement inserted, changed or deleted.
-	 */
-	uint64_t rows_affected;
+    /**
+     * The row id of the last row that this connection inserted into a table with row ids (dqlite); 0 if there
+     * is none.
+     */
+    int64_t last_insert_id;
+    /**
+     * The number of rows that the statement inserted, changed or deleted.
+     */
+    uint64_t rows_affected;
 } quorate_result;
 
 /**
  * The connections of a pool to one node or instance. Later versions add members at the end.
  */
 typedef struct quorate_endpoint {
-	/**
-	 * The number of bytes of this struct that the library has filled in.
-	 */
-	size_t size;
-	/**
-	 * The address. It is not NUL-terminated.
-	 */
-	struct quorate_bytes address;
-	/**
-	 * Open connections, both in use and idle.
-	 */
-	uint32_t connections;
-	/**
-	 * Open connections that are not in use.
-	 */
-	uint32_t idle;
-	/**
-	 * Connections in use.
-	 */
-	uint32_t in_use;
-	/**
-	 * Callers that are waiting for a connection now.
-	 */
-	uint32_t waiting;
-	/**
-	 * The response time in microseconds, as a moving average; -1 if it is not measured. It is measured only for
-	 * a balancing strategy that uses it.
-	 */
-	int64_t latency_us;
-	/**
-	 * Whether calls avoid the endpoint for now, because several calls to it have failed.
-	 */
-	bool left_out;
+    /**
+     * The number of bytes of this struct that the library has filled in.
+     */
+    size_t size;
+    /**
+     * The address. It is not NUL-terminated.
+     */
+    struct quorate_bytes address;
+    /**
+     * Open connections, both in use and idle.
+     */
+    uint32_t connections;
+    /**
+     * Open connections that are not in use.
+     */
+    uint32_t idle;
+    /**
+     * Connections in use.
+     */
+    uint32_t in_use;
+    /**
+     * Callers that are waiting for a connection now.
+     */
+    uint32_t waiting;
+    /**
+     * The response time in microseconds, as a moving average; -1 if it is not measured. It is measured only for
+     * a balancing strategy that uses it.
+     */
+    int64_t latency_us;
+    /**
+     * Whether calls avoid the endpoint for now, because several calls to it have failed.
+     */
+    bool left_out;
 } quorate_endpoint;
 
 /**
@@ -1521,14 +1537,14 @@ typedef struct quorate_endpoint {
  * descriptor (`dup`).
  */
 typedef struct quorate_socket {
-	/**
-	 * The file descriptor; -1 if there is no socket.
-	 */
-	int32_t descriptor;
-	/**
-	 * The pointer set by `quorate_connection_set_socket_data`; NULL until then.
-	 */
-	void *user_data;
+    /**
+     * The file descriptor; -1 if there is no socket.
+     */
+    int32_t descriptor;
+    /**
+     * The pointer set by `quorate_connection_set_socket_data`; NULL until then.
+     */
+    void *user_data;
 } quorate_socket;
 
 /**
@@ -1544,52 +1560,54 @@ typedef struct quorate_socket {
  * runs on the calling thread. The timeout of the whole transaction also limits the calls that it makes, even if their
  * own timeout is longer.
  */
-typedef int32_t (*quorate_transaction_fn)(void *user_data, const struct quorate_transaction *transaction, struct quorate_error **out_error);
+typedef int32_t (*quorate_transaction_fn)(void *user_data,
+                                          const struct quorate_transaction *transaction,
+                                          struct quorate_error **out_error);
 
 /**
  * The properties of an SQL string. All except `statements` and `may_end_transaction` are about its first
  * statement.
  */
 typedef struct quorate_sql {
-	/**
-	 * PostgreSQL's command tag, NUL-terminated: `INSERT`, `CREATE TABLE`, or `COMMIT`, which also stands for END.
-	 * Empty if there is no statement.
-	 */
-	char command[32];
-	/**
-	 * The number of statements; 2 means two or more.
-	 */
-	uint32_t statements;
-	/**
-	 * Whether the statement is one that returns rows, even if there are none.
-	 */
-	bool answers_rows;
-	/**
-	 * Whether it inserts, changes or deletes rows.
-	 */
-	bool changes_rows;
-	/**
-	 * Whether a transaction that was open before the SQL string runs may have ended afterwards.
-	 */
-	bool may_end_transaction;
-	/**
-	 * Reserved for later versions.
-	 */
-	uint32_t reserved[4];
+    /**
+     * PostgreSQL's command tag, NUL-terminated: `INSERT`, `CREATE TABLE`, or `COMMIT`, which also stands for END.
+     * Empty if there is no statement.
+     */
+    char command[32];
+    /**
+     * The number of statements; 2 means two or more.
+     */
+    uint32_t statements;
+    /**
+     * Whether the statement is one that returns rows, even if there are none.
+     */
+    bool answers_rows;
+    /**
+     * Whether it inserts, changes or deletes rows.
+     */
+    bool changes_rows;
+    /**
+     * Whether a transaction that was open before the SQL string runs may have ended afterwards.
+     */
+    bool may_end_transaction;
+    /**
+     * Reserved for later versions.
+     */
+    uint32_t reserved[4];
 } quorate_sql;
 
 /**
  * A part of an SQL string, in bytes.
  */
 typedef struct quorate_span {
-	/**
-	 * The offset of the first byte.
-	 */
-	size_t start;
-	/**
-	 * The number of bytes.
-	 */
-	size_t length;
+    /**
+     * The offset of the first byte.
+     */
+    size_t start;
+    /**
+     * The number of bytes.
+     */
+    size_t length;
 } quorate_span;
 
 /**
@@ -1597,111 +1615,111 @@ typedef struct quorate_span {
  * be aligned for their elements.
  */
 typedef struct quorate_column {
-	/**
-	 * The `quorate_type` to read the column as. `QUORATE_TYPE_NULL` skips the column.
-	 */
-	int32_t kind;
-	/**
-	 * `max_rows` elements: `uint8_t` for bool, `int64_t` for int64, for date (days from 1970-01-01) and for
-	 * timestamp (microseconds from 1970-01-01T00:00:00Z, rounded down), `double` for double, 16 bytes for uuid.
-	 * Not used for text, blob, decimal and json. The element of a NULL is 0.
-	 */
-	void *values;
-	/**
-	 * For text, blob, decimal and json: `max_rows + 1` elements. Row `i` is the bytes from `offsets[i]` to
-	 * `offsets[i + 1]`.
-	 */
-	size_t *offsets;
-	/**
-	 * For text, blob, decimal and json: room for `bytes_capacity` bytes. The values of the rows are stored
-	 * contiguously.
-	 */
-	uint8_t *bytes;
-	/**
-	 * The size of `bytes`.
-	 */
-	size_t bytes_capacity;
-	/**
-	 * Output: the number of bytes that the next row needs in this column, after
-	 * `QUORATE_STATUS_BUFFER_TOO_SMALL`.
-	 */
-	size_t bytes_needed;
-	/**
-	 * `(max_rows + 7) / 8` bytes: bit `i % 8` of byte `i / 8` is 1 if row `i` is not NULL. May be NULL; a NULL in
-	 * the column is then a conversion error.
-	 */
-	uint8_t *validity;
-	/**
-	 * Output: the number of rows that are NULL in this column.
-	 */
-	size_t null_count;
+    /**
+     * The `quorate_type` to read the column as. `QUORATE_TYPE_NULL` skips the column.
+     */
+    int32_t kind;
+    /**
+     * `max_rows` elements: `uint8_t` for bool, `int64_t` for int64, for date (days from 1970-01-01) and for
+     * timestamp (microseconds from 1970-01-01T00:00:00Z, rounded down), `double` for double, 16 bytes for uuid.
+     * Not used for text, blob, decimal and json. The element of a NULL is 0.
+     */
+    void *values;
+    /**
+     * For text, blob, decimal and json: `max_rows + 1` elements. Row `i` is the bytes from `offsets[i]` to
+     * `offsets[i + 1]`.
+     */
+    size_t *offsets;
+    /**
+     * For text, blob, decimal and json: room for `bytes_capacity` bytes. The values of the rows are stored
+     * contiguously.
+     */
+    uint8_t *bytes;
+    /**
+     * The size of `bytes`.
+     */
+    size_t bytes_capacity;
+    /**
+     * Output: the number of bytes that the next row needs in this column, after
+     * `QUORATE_STATUS_BUFFER_TOO_SMALL`.
+     */
+    size_t bytes_needed;
+    /**
+     * `(max_rows + 7) / 8` bytes: bit `i % 8` of byte `i / 8` is 1 if row `i` is not NULL. May be NULL; a NULL in
+     * the column is then a conversion error.
+     */
+    uint8_t *validity;
+    /**
+     * Output: the number of rows that are NULL in this column.
+     */
+    size_t null_count;
 } quorate_column;
 
 /**
  * The caller's buffers for values.
  */
 typedef struct quorate_value_buffer {
-	/**
-	 * Room for `max_rows` times as many values as there are columns. The values are stored row by row.
-	 */
-	struct quorate_value *values;
-	/**
-	 * Room for `bytes_capacity` bytes. String and blob values point into it.
-	 */
-	uint8_t *bytes;
-	/**
-	 * The size of `bytes`.
-	 */
-	size_t bytes_capacity;
-	/**
-	 * Output: the number of bytes used.
-	 */
-	size_t bytes_used;
-	/**
-	 * Output: the number of bytes that the next row needs, after `QUORATE_STATUS_BUFFER_TOO_SMALL`.
-	 */
-	size_t bytes_needed;
+    /**
+     * Room for `max_rows` times as many values as there are columns. The values are stored row by row.
+     */
+    struct quorate_value *values;
+    /**
+     * Room for `bytes_capacity` bytes. String and blob values point into it.
+     */
+    uint8_t *bytes;
+    /**
+     * The size of `bytes`.
+     */
+    size_t bytes_capacity;
+    /**
+     * Output: the number of bytes used.
+     */
+    size_t bytes_used;
+    /**
+     * Output: the number of bytes that the next row needs, after `QUORATE_STATUS_BUFFER_TOO_SMALL`.
+     */
+    size_t bytes_needed;
 } quorate_value_buffer;
 
 /**
  * The server's description of a column (see PostgreSQL's manual, "Message Formats", RowDescription).
  */
 typedef struct quorate_raw_column {
-	/**
-	 * The `oid` of its type. An array of a domain has its own `oid`.
-	 */
-	uint32_t type_number;
-	/**
-	 * The modifier of its type; -1 if there is none.
-	 */
-	int32_t type_modifier;
-	/**
-	 * The `oid` of the table that it comes from, or 0.
-	 */
-	uint32_t table_number;
-	/**
-	 * Its number in that table, or 0.
-	 */
-	uint16_t table_column;
-	/**
-	 * The size of its type in bytes; negative if that varies.
-	 */
-	int16_t type_size;
-	/**
-	 * Whether its values are in binary format. If not, they are in text format.
-	 */
-	bool is_binary;
+    /**
+     * The `oid` of its type. An array of a domain has its own `oid`.
+     */
+    uint32_t type_number;
+    /**
+     * The modifier of its type; -1 if there is none.
+     */
+    int32_t type_modifier;
+    /**
+     * The `oid` of the table that it comes from, or 0.
+     */
+    uint32_t table_number;
+    /**
+     * Its number in that table, or 0.
+     */
+    uint16_t table_column;
+    /**
+     * The size of its type in bytes; negative if that varies.
+     */
+    int16_t type_size;
+    /**
+     * Whether its values are in binary format. If not, they are in text format.
+     */
+    bool is_binary;
 } quorate_raw_column;
 
 /**
  * The command tag with which the server reports what a statement has done.
  */
 typedef struct quorate_command_tag {
-	/**
-	 * `INSERT 0 1`, `CREATE TABLE` and the like, NUL-terminated. All of PostgreSQL's tags fit; a longer one would be
-	 * truncated.
-	 */
-	char text[64];
+    /**
+     * `INSERT 0 1`, `CREATE TABLE` and the like, NUL-terminated. All of PostgreSQL's tags fit; a longer one would be
+     * truncated.
+     */
+    char text[64];
 } quorate_command_tag;
 
 /**
@@ -1709,37 +1727,37 @@ typedef struct quorate_command_tag {
  * that differ: for a query that returns at once, passing the arguments costs a binding more than the rest of the call.
  */
 typedef struct quorate_pickled_query {
-	/**
-	 * `sizeof(quorate_pickled_query)`.
-	 */
-	size_t size;
-	/**
-	 * The SQL string, and its length in bytes.
-	 */
-	const char *sql;
-	size_t sql_len;
-	/**
-	 * The parameters, and their number. May be NULL if the number is 0.
-	 */
-	const struct quorate_value *params;
-	size_t params_len;
-	/**
-	 * The timeout, as for all functions.
-	 */
-	int64_t timeout_ms;
-	/**
-	 * The cancel handle, or NULL.
-	 */
-	const struct quorate_cancel *cancel;
-	/**
-	 * The maximum number of rows to return with the reply.
-	 */
-	size_t max_rows;
-	/**
-	 * The buffer, and its size in bytes, which is at least 256.
-	 */
-	uint8_t *buffer;
-	size_t buffer_len;
+    /**
+     * `sizeof(quorate_pickled_query)`.
+     */
+    size_t size;
+    /**
+     * The SQL string, and its length in bytes.
+     */
+    const char *sql;
+    size_t sql_len;
+    /**
+     * The parameters, and their number. May be NULL if the number is 0.
+     */
+    const struct quorate_value *params;
+    size_t params_len;
+    /**
+     * The timeout, as for all functions.
+     */
+    int64_t timeout_ms;
+    /**
+     * The cancel handle, or NULL.
+     */
+    const struct quorate_cancel *cancel;
+    /**
+     * The maximum number of rows to return with the reply.
+     */
+    size_t max_rows;
+    /**
+     * The buffer, and its size in bytes, which is at least 256.
+     */
+    uint8_t *buffer;
+    size_t buffer_len;
 } quorate_pickled_query;
 
 /**
@@ -1747,80 +1765,80 @@ typedef struct quorate_pickled_query {
  * and then set `rolls_back` if it applies.
  */
 typedef struct quorate_many {
-	/**
-	 * The number of statements in the batches that have succeeded.
-	 */
-	uint64_t statements;
-	/**
-	 * After an error, the position of the statement that caused it, counted from 1 across all batches; 0 if no single
-	 * statement caused it.
-	 */
-	uint64_t failed;
-	/**
-	 * The number of rows that were inserted, changed or deleted, and the row id of the last one.
-	 */
-	struct quorate_result result;
-	/**
-	 * The number of rows that the statements have returned, not counting those that are counted as changed in
-	 * `result`.
-	 */
-	uint64_t returned;
-	/**
-	 * Whether something was, or may have been, applied that a rollback cannot undo.
-	 */
-	bool applied;
-	/**
-	 * Whether something was written in the open transaction.
-	 */
-	bool pending;
-	/**
-	 * Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
-	 * other rows are in the transaction and it can still be committed.
-	 */
-	bool rolls_back;
-	/**
-	 * Input of `quorate_connection_exec_many_pickle`: whether each parameter set runs as an independent statement, as
-	 * in a batch. If not, an error on PostgreSQL undoes all sets of the call.
-	 */
-	bool separately;
+    /**
+     * The number of statements in the batches that have succeeded.
+     */
+    uint64_t statements;
+    /**
+     * After an error, the position of the statement that caused it, counted from 1 across all batches; 0 if no single
+     * statement caused it.
+     */
+    uint64_t failed;
+    /**
+     * The number of rows that were inserted, changed or deleted, and the row id of the last one.
+     */
+    struct quorate_result result;
+    /**
+     * The number of rows that the statements have returned, not counting those that are counted as changed in
+     * `result`.
+     */
+    uint64_t returned;
+    /**
+     * Whether something was, or may have been, applied that a rollback cannot undo.
+     */
+    bool applied;
+    /**
+     * Whether something was written in the open transaction.
+     */
+    bool pending;
+    /**
+     * Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
+     * other rows are in the transaction and it can still be committed.
+     */
+    bool rolls_back;
+    /**
+     * Input of `quorate_connection_exec_many_pickle`: whether each parameter set runs as an independent statement, as
+     * in a batch. If not, an error on PostgreSQL undoes all sets of the call.
+     */
+    bool separately;
 } quorate_many;
 
 /**
  * The state of a session.
  */
 typedef struct quorate_session_state {
-	/**
-	 * The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
-	 */
-	uint64_t transaction;
-	/**
-	 * The part of `total_changes()` that is of writes which were tried and undone.
-	 */
-	int64_t undone_changes;
-	/**
-	 * As `quorate_connection_in_transaction`.
-	 */
-	bool in_transaction;
-	/**
-	 * Whether the transaction was begun for a statement.
-	 */
-	bool is_implicit;
-	/**
-	 * Whether a call has begun it without the write lock.
-	 */
-	bool is_deferred;
-	/**
-	 * Whether it may have written, as far as the texts of its statements tell.
-	 */
-	bool may_write;
-	/**
-	 * Whether rows are on the connection.
-	 */
-	bool is_reading;
-	/**
-	 * Whether their statement has yet to reach its commit.
-	 */
-	bool awaits_commit;
+    /**
+     * The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
+     */
+    uint64_t transaction;
+    /**
+     * The part of `total_changes()` that is of writes which were tried and undone.
+     */
+    int64_t undone_changes;
+    /**
+     * As `quorate_connection_in_transaction`.
+     */
+    bool in_transaction;
+    /**
+     * Whether the transaction was begun for a statement.
+     */
+    bool is_implicit;
+    /**
+     * Whether a call has begun it without the write lock.
+     */
+    bool is_deferred;
+    /**
+     * Whether it may have written, as far as the texts of its statements tell.
+     */
+    bool may_write;
+    /**
+     * Whether rows are on the connection.
+     */
+    bool is_reading;
+    /**
+     * Whether their statement has yet to reach its commit.
+     */
+    bool awaits_commit;
 } quorate_session_state;
 
 /**
@@ -1831,7 +1849,9 @@ typedef struct quorate_session_state {
  * `quorate_error_hint`, `quorate_error_sqlstate` and `quorate_error_field`. It is valid during the call, and must not be
  * freed. Called on the thread that reads the server's response. It must make no call that uses a connection.
  */
-typedef void (*quorate_notice_fn)(void *user_data, int32_t level, const struct quorate_error *notice);
+typedef void (*quorate_notice_fn)(void *user_data,
+                                  int32_t level,
+                                  const struct quorate_error *notice);
 
 /**
  * Returns true to cancel the call that waits on this thread.
@@ -1853,105 +1873,106 @@ typedef void *(*quorate_begin_fn)(void *user_data);
  * The strings are not NUL-terminated. Later versions add members at the end.
  */
 typedef struct quorate_report {
-	/**
-	 * The number of bytes of this struct that the library has filled in.
-	 */
-	size_t size;
-	/**
-	 * The pointer that the `begin` callback returned for the statement; NULL if there is none.
-	 */
-	void *context;
-	/**
-	 * The SQL string, as the application passed it.
-	 */
-	struct quorate_bytes sql;
-	/**
-	 * The parameters, if the option `report_values` is on. There are none for a bulk write.
-	 */
-	const struct quorate_value *params;
-	size_t params_len;
-	/**
-	 * The number of parameter sets: 1, or the number of rows in one round trip of `quorate_connection_exec_many`.
-	 */
-	uint64_t sets;
-	/**
-	 * When the call began, in nanoseconds since 1970.
-	 */
-	uint64_t started_ns;
-	/**
-	 * The duration of the statement. For a query, it lasts until the rows have been read or closed.
-	 */
-	uint64_t duration_ns;
-	/**
-	 * The part of that time that it took to get a connection: to wait for one, to find the leader, to connect.
-	 */
-	uint64_t wait_ns;
-	/**
-	 * The address of the node or instance of the last attempt. Empty if that attempt got no connection.
-	 */
-	struct quorate_bytes node;
-	/**
-	 * The number of rows that were read.
-	 */
-	uint64_t rows_returned;
-	/**
-	 * The number of rows that were inserted, changed or deleted; -1 after an error, and if the number is unknown
-	 * because the rows or the result were not read.
-	 */
-	int64_t rows_changed;
-	/**
-	 * The error, with the outcome of the statement; NULL after success. It belongs to the library.
-	 */
-	const struct quorate_error *error;
-	/**
-	 * How many times the statement was retried.
-	 */
-	uint32_t retries;
-	/**
-	 * Whether the write was part of a group commit.
-	 */
-	bool is_grouped;
-	/**
-	 * Whether the response to the write was lost, and its receipt showed that it was applied.
-	 */
-	bool is_settled;
-	/**
-	 * `dqlite`, `picodata` or `postgresql`.
-	 */
-	struct quorate_bytes system;
-	/**
-	 * The name of the database.
-	 */
-	struct quorate_bytes database;
-	/**
-	 * For `quorate_report_span`.
-	 */
-	const void *internal;
+    /**
+     * The number of bytes of this struct that the library has filled in.
+     */
+    size_t size;
+    /**
+     * The pointer that the `begin` callback returned for the statement; NULL if there is none.
+     */
+    void *context;
+    /**
+     * The SQL string, as the application passed it.
+     */
+    struct quorate_bytes sql;
+    /**
+     * The parameters, if the option `report_values` is on. There are none for a bulk write.
+     */
+    const struct quorate_value *params;
+    size_t params_len;
+    /**
+     * The number of parameter sets: 1, or the number of rows in one round trip of `quorate_connection_exec_many`.
+     */
+    uint64_t sets;
+    /**
+     * When the call began, in nanoseconds since 1970.
+     */
+    uint64_t started_ns;
+    /**
+     * The duration of the statement. For a query, it lasts until the rows have been read or closed.
+     */
+    uint64_t duration_ns;
+    /**
+     * The part of that time that it took to get a connection: to wait for one, to find the leader, to connect.
+     */
+    uint64_t wait_ns;
+    /**
+     * The address of the node or instance of the last attempt. Empty if that attempt got no connection.
+     */
+    struct quorate_bytes node;
+    /**
+     * The number of rows that were read.
+     */
+    uint64_t rows_returned;
+    /**
+     * The number of rows that were inserted, changed or deleted; -1 after an error, and if the number is unknown
+     * because the rows or the result were not read.
+     */
+    int64_t rows_changed;
+    /**
+     * The error, with the outcome of the statement; NULL after success. It belongs to the library.
+     */
+    const struct quorate_error *error;
+    /**
+     * How many times the statement was retried.
+     */
+    uint32_t retries;
+    /**
+     * Whether the write was part of a group commit.
+     */
+    bool is_grouped;
+    /**
+     * Whether the response to the write was lost, and its receipt showed that it was applied.
+     */
+    bool is_settled;
+    /**
+     * `dqlite`, `picodata` or `postgresql`.
+     */
+    struct quorate_bytes system;
+    /**
+     * The name of the database.
+     */
+    struct quorate_bytes database;
+    /**
+     * For `quorate_report_span`.
+     */
+    const void *internal;
 } quorate_report;
 
 /**
  * Receives the report of a statement, once for each call of `begin`. Called on the thread of the call in which the
  * statement completes, before that call returns. It must not use the pool.
  */
-typedef void (*quorate_hook_fn)(void *user_data, const struct quorate_report *report);
+typedef void (*quorate_hook_fn)(void *user_data,
+                                const struct quorate_report *report);
 
 /**
  * Something that happened during a span.
  */
 typedef struct quorate_trace_event {
-	/**
-	 * What happened: `retry`.
-	 */
-	struct quorate_bytes name;
-	/**
-	 * When it happened, in nanoseconds since 1970.
-	 */
-	uint64_t time_ns;
-	/**
-	 * The attributes of the event, in the same form as those of a span.
-	 */
-	const struct quorate_value *attributes;
-	size_t attributes_len;
+    /**
+     * What happened: `retry`.
+     */
+    struct quorate_bytes name;
+    /**
+     * When it happened, in nanoseconds since 1970.
+     */
+    uint64_t time_ns;
+    /**
+     * The attributes of the event, in the same form as those of a span.
+     */
+    const struct quorate_value *attributes;
+    size_t attributes_len;
 } quorate_trace_event;
 
 /**
@@ -1959,29 +1980,29 @@ typedef struct quorate_trace_event {
  * Later versions add members at the end.
  */
 typedef struct quorate_trace_span {
-	/**
-	 * The number of bytes of this struct that the library has filled in.
-	 */
-	size_t size;
-	/**
-	 * The command and the first table, such as `INSERT fruit`.
-	 */
-	struct quorate_bytes name;
-	/**
-	 * The standard attributes, and those that begin with `quorate.`: strings, integers, doubles and booleans. The
-	 * `name` of each value is the attribute's key.
-	 */
-	const struct quorate_value *attributes;
-	size_t attributes_len;
-	/**
-	 * The description for the span status `error`; empty after success.
-	 */
-	struct quorate_bytes error;
-	/**
-	 * An event for each of the first attempts that were retried.
-	 */
-	const struct quorate_trace_event *events;
-	size_t events_len;
+    /**
+     * The number of bytes of this struct that the library has filled in.
+     */
+    size_t size;
+    /**
+     * The command and the first table, such as `INSERT fruit`.
+     */
+    struct quorate_bytes name;
+    /**
+     * The standard attributes, and those that begin with `quorate.`: strings, integers, doubles and booleans. The
+     * `name` of each value is the attribute's key.
+     */
+    const struct quorate_value *attributes;
+    size_t attributes_len;
+    /**
+     * The description for the span status `error`; empty after success.
+     */
+    struct quorate_bytes error;
+    /**
+     * An event for each of the first attempts that were retried.
+     */
+    const struct quorate_trace_event *events;
+    size_t events_len;
 } quorate_trace_span;
 
 /**
@@ -1991,13 +2012,15 @@ typedef struct quorate_trace_span {
  * Called on the thread that looks for the leader, possibly by several threads at once. It must not use the
  * pool.
  */
-typedef int32_t (*quorate_store_get_fn)(void *user_data, struct quorate_nodes *nodes);
+typedef int32_t (*quorate_store_get_fn)(void *user_data,
+                                        struct quorate_nodes *nodes);
 
 /**
  * Stores `nodes`, which are valid during the call, in place of the stored ones. Returns the same as
  * `quorate_store_get_fn`. Called on the pool's background thread.
  */
-typedef int32_t (*quorate_store_set_fn)(void *user_data, const struct quorate_nodes *nodes);
+typedef int32_t (*quorate_store_set_fn)(void *user_data,
+                                        const struct quorate_nodes *nodes);
 
 /**
  * Receives the id of the leader and the nodes of the cluster, each time the roles were checked. The list is valid
@@ -2005,7 +2028,9 @@ typedef int32_t (*quorate_store_set_fn)(void *user_data, const struct quorate_no
  *
  * Called on the app's background thread, which waits for the callback. It must not close or free the app.
  */
-typedef void (*quorate_roles_fn)(void *user_data, uint64_t leader_id, const struct quorate_nodes *nodes);
+typedef void (*quorate_roles_fn)(void *user_data,
+                                 uint64_t leader_id,
+                                 const struct quorate_nodes *nodes);
 
 /* ======
  * Values
@@ -2020,104 +2045,102 @@ typedef void (*quorate_roles_fn)(void *user_data, uint64_t leader_id, const stru
 
 static inline quorate_value quorate_make_null(void)
 {
-	quorate_value value = { 0, 0, NULL, { 0 } };
-	return value;
+    quorate_value value = {0, 0, NULL, {0}};
+    return value;
 }
 
 static inline quorate_value quorate_make_bool(bool truth)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_BOOL;
-	value.data.integer = truth;
-	return value;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_BOOL;
+    value.data.integer = truth;
+    return value;
 }
 
 static inline quorate_value quorate_make_int64(int64_t integer)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_INT64;
-	value.data.integer = integer;
-	return value;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_INT64;
+    value.data.integer = integer;
+    return value;
 }
 
 static inline quorate_value quorate_make_double(double real)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_DOUBLE;
-	value.data.real = real;
-	return value;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_DOUBLE;
+    value.data.real = real;
+    return value;
 }
 
 static inline quorate_value quorate_make_text(const char *text, size_t length)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_TEXT;
-	value.data.bytes.pointer = text;
-	value.data.bytes.length = length;
-	return value;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_TEXT;
+    value.data.bytes.pointer = text;
+    value.data.bytes.length = length;
+    return value;
 }
 
 static inline quorate_value quorate_make_blob(const void *bytes, size_t length)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_BLOB;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_BLOB;
 #ifdef __cplusplus
-	value.data.bytes.pointer = static_cast<const char *>(bytes);
+    value.data.bytes.pointer = static_cast<const char *>(bytes);
 #else
-	value.data.bytes.pointer = bytes;
+    value.data.bytes.pointer = bytes;
 #endif
-	value.data.bytes.length = length;
-	return value;
+    value.data.bytes.length = length;
+    return value;
 }
 
 static inline quorate_value quorate_make_timestamp(quorate_timestamp timestamp)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_TIMESTAMP;
-	value.data.timestamp = timestamp;
-	return value;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_TIMESTAMP;
+    value.data.timestamp = timestamp;
+    return value;
 }
 
 /* `days` counts from 1970-01-01. */
 static inline quorate_value quorate_make_date(int64_t days)
 {
-	quorate_value value = quorate_make_int64(days);
-	value.kind = QUORATE_TYPE_DATE;
-	return value;
+    quorate_value value = quorate_make_int64(days);
+    value.kind = QUORATE_TYPE_DATE;
+    return value;
 }
 
 /* Copies the 16 bytes. */
 static inline quorate_value quorate_make_uuid(const uint8_t *bytes)
 {
-	quorate_value value = quorate_make_null();
-	value.kind = QUORATE_TYPE_UUID;
-	for (size_t i = 0; i < sizeof value.data.uuid; i++)
-		value.data.uuid[i] = bytes[i];
-	return value;
+    quorate_value value = quorate_make_null();
+    value.kind = QUORATE_TYPE_UUID;
+    for (size_t i = 0; i < sizeof value.data.uuid; i++) value.data.uuid[i] = bytes[i];
+    return value;
 }
 
 static inline quorate_value quorate_make_decimal(const char *text, size_t length)
 {
-	quorate_value value = quorate_make_text(text, length);
-	value.kind = QUORATE_TYPE_DECIMAL;
-	return value;
+    quorate_value value = quorate_make_text(text, length);
+    value.kind = QUORATE_TYPE_DECIMAL;
+    return value;
 }
 
 static inline quorate_value quorate_make_json(const char *text, size_t length)
 {
-	quorate_value value = quorate_make_text(text, length);
-	value.kind = QUORATE_TYPE_JSON;
-	return value;
+    quorate_value value = quorate_make_text(text, length);
+    value.kind = QUORATE_TYPE_JSON;
+    return value;
 }
 
 /* Returns `value` with the name of its parameter. The name is not copied. */
 static inline quorate_value quorate_make_named(const char *name, size_t length, quorate_value value)
 {
-	value.name = name;
-	value.name_length = UINT32_MAX;
-	if (length < UINT32_MAX)
-		value.name_length = length & UINT32_MAX;
-	return value;
+    value.name = name;
+    value.name_length = UINT32_MAX;
+    if (length < UINT32_MAX) value.name_length = length & UINT32_MAX;
+    return value;
 }
 
 #ifdef __cplusplus
@@ -2174,20 +2197,23 @@ bool quorate_error_is_retryable(const struct quorate_error *error);
  * Gets the server's error code; for dqlite this is SQLite's extended result code. Returns whether there is one, and
  * sets `out_code` to 0 if not. `out_code` may be NULL.
  */
-bool quorate_error_code(const struct quorate_error *error, int32_t *out_code);
+bool quorate_error_code(const struct quorate_error *error,
+                        int32_t *out_code);
 
 /**
  * Returns the complete text of the error, for a log: the node, the kind, the message, the outcome if it is unknown,
  * and the error of each node that was tried. It is one line, unless the server's message has several. `out_len` may be
  * NULL. Returns NULL for NULL.
  */
-const char *quorate_error_text(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_text(const struct quorate_error *error,
+                               size_t *out_len);
 
 /**
  * Returns the message that says what happened, without the kind and the node. `out_len` may be NULL. Returns NULL
  * for NULL.
  */
-const char *quorate_error_message(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_message(const struct quorate_error *error,
+                                  size_t *out_len);
 
 /**
  * Returns the message that came with `quorate_error_code`, such as SQLite's, without the context and the advice that
@@ -2195,19 +2221,22 @@ const char *quorate_error_message(const struct quorate_error *error, size_t *out
  *
  * Since 0.4.0.
  */
-const char *quorate_error_code_message(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_code_message(const struct quorate_error *error,
+                                       size_t *out_len);
 
 /**
  * Returns additional detail from the server, or NULL if there is none. For PostgreSQL this is the detail, such as
  * `Key (id)=(1) already exists.`; for Picodata it is the complete message, of which `quorate_error_message` returns
  * the innermost sentence. It may contain row data, and is not part of `quorate_error_text`. `out_len` may be NULL.
  */
-const char *quorate_error_detail(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_detail(const struct quorate_error *error,
+                                 size_t *out_len);
 
 /**
  * Returns PostgreSQL's hint on how to fix the error, or NULL if there is none. `out_len` may be NULL.
  */
-const char *quorate_error_hint(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_hint(const struct quorate_error *error,
+                               size_t *out_len);
 
 /**
  * Returns the token of a write whose outcome is unknown, or NULL if there is none. Tokens need the option
@@ -2215,19 +2244,23 @@ const char *quorate_error_hint(const struct quorate_error *error, size_t *out_le
  *
  * Since 0.2.0.
  */
-const char *quorate_error_token(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_token(const struct quorate_error *error,
+                                size_t *out_len);
 
 /**
  * Returns the five characters of the SQLSTATE, or NULL if the server sent none. `out_len` may be NULL.
  */
-const char *quorate_error_sqlstate(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_sqlstate(const struct quorate_error *error,
+                                   size_t *out_len);
 
 /**
  * Returns a field of PostgreSQL's error; `field` is a `quorate_field`. Returns NULL if the server has not sent the
  * field, or if there is no such field. Picodata sends only the severity, and dqlite sends no fields. Line numbers
  * and positions are decimal numbers. No field is part of `quorate_error_text`. `out_len` may be NULL.
  */
-const char *quorate_error_field(const struct quorate_error *error, int32_t field, size_t *out_len);
+const char *quorate_error_field(const struct quorate_error *error,
+                                int32_t field,
+                                size_t *out_len);
 
 /**
  * Returns all of an error as a JSON object, for Python: `class` is its class in PEP 249, `text` its text in Python's words, and
@@ -2240,7 +2273,8 @@ struct quorate_buffer *quorate_error_for_python(const struct quorate_error *erro
 /**
  * Returns the address of the node that the call went to, or NULL if it went to none. `out_len` may be NULL.
  */
-const char *quorate_error_node(const struct quorate_error *error, size_t *out_len);
+const char *quorate_error_node(const struct quorate_error *error,
+                               size_t *out_len);
 
 /**
  * If several nodes were tried, returns the number of causes: the errors of the individual nodes. Returns 0 otherwise,
@@ -2252,13 +2286,16 @@ size_t quorate_error_causes(const struct quorate_error *error);
  * Returns the address of the node with the cause `index`, counted from 0, or NULL if there is no such cause.
  * `out_len` may be NULL.
  */
-const char *quorate_error_cause_node(const struct quorate_error *error, size_t index, size_t *out_len);
+const char *quorate_error_cause_node(const struct quorate_error *error,
+                                     size_t index,
+                                     size_t *out_len);
 
 /**
  * Returns the error of the node with the cause `index`, or NULL if there is no such cause. It belongs to `error`: it
  * is valid until `error` is freed, and must not be freed itself.
  */
-const struct quorate_error *quorate_error_cause(const struct quorate_error *error, size_t index);
+const struct quorate_error *quorate_error_cause(const struct quorate_error *error,
+                                                size_t index);
 
 /**
  * Frees an error. NULL is allowed.
@@ -2300,7 +2337,10 @@ void quorate_error_free(struct quorate_error *error);
  * One node or instance is enough: the others are discovered from the cluster. Special characters in values are
  * percent-encoded in a URL, and quoted after `keyword=`.
  */
-quorate_status quorate_config_new(const char *url, size_t url_len, struct quorate_config **out_config, struct quorate_error **out_error);
+quorate_status quorate_config_new(const char *url,
+                                  size_t url_len,
+                                  struct quorate_config **out_config,
+                                  struct quorate_error **out_error);
 
 /**
  * Sets an option by its name, as in a connection string, but without percent-encoding the value. Durations are written
@@ -2311,208 +2351,169 @@ quorate_status quorate_config_new(const char *url, size_t url_len, struct quorat
  * Options of all databases:
  *
  * - `timeout` (default 30s): the deadline of each call that sets none; 0 is no deadline. For `wait_balanced`, the default is 10m
- * - `acquire_timeout` (default 10s): the longest time that a call waits for a connection, including the lookup of the leader; 0 is no
- * separate limit
+ * - `acquire_timeout` (default 10s): the longest time that a call waits for a connection, including the lookup of the leader; 0 is no separate limit
  * - `pool_max_conns` (default 10): the maximum number of connections to one node
  * - `pool_min_conns` (default 0): the number of connections that are kept open
  * - `pool_max_conn_lifetime` (default 1h): the age after which a connection is closed once it is idle; 0 is never
- * - `pool_max_conn_lifetime_jitter` (default 6m): a random duration of up to this is added to each lifetime, so that connections do not all
- * close at once
+ * - `pool_max_conn_lifetime_jitter` (default 6m): a random duration of up to this is added to each lifetime, so that connections do not all close at once
  * - `pool_max_conn_idle_time` (default 30m): the idle time after which a connection is closed (checked every 30 s); 0 is never
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
- * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `numbered` ([`$1`, also on
- * dqlite](sql.md#numbered-parameters)), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other
- * may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
- * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`,
- * and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and
- * `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
+ * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `numbered` ([`$1`, also on dqlite](sql.md#numbered-parameters)), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
+ * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
  * - `sslservername`: the name to look for in the server's certificate instead of the host
  * - `dial_timeout` (default 5s): the time limit for opening one connection, including TLS
  * - `keepalives` (default on): whether the server of an idle connection is probed, which also keeps firewalls from dropping the connection
- * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time
- * between probes, and the number of probes without a response after which the connection is closed; 0 is the system's default
- * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's
- * default. A server does not read while it runs a statement, so this must be longer than any statement
+ * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection is closed; 0 is the system's default
+ * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
  * - `compatibility` (default current): `0.4` or `0.3` gives the behaviour of that release where later ones differ. See docs/upgrading.md
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
- * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of
- * unknown functions included; `always` after any; `explicit` only after SET and the like
- * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, which shows whether it was applied
- * if its response is lost. See docs/exactly-once.md
- * - `consistency` (default leader): the read consistency level: `leader` trusts the server that responds, `linearizable` has a quorum
- * confirm that the statement sees every acknowledged write. That is supported on dqlite, and for queries on Picodata (docs/picodata.md),
- * but not on PostgreSQL.
- * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of Picodata
- * and a remote dqlite; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
- * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program has no logger; 0
- * logs none. See docs/tracing.md
- * - `report_values` (default off): whether the statement hook gets the parameters, and whether spans and the slow query log show
- * parameters, literals and the server's messages
+ * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
+ * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, which shows whether it was applied if its response is lost. See docs/exactly-once.md
+ * - `consistency` (default leader): the read consistency level: `leader` trusts the server that responds, `linearizable` has a quorum confirm that the statement sees every acknowledged write. That is supported on dqlite, and for queries on Picodata (docs/picodata.md), but not on PostgreSQL.
+ * - `multiplexing` (default reads): which calls on a pool share a connection instead of waiting for one: `reads` the queries of Picodata and a remote dqlite; `on` also single statements that may write, as any of PostgreSQL may; `off` none. See docs/multiplexing.md
+ * - `log_slow` (default 0): a statement that takes this long is logged as a warning, or to standard error if the program has no logger; 0 logs none. See docs/tracing.md
+ * - `report_values` (default off): whether the statement hook gets the parameters, and whether spans and the slow query log show parameters, literals and the server's messages
  *
  * Options of dqlite:
  *
- * - `busy_timeout` (default 5s): how long a statement waits while another connection holds the write lock; 0 is no wait, except on the
- * engine behind transactions of less than 50 ms. A transaction that has read a table does not wait.
- * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the
- * write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock`
- * is go-sqlite3's name for this option
- * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool`
- * those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See
- * docs/old-servers.md
- * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is
- * off. It needs an embedded database or an app, and excludes `consistency=linearizable`
- * - `rewrite` (default on): whether statements are rewritten so that times and decimal numbers compare by their values; `off` sends SQL as
- * it is written. See docs/types.md
- * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones
- * have run
- * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and
- * timestamps; `off` returns the integers and strings that are stored
+ * - `busy_timeout` (default 5s): how long a statement waits while another connection holds the write lock; 0 is no wait, except on the engine behind transactions of less than 50 ms. A transaction that has read a table does not wait.
+ * - `transaction_mode`, `_txlock` (default immediate): how a transaction begins if the program names no mode: `immediate` waits for the write lock, for up to `busy_timeout`; `deferred` takes the lock at the first write, which may fail after a read; `exclusive`. `_txlock` is go-sqlite3's name for this option
+ * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/old-servers.md
+ * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
+ * - `rewrite` (default on): whether statements are rewritten so that times and decimal numbers compare by their values; `off` sends SQL as it is written. See docs/types.md
+ * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones have run
+ * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
- * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or
- * those of the store, and the leader that they name.
+ * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name.
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name
  * - `address`: `host:port` at which other nodes reach the node of an embedded database; it is saved in the data directory
  * - `join`: the nodes whose cluster an embedded database joins, separated by commas; used until it has joined
- * - `node_process` (default auto): where the node of an embedded database runs: `separate` in a process of its own, or the open fails;
- * `caller` in this process; `auto` in a process of its own if the `quorate` executable is found
- * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process
- * opens and closes it repeatedly; 0 always stops it
+ * - `node_process` (default auto): where the node of an embedded database runs: `separate` in a process of its own, or the open fails; `caller` in this process; `auto` in a process of its own if the `quorate` executable is found
+ * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process opens and closes it repeatedly; 0 always stops it
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
  * - `probe_limit` (default 10): how many nodes are asked at once
  * - `probe_delay` (default 250ms): the longest that the last known leader may take before other nodes are asked too
- * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the first delay between leader lookups, which doubles with jitter, and its
- * maximum; in the first two seconds, as during an election, it doubles only once
+ * - `backoff_factor`, `backoff_cap` (default 50ms, 250ms): the first delay between leader lookups, which doubles with jitter, and its maximum; in the first two seconds, as during an election, it doubles only once
  * - `retry_limit` (default 0): how often a lookup that found no leader is retried; 0 is until the deadline
  *
  * Options of the node of an embedded database:
  *
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
  * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP; it needs the engine
- * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the
- * memory or the disk. It needs the engine
- * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new
- * one has `memory`. `disk` needs the engine
- * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts
- * an election. Without it, that is 3 to 6 s
- * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without
- * it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
- * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries
- * kept after one, as in `1024,8192`. Without it, the log follows the size of the data
- * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own
- * limit (libdqlite 1.18.2)
+ * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the memory or the disk. It needs the engine
+ * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new one has `memory`. `disk` needs the engine
+ * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
+ * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
+ * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
+ * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit (libdqlite 1.18.2)
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
  * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144 (1.15)
- * - `disk_mode`: whether the databases are kept in files; experimental (1.13 to 1.18.2), and a warning with other versions. The engine has
- * `storage` instead
+ * - `disk_mode`: whether the databases are kept in files; experimental (1.13 to 1.18.2), and a warning with other versions. The engine has `storage` instead
  * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if its cluster has other voters (1.16)
  * - `pool_threads`: the number of threads for SQLite's work; 4 without it (1.16.5)
  * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout` (1.18.2)
  * - `stop_timeout`: how long the node may take to stop; 10s without it
  * - `library`: the file of libdqlite. Its code is run, so accept no connection string from a source that you do not trust
- * - `initial_cluster`: in place of `join`, all nodes that [start a cluster together](cluster.md#the-same-command-on-every-node), separated
- * by commas; it needs `address`
+ * - `initial_cluster`: in place of `join`, all nodes that [start a cluster together](cluster.md#the-same-command-on-every-node), separated by commas; it needs `address`
  * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
  * - `roles_interval`: how often the leader checks the roles; 30s without it
- * - `failure_domain`, `weight`: numbers by which [roles](cluster.md#roles) are assigned: voters are spread over the domains, such as
- * availability zones, and lower weights are preferred
- * - `role_management`, `target_voters`, `target_standbys`: whether libdqlite assigns roles by itself, and how many voters and stand-bys it
- * aims for; rarely needed, since quorate does that by `voters` and `standbys` (1.15)
+ * - `failure_domain`, `weight`: numbers by which [roles](cluster.md#roles) are assigned: voters are spread over the domains, such as availability zones, and lower weights are preferred
+ * - `role_management`, `target_voters`, `target_standbys`: whether libdqlite assigns roles by itself, and how many voters and stand-bys it aims for; rarely needed, since quorate does that by `voters` and `standbys` (1.15)
  *
  * Options of Picodata and PostgreSQL:
  *
  * - `user` (default the system's user): the user
  * - `password`: the password; without one, the passfile is searched
- * - `passfile` (default `~/.pgpass`): a file with lines `host:port:database:user:password`; read for each new connection, and ignored if
- * others than its owner can read it
+ * - `passfile` (default `~/.pgpass`): a file with lines `host:port:database:user:password`; read for each new connection, and ignored if others than its owner can read it
  * - `dbname` (default the user): the database; Picodata accepts any name
  * - `application_name`, `fallback_application_name`: a name that the server may show
  * - `options`: options for the server; for Picodata `name=value,name=value`
  * - `connect_timeout` (default 5s): libpq's name for `dial_timeout`, in seconds; 0 is no limit
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
- * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its
- * value](postgres.md#values), as psycopg does
- * - `crash_guard` (default on): whether statements and values that crash or corrupt a Picodata instance are refused; see
- * [Picodata](picodata.md#what-crashes-or-corrupts-an-instance)
- * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can
- * run a read, a bulk insert or a write to a global table yet; `off` returns that error at once
- * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a space or a
- * backslash in a value. Picodata ignores those that it does not know
+ * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its value](postgres.md#values), as psycopg does
+ * - `crash_guard` (default on): whether statements and values that crash or corrupt a Picodata instance are refused; see [Picodata](picodata.md#what-crashes-or-corrupts-an-instance)
+ * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, a bulk insert or a write to a global table yet; `off` returns that error at once
+ * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a space or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
- * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later):
- * `auto`, `off`
- * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets where [no
- * proof](picodata.md#adding-and-removing-a-replicaset) can be had, before statements and `ShardingKey` use it; their maps lag by up to 10 s
- * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to
- * 65536 ([bulk inserts](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
- * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`; the user must be allowed to read
- * `_pico_replicaset`
+ * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`
+ * - `sharding_delay` (default 15s): how long all instances must agree on the location of the buckets where [no proof](picodata.md#adding-and-removing-a-replicaset) can be had, before statements and `ShardingKey` use it; their maps lag by up to 10 s
+ * - `rows_in_flight` (default 256): how many rows `exec_many`, `ExecMany` and `executemany` send before they wait for the results, up to 65536 ([bulk inserts](many-rows.md#picodata)); Python sends PostgreSQL at least 1024
+ * - `role` (default any): the role of the instances that are used: `any`, `master`, `replica`; the user must be allowed to read `_pico_replicaset`
  * - `tier`: the tiers whose instances are used, separated by commas; all by default
  * - `forbidden_tiers`: the tiers whose instances get no calls, separated by commas
  * - `failure_domain`: instances that share the most of `name=value,name=value` are preferred
  * - `topology` (default on): whether the instances are learned from the cluster; `off` uses only the given hosts
  * - `topology_interval` (default 500ms): how often the list of instances is read; after an error, it is read at once
- * - `service_url`: the connection string of the instance from which that list is read while it knows a Raft leader; by default any instance
- * of the pool
- * - `require_auth`: the authentication methods that the server may request: `scram-sha-256`, `md5`, `password`, `none`, separated by
- * commas; with a `!` before each, those that it may not request
- * - `channel_binding` (default disable): whether authentication is bound to its TLS connection, so that an attacker in the middle cannot
- * forward it: `disable`, `prefer`, `require`; Picodata does not support it
- * - `ssl_min_protocol_version`, `ssl_max_protocol_version` (default TLSv1.2, TLSv1.3): the oldest and the newest version of TLS that are
- * used
- * - `sslcrl`, `sslcrldir`: a file of revocation lists in PEM, and a directory of them that `openssl rehash` has prepared; without either,
- * `~/.postgresql/root.crl` if it exists. Each CA of the chain needs a current list
+ * - `service_url`: the connection string of the instance from which that list is read while it knows a Raft leader; by default any instance of the pool
+ * - `require_auth`: the authentication methods that the server may request: `scram-sha-256`, `md5`, `password`, `none`, separated by commas; with a `!` before each, those that it may not request
+ * - `channel_binding` (default disable): whether authentication is bound to its TLS connection, so that an attacker in the middle cannot forward it: `disable`, `prefer`, `require`; Picodata does not support it
+ * - `ssl_min_protocol_version`, `ssl_max_protocol_version` (default TLSv1.2, TLSv1.3): the oldest and the newest version of TLS that are used
+ * - `sslcrl`, `sslcrldir`: a file of revocation lists in PEM, and a directory of them that `openssl rehash` has prepared; without either, `~/.postgresql/root.crl` if it exists. Each CA of the chain needs a current list
  * - `sslsni` (default on): whether the host name is sent in plain text when TLS starts
  * - `sslcertmode` (default allow): `disable` never sends the client's certificate
  * - `sslnegotiation` (default postgres): `direct` starts TLS without asking the server first, which saves a round trip; needs PostgreSQL 17
  * - `requiressl` (default off): an old name for `sslmode=require`
  * - `sslpassword`, `sslcompression`: accepted without effect: an encrypted key is refused, and nothing is compressed
- * - `target_session_attrs` (default any): the servers on which sessions are opened: `any`, `read-write`, `read-only`, `primary`, `standby`,
- * `prefer-standby`; for Picodata only `any`, see `role`
- * - `load_balance_hosts` (default disable): the order in which the hosts are tried: `disable` (as given), `random`; without effect on
- * Picodata, see `balance`
- * - `client_encoding`, `gssencmode`, `gssdelegation`, `requirepeer`, `min_protocol_version`, `max_protocol_version`: accepted only with
- * values that need no unsupported feature, such as `gssencmode=disable`
+ * - `target_session_attrs` (default any): the servers on which sessions are opened: `any`, `read-write`, `read-only`, `primary`, `standby`, `prefer-standby`; for Picodata only `any`, see `role`
+ * - `load_balance_hosts` (default disable): the order in which the hosts are tried: `disable` (as given), `random`; without effect on Picodata, see `balance`
+ * - `client_encoding`, `gssencmode`, `gssdelegation`, `requirepeer`, `min_protocol_version`, `max_protocol_version`: accepted only with values that need no unsupported feature, such as `gssencmode=disable`
  */
-quorate_status quorate_config_set(const struct quorate_config *config, const char *option, size_t option_len, const char *value,
-				  size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_config_set(const struct quorate_config *config,
+                                  const char *option,
+                                  size_t option_len,
+                                  const char *value,
+                                  size_t value_len,
+                                  struct quorate_error **out_error);
 
 /**
  * Sets the store that holds the nodes of a dqlite cluster. It replaces the hosts of the connection string.
  */
-quorate_status quorate_config_set_store(const struct quorate_config *config, const struct quorate_store *store,
-					struct quorate_error **out_error);
+quorate_status quorate_config_set_store(const struct quorate_config *config,
+                                        const struct quorate_store *store,
+                                        struct quorate_error **out_error);
 
 /**
  * Sets the callback that receives the library's log messages. Without one they are discarded, except for a few
  * important warnings, which go to standard error, for example those of the option `log_slow`. `user_data` and
  * `destroy` may be NULL.
  */
-quorate_status quorate_config_set_log(const struct quorate_config *config, quorate_log_fn log, void *user_data, quorate_destroy_fn destroy,
-				      struct quorate_error **out_error);
+quorate_status quorate_config_set_log(const struct quorate_config *config,
+                                      quorate_log_fn log,
+                                      void *user_data,
+                                      quorate_destroy_fn destroy,
+                                      struct quorate_error **out_error);
 
 /**
  * Sets the callback that opens network connections. If TLS is configured, it runs over the socket that the callback
  * returns. `user_data` and `destroy` may be NULL.
  */
-quorate_status quorate_config_set_dial(const struct quorate_config *config, quorate_dial_fn dial, void *user_data,
-				       quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_dial(const struct quorate_config *config,
+                                       quorate_dial_fn dial,
+                                       void *user_data,
+                                       quorate_destroy_fn destroy,
+                                       struct quorate_error **out_error);
 
 /**
  * Gets the value of an option by its name, written as `quorate_config_set` accepts it. `out_value` is set to NULL if
  * the option has no value, and for a password, which is never returned.
  */
-quorate_status quorate_config_get(const struct quorate_config *config, const char *option, size_t option_len,
-				  struct quorate_buffer **out_value, struct quorate_error **out_error);
+quorate_status quorate_config_get(const struct quorate_config *config,
+                                  const char *option,
+                                  size_t option_len,
+                                  struct quorate_buffer **out_value,
+                                  struct quorate_error **out_error);
 
 /**
  * Gets the name of the database.
  */
-quorate_status quorate_config_name(const struct quorate_config *config, struct quorate_buffer **out_name, struct quorate_error **out_error);
+quorate_status quorate_config_name(const struct quorate_config *config,
+                                   struct quorate_buffer **out_name,
+                                   struct quorate_error **out_error);
 
 /**
  * Gets the configuration as a connection string, for logs: with the absolute path of the data directory, with the name
@@ -2520,13 +2521,16 @@ quorate_status quorate_config_name(const struct quorate_config *config, struct q
  *
  * Since 0.2.0.
  */
-quorate_status quorate_config_url(const struct quorate_config *config, struct quorate_buffer **out_url, struct quorate_error **out_error);
+quorate_status quorate_config_url(const struct quorate_config *config,
+                                  struct quorate_buffer **out_url,
+                                  struct quorate_error **out_error);
 
 /**
  * Creates an independent copy. The copy shares the callbacks.
  */
-quorate_status quorate_config_copy(const struct quorate_config *config, struct quorate_config **out_config,
-				   struct quorate_error **out_error);
+quorate_status quorate_config_copy(const struct quorate_config *config,
+                                   struct quorate_config **out_config,
+                                   struct quorate_error **out_error);
 
 /**
  * Frees a configuration. Pools that were opened with it continue to work. NULL is allowed.
@@ -2543,8 +2547,11 @@ void quorate_config_free(struct quorate_config *config);
 /**
  * Sets the callback that receives events. `user_data` and `destroy` may be NULL.
  */
-quorate_status quorate_config_set_event(const struct quorate_config *config, quorate_event_fn event, void *user_data,
-					quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_event(const struct quorate_config *config,
+                                        quorate_event_fn event,
+                                        void *user_data,
+                                        quorate_destroy_fn destroy,
+                                        struct quorate_error **out_error);
 
 /* ==============
  * Load balancing
@@ -2558,8 +2565,11 @@ quorate_status quorate_config_set_event(const struct quorate_config *config, quo
  * Sets the callback that chooses among the Picodata instances. It replaces the option `balance`, and setting that
  * option later replaces the callback. For dqlite it is stored but never called. `user_data` and `destroy` may be NULL.
  */
-quorate_status quorate_config_set_balance(const struct quorate_config *config, quorate_balance_fn balance, void *user_data,
-					  quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_balance(const struct quorate_config *config,
+                                          quorate_balance_fn balance,
+                                          void *user_data,
+                                          quorate_destroy_fn destroy,
+                                          struct quorate_error **out_error);
 
 /* ===========
  * Credentials
@@ -2575,8 +2585,11 @@ quorate_status quorate_config_set_balance(const struct quorate_config *config, q
  *
  * Since 0.2.0.
  */
-quorate_status quorate_config_set_credentials(const struct quorate_config *config, quorate_credentials_fn credentials, void *user_data,
-					      quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_credentials(const struct quorate_config *config,
+                                              quorate_credentials_fn credentials,
+                                              void *user_data,
+                                              quorate_destroy_fn destroy,
+                                              struct quorate_error **out_error);
 
 /* =======================================================
  * TLS with in-memory certificates and custom verification
@@ -2594,8 +2607,11 @@ quorate_status quorate_config_set_credentials(const struct quorate_config *confi
  *
  * Since 0.3.0.
  */
-quorate_status quorate_config_set_tls_verifier(const struct quorate_config *config, quorate_verify_fn verify, void *user_data,
-					       quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_tls_verifier(const struct quorate_config *config,
+                                               quorate_verify_fn verify,
+                                               void *user_data,
+                                               quorate_destroy_fn destroy,
+                                               struct quorate_error **out_error);
 
 /**
  * Sets the client's certificate chain and private key, both in PEM, in place of the files `sslcert` and `sslkey`. They
@@ -2604,8 +2620,12 @@ quorate_status quorate_config_set_tls_verifier(const struct quorate_config *conf
  *
  * Since 0.3.0.
  */
-quorate_status quorate_config_set_tls_identity(const struct quorate_config *config, const char *chain, size_t chain_len, const char *key,
-					       size_t key_len, struct quorate_error **out_error);
+quorate_status quorate_config_set_tls_identity(const struct quorate_config *config,
+                                               const char *chain,
+                                               size_t chain_len,
+                                               const char *key,
+                                               size_t key_len,
+                                               struct quorate_error **out_error);
 
 /* =====
  * Pools
@@ -2623,18 +2643,24 @@ quorate_status quorate_config_set_tls_identity(const struct quorate_config *conf
  * Returns `QUORATE_STATUS_CONFIG` if the string is invalid. The error says what is wrong and, for an unknown option,
  * suggests a similar one. See `quorate_config_set` for the options.
  */
-quorate_status quorate_pool_open(const char *url, size_t url_len, struct quorate_pool **out_pool, struct quorate_error **out_error);
+quorate_status quorate_pool_open(const char *url,
+                                 size_t url_len,
+                                 struct quorate_pool **out_pool,
+                                 struct quorate_error **out_error);
 
 /**
  * Opens a pool from a configuration, which is copied: later changes to it do not affect the pool.
  */
-quorate_status quorate_pool_open_config(const struct quorate_config *config, struct quorate_pool **out_pool,
-					struct quorate_error **out_error);
+quorate_status quorate_pool_open_config(const struct quorate_config *config,
+                                        struct quorate_pool **out_pool,
+                                        struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same pool.
  */
-quorate_status quorate_pool_clone(const struct quorate_pool *pool, struct quorate_pool **out_pool, struct quorate_error **out_error);
+quorate_status quorate_pool_clone(const struct quorate_pool *pool,
+                                  struct quorate_pool **out_pool,
+                                  struct quorate_error **out_error);
 
 /**
  * Runs statements that return no rows, on a connection of the pool.
@@ -2647,9 +2673,15 @@ quorate_status quorate_pool_clone(const struct quorate_pool *pool, struct quorat
  * A statement is retried until the timeout if a server refused it because it is not the leader, or if the
  * statement never left this process. A statement whose outcome is unknown is not retried.
  */
-quorate_status quorate_pool_exec(const struct quorate_pool *pool, const char *sql, size_t sql_len, const struct quorate_value *params,
-				 size_t params_len, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				 struct quorate_result *out_result, struct quorate_error **out_error);
+quorate_status quorate_pool_exec(const struct quorate_pool *pool,
+                                 const char *sql,
+                                 size_t sql_len,
+                                 const struct quorate_value *params,
+                                 size_t params_len,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_result *out_result,
+                                 struct quorate_error **out_error);
 
 /**
  * Runs one statement and returns its rows, which hold a connection of the pool until they are freed.
@@ -2658,9 +2690,15 @@ quorate_status quorate_pool_exec(const struct quorate_pool *pool, const char *sq
  * configured timeout applies to each call that reads. `params` may be NULL if `params_len` is 0; `cancel` may be
  * NULL.
  */
-quorate_status quorate_pool_query(const struct quorate_pool *pool, const char *sql, size_t sql_len, const struct quorate_value *params,
-				  size_t params_len, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				  struct quorate_rows **out_rows, struct quorate_error **out_error);
+quorate_status quorate_pool_query(const struct quorate_pool *pool,
+                                  const char *sql,
+                                  size_t sql_len,
+                                  const struct quorate_value *params,
+                                  size_t params_len,
+                                  int64_t timeout_ms,
+                                  const struct quorate_cancel *cancel,
+                                  struct quorate_rows **out_rows,
+                                  struct quorate_error **out_error);
 
 /**
  * Reads any number of rows of a Picodata table, whereas an ordinary query fails above 5,000 rows. `sql` is a
@@ -2675,9 +2713,15 @@ quorate_status quorate_pool_query(const struct quorate_pool *pool, const char *s
  *
  * Since 0.3.0.
  */
-quorate_status quorate_pool_scan(const struct quorate_pool *pool, const char *sql, size_t sql_len, const struct quorate_value *params,
-				 size_t params_len, int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_rows **out_rows,
-				 struct quorate_error **out_error);
+quorate_status quorate_pool_scan(const struct quorate_pool *pool,
+                                 const char *sql,
+                                 size_t sql_len,
+                                 const struct quorate_value *params,
+                                 size_t params_len,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_rows **out_rows,
+                                 struct quorate_error **out_error);
 
 /**
  * Sends all statements of a batch at once. The results hold a connection of the pool until they are freed.
@@ -2686,17 +2730,24 @@ quorate_status quorate_pool_scan(const struct quorate_pool *pool, const char *sq
  * stop those after it. The timeout and the cancel handle apply as for `quorate_pool_query`. `cancel` may be
  * NULL.
  */
-quorate_status quorate_pool_send_batch(const struct quorate_pool *pool, const struct quorate_batch *batch, int64_t timeout_ms,
-				       const struct quorate_cancel *cancel, struct quorate_results **out_results,
-				       struct quorate_error **out_error);
+quorate_status quorate_pool_send_batch(const struct quorate_pool *pool,
+                                       const struct quorate_batch *batch,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       struct quorate_results **out_results,
+                                       struct quorate_error **out_error);
 
 /**
  * Begins a transaction on a connection of its own, which returns to the pool when the transaction is freed.
  * `mode` is a `quorate_transaction_mode`. `cancel` may be NULL. The outcome of an error is never
  * `QUORATE_OUTCOME_UNKNOWN`, because beginning a transaction applies nothing.
  */
-quorate_status quorate_pool_begin(const struct quorate_pool *pool, int32_t mode, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				  struct quorate_transaction **out_transaction, struct quorate_error **out_error);
+quorate_status quorate_pool_begin(const struct quorate_pool *pool,
+                                  int32_t mode,
+                                  int64_t timeout_ms,
+                                  const struct quorate_cancel *cancel,
+                                  struct quorate_transaction **out_transaction,
+                                  struct quorate_error **out_error);
 
 /**
  * Checks out a connection of the pool, until it is closed or freed.
@@ -2704,8 +2755,11 @@ quorate_status quorate_pool_begin(const struct quorate_pool *pool, int32_t mode,
  * Makes no round trip if an idle connection is available. Returns `QUORATE_STATUS_POOL_TIMEOUT` if all
  * connections stay in use. `cancel` may be NULL.
  */
-quorate_status quorate_pool_acquire(const struct quorate_pool *pool, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				    struct quorate_connection **out_connection, struct quorate_error **out_error);
+quorate_status quorate_pool_acquire(const struct quorate_pool *pool,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_connection **out_connection,
+                                    struct quorate_error **out_error);
 
 /**
  * Settles a token from `quorate_error_token`: asks the database whether that write was applied. If it was not, it
@@ -2717,15 +2771,22 @@ quorate_status quorate_pool_acquire(const struct quorate_pool *pool, int64_t tim
  *
  * Since 0.2.0.
  */
-quorate_status quorate_pool_settle(const struct quorate_pool *pool, const char *token, size_t token_len, int64_t timeout_ms,
-				   const struct quorate_cancel *cancel, bool *out_applied, struct quorate_error **out_error);
+quorate_status quorate_pool_settle(const struct quorate_pool *pool,
+                                   const char *token,
+                                   size_t token_len,
+                                   int64_t timeout_ms,
+                                   const struct quorate_cancel *cancel,
+                                   bool *out_applied,
+                                   struct quorate_error **out_error);
 
 /**
  * Uses a connection of the pool to check that the server responds: with dqlite the leader, with Picodata every
  * instance. `cancel` may be NULL.
  */
-quorate_status quorate_pool_ping(const struct quorate_pool *pool, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				 struct quorate_error **out_error);
+quorate_status quorate_pool_ping(const struct quorate_pool *pool,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_error **out_error);
 
 /**
  * Waits until the pool knows its servers: a host of Picodata or PostgreSQL has accepted the login, and Picodata has
@@ -2734,8 +2795,10 @@ quorate_status quorate_pool_ping(const struct quorate_pool *pool, int64_t timeou
  *
  * Since 0.4.0.
  */
-quorate_status quorate_pool_discover(const struct quorate_pool *pool, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				     struct quorate_error **out_error);
+quorate_status quorate_pool_discover(const struct quorate_pool *pool,
+                                     int64_t timeout_ms,
+                                     const struct quorate_cancel *cancel,
+                                     struct quorate_error **out_error);
 
 /**
  * Waits until a Picodata cluster has finished rebalancing: each replicaset has its share of the buckets, none is
@@ -2748,18 +2811,24 @@ quorate_status quorate_pool_discover(const struct quorate_pool *pool, int64_t ti
  *
  * Since 0.2.0.
  */
-quorate_status quorate_pool_wait_balanced(const struct quorate_pool *pool, int64_t timeout_ms, const struct quorate_cancel *cancel,
-					  struct quorate_error **out_error);
+quorate_status quorate_pool_wait_balanced(const struct quorate_pool *pool,
+                                          int64_t timeout_ms,
+                                          const struct quorate_cancel *cancel,
+                                          struct quorate_error **out_error);
 
 /**
  * Closes all idle connections at once, and those in use when they are returned. The pool stays open.
  */
-quorate_status quorate_pool_reset(const struct quorate_pool *pool, struct quorate_error **out_error);
+quorate_status quorate_pool_reset(const struct quorate_pool *pool,
+                                  struct quorate_error **out_error);
 
 /**
  * Gets a statistic of the pool; `stat` is a `quorate_stat`. Never blocks on the network.
  */
-quorate_status quorate_pool_stat(const struct quorate_pool *pool, int32_t stat, uint64_t *out_value, struct quorate_error **out_error);
+quorate_status quorate_pool_stat(const struct quorate_pool *pool,
+                                 int32_t stat,
+                                 uint64_t *out_value,
+                                 struct quorate_error **out_error);
 
 /**
  * Closes the pool. Calls that wait for a connection fail with `QUORATE_STATUS_CLOSED`, and so do later calls.
@@ -2769,7 +2838,9 @@ quorate_status quorate_pool_stat(const struct quorate_pool *pool, int32_t stat, 
  * returns `QUORATE_STATUS_TIMEOUT`, the error says how many connections are still in use, and the pool is closed
  * nevertheless.
  */
-quorate_status quorate_pool_close(const struct quorate_pool *pool, int64_t timeout_ms, struct quorate_error **out_error);
+quorate_status quorate_pool_close(const struct quorate_pool *pool,
+                                  int64_t timeout_ms,
+                                  struct quorate_error **out_error);
 
 /**
  * Frees a handle. The pool closes when its last handle is freed and its last connection has been returned. This may
@@ -2788,8 +2859,9 @@ void quorate_pool_free(struct quorate_pool *pool);
 /**
  * Takes a snapshot of the pool's endpoints. Never blocks on the network. The snapshot must be freed.
  */
-quorate_status quorate_pool_endpoints(const struct quorate_pool *pool, struct quorate_endpoints **out_endpoints,
-				      struct quorate_error **out_error);
+quorate_status quorate_pool_endpoints(const struct quorate_pool *pool,
+                                      struct quorate_endpoints **out_endpoints,
+                                      struct quorate_error **out_error);
 
 /**
  * Returns the number of endpoints. Returns 0 for NULL.
@@ -2800,7 +2872,8 @@ size_t quorate_endpoints_len(const struct quorate_endpoints *endpoints);
  * Returns the endpoint `index`, counted from 0 in the order of the addresses, or NULL if there is no such
  * endpoint. It belongs to `endpoints` and is valid until that is freed.
  */
-const struct quorate_endpoint *quorate_endpoints_get(const struct quorate_endpoints *endpoints, size_t index);
+const struct quorate_endpoint *quorate_endpoints_get(const struct quorate_endpoints *endpoints,
+                                                     size_t index);
 
 /**
  * Frees a snapshot. NULL is allowed.
@@ -2823,10 +2896,15 @@ void quorate_endpoints_free(struct quorate_endpoints *endpoints);
  * Invalidates rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
  * `cancel` and `out_result` may be NULL.
  */
-quorate_status quorate_connection_exec(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-				       const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-				       const struct quorate_cancel *cancel, struct quorate_result *out_result,
-				       struct quorate_error **out_error);
+quorate_status quorate_connection_exec(const struct quorate_connection *connection,
+                                       const char *sql,
+                                       size_t sql_len,
+                                       const struct quorate_value *params,
+                                       size_t params_len,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       struct quorate_result *out_result,
+                                       struct quorate_error **out_error);
 
 /**
  * Runs one statement on the connection and returns its rows; see `quorate_pool_query`.
@@ -2834,10 +2912,15 @@ quorate_status quorate_connection_exec(const struct quorate_connection *connecti
  * The rows are valid until the connection is used for something else. `params` may be NULL if `params_len` is
  * 0; `cancel` may be NULL.
  */
-quorate_status quorate_connection_query(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-					const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_rows **out_rows,
-					struct quorate_error **out_error);
+quorate_status quorate_connection_query(const struct quorate_connection *connection,
+                                        const char *sql,
+                                        size_t sql_len,
+                                        const struct quorate_value *params,
+                                        size_t params_len,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_rows **out_rows,
+                                        struct quorate_error **out_error);
 
 /**
  * Reads any number of rows of a Picodata table on the connection; see `quorate_pool_scan`.
@@ -2846,19 +2929,27 @@ quorate_status quorate_connection_query(const struct quorate_connection *connect
  *
  * Since 0.3.0.
  */
-quorate_status quorate_connection_scan(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-				       const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-				       const struct quorate_cancel *cancel, struct quorate_rows **out_rows,
-				       struct quorate_error **out_error);
+quorate_status quorate_connection_scan(const struct quorate_connection *connection,
+                                       const char *sql,
+                                       size_t sql_len,
+                                       const struct quorate_value *params,
+                                       size_t params_len,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       struct quorate_rows **out_rows,
+                                       struct quorate_error **out_error);
 
 /**
  * Sends all statements of a batch at once on the connection; see `quorate_pool_send_batch`.
  *
  * The results are valid until the connection is used for something else. `cancel` may be NULL.
  */
-quorate_status quorate_connection_send_batch(const struct quorate_connection *connection, const struct quorate_batch *batch,
-					     int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_results **out_results,
-					     struct quorate_error **out_error);
+quorate_status quorate_connection_send_batch(const struct quorate_connection *connection,
+                                             const struct quorate_batch *batch,
+                                             int64_t timeout_ms,
+                                             const struct quorate_cancel *cancel,
+                                             struct quorate_results **out_results,
+                                             struct quorate_error **out_error);
 
 /**
  * Prepares a statement, so that an error in it is reported now and its first run is faster. `cancel` may be NULL.
@@ -2867,9 +2958,13 @@ quorate_status quorate_connection_send_batch(const struct quorate_connection *co
  * statements that it has prepared, by their SQL string (the option `statement_cache`). So running the same SQL again
  * does not prepare it again, with or without this call.
  */
-quorate_status quorate_connection_prepare(const struct quorate_connection *connection, const char *sql, size_t sql_len, int64_t timeout_ms,
-					  const struct quorate_cancel *cancel, struct quorate_statement **out_statement,
-					  struct quorate_error **out_error);
+quorate_status quorate_connection_prepare(const struct quorate_connection *connection,
+                                          const char *sql,
+                                          size_t sql_len,
+                                          int64_t timeout_ms,
+                                          const struct quorate_cancel *cancel,
+                                          struct quorate_statement **out_statement,
+                                          struct quorate_error **out_error);
 
 /**
  * Begins a transaction on the connection; `mode` is a `quorate_transaction_mode`. `cancel` may be NULL.
@@ -2878,9 +2973,12 @@ quorate_status quorate_connection_prepare(const struct quorate_connection *conne
  * `QUORATE_STATUS_MISUSE` if a transaction is already open. The outcome of an error is as for
  * `quorate_pool_begin`.
  */
-quorate_status quorate_connection_begin(const struct quorate_connection *connection, int32_t mode, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_transaction **out_transaction,
-					struct quorate_error **out_error);
+quorate_status quorate_connection_begin(const struct quorate_connection *connection,
+                                        int32_t mode,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_transaction **out_transaction,
+                                        struct quorate_error **out_error);
 
 /**
  * Makes the open transaction read-only. Afterwards the connection has the settings that it had before, however the
@@ -2888,36 +2986,43 @@ quorate_status quorate_connection_begin(const struct quorate_connection *connect
  *
  * Since 0.4.0.
  */
-quorate_status quorate_connection_refuse_writes(const struct quorate_connection *connection, int64_t timeout_ms,
-						const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_connection_refuse_writes(const struct quorate_connection *connection,
+                                                int64_t timeout_ms,
+                                                const struct quorate_cancel *cancel,
+                                                struct quorate_error **out_error);
 
 /**
  * Checks that the server responds. `cancel` may be NULL.
  */
-quorate_status quorate_connection_ping(const struct quorate_connection *connection, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				       struct quorate_error **out_error);
+quorate_status quorate_connection_ping(const struct quorate_connection *connection,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       struct quorate_error **out_error);
 
 /**
  * Gets a handle that cancels, from any thread, the call that is running on the connection, or the query whose
  * rows are being read, unless these have a cancel handle of their own. Otherwise firing it does nothing, and
  * does not cancel the next call. The handle may outlive the connection, and must be freed.
  */
-quorate_status quorate_connection_cancel_handle(const struct quorate_connection *connection, struct quorate_cancel **out_cancel,
-						struct quorate_error **out_error);
+quorate_status quorate_connection_cancel_handle(const struct quorate_connection *connection,
+                                                struct quorate_cancel **out_cancel,
+                                                struct quorate_error **out_error);
 
 /**
  * Gets the address of the node that the connection is connected to. It is empty after a failure, while there is no
  * such node.
  */
-quorate_status quorate_connection_node(const struct quorate_connection *connection, struct quorate_buffer **out_address,
-				       struct quorate_error **out_error);
+quorate_status quorate_connection_node(const struct quorate_connection *connection,
+                                       struct quorate_buffer **out_address,
+                                       struct quorate_error **out_error);
 
 /**
  * Reports in `out_open` whether a transaction is open on the connection, or was lost and has not been rolled
  * back yet.
  */
-quorate_status quorate_connection_in_transaction(const struct quorate_connection *connection, bool *out_open,
-						 struct quorate_error **out_error);
+quorate_status quorate_connection_in_transaction(const struct quorate_connection *connection,
+                                                 bool *out_open,
+                                                 struct quorate_error **out_error);
 
 /**
  * Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and transaction are
@@ -2925,7 +3030,8 @@ quorate_status quorate_connection_in_transaction(const struct quorate_connection
  * second time does nothing, and neither does closing in a child process that has inherited the connection. Blocks for
  * up to a second.
  */
-quorate_status quorate_connection_close(const struct quorate_connection *connection, struct quorate_error **out_error);
+quorate_status quorate_connection_close(const struct quorate_connection *connection,
+                                        struct quorate_error **out_error);
 
 /**
  * Closes the connection and its session on the server, instead of returning it to its pool. A transaction on it is
@@ -2934,7 +3040,8 @@ quorate_status quorate_connection_close(const struct quorate_connection *connect
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_discard(const struct quorate_connection *connection, struct quorate_error **out_error);
+quorate_status quorate_connection_discard(const struct quorate_connection *connection,
+                                          struct quorate_error **out_error);
 
 /**
  * For a connection pool of your own: call this when you hand the connection to its next user. With
@@ -2942,7 +3049,8 @@ quorate_status quorate_connection_discard(const struct quorate_connection *conne
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_change_user(const struct quorate_connection *connection, struct quorate_error **out_error);
+quorate_status quorate_connection_change_user(const struct quorate_connection *connection,
+                                              struct quorate_error **out_error);
 
 /**
  * For a connection pool of your own: call this before you run `sql` on a connection that returns to the pool afterwards.
@@ -2951,8 +3059,10 @@ quorate_status quorate_connection_change_user(const struct quorate_connection *c
  *
  * Since 0.4.0.
  */
-quorate_status quorate_connection_check_pool_call(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-						  struct quorate_error **out_error);
+quorate_status quorate_connection_check_pool_call(const struct quorate_connection *connection,
+                                                  const char *sql,
+                                                  size_t sql_len,
+                                                  struct quorate_error **out_error);
 
 /**
  * Reports whether the connection is open. Returns false for NULL, and while another thread uses it.
@@ -2989,18 +3099,24 @@ void quorate_connection_free(struct quorate_connection *connection);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_submit(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-					 const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					 const struct quorate_cancel *cancel, struct quorate_socket *out_socket,
-					 struct quorate_error **out_error);
+quorate_status quorate_connection_submit(const struct quorate_connection *connection,
+                                         const char *sql,
+                                         size_t sql_len,
+                                         const struct quorate_value *params,
+                                         size_t params_len,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_socket *out_socket,
+                                         struct quorate_error **out_error);
 
 /**
  * Gets the socket of the connection. Its descriptor is -1 after a failure, while there is no socket.
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_socket(const struct quorate_connection *connection, struct quorate_socket *out_socket,
-					 struct quorate_error **out_error);
+quorate_status quorate_connection_socket(const struct quorate_connection *connection,
+                                         struct quorate_socket *out_socket,
+                                         struct quorate_error **out_error);
 
 /**
  * Attaches `user_data` to the socket of the connection. It stays attached when the pool reuses the socket for another
@@ -3008,8 +3124,10 @@ quorate_status quorate_connection_socket(const struct quorate_connection *connec
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_set_socket_data(const struct quorate_connection *connection, void *user_data, quorate_destroy_fn destroy,
-						  struct quorate_error **out_error);
+quorate_status quorate_connection_set_socket_data(const struct quorate_connection *connection,
+                                                  void *user_data,
+                                                  quorate_destroy_fn destroy,
+                                                  struct quorate_error **out_error);
 
 /**
  * Checks out a connection of the pool for one statement, as `quorate_pool_query` does: if there are several instances,
@@ -3018,10 +3136,15 @@ quorate_status quorate_connection_set_socket_data(const struct quorate_connectio
  *
  * Since 0.2.0.
  */
-quorate_status quorate_pool_acquire_for(const struct quorate_pool *pool, const char *sql, size_t sql_len,
-					const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_connection **out_connection,
-					struct quorate_error **out_error);
+quorate_status quorate_pool_acquire_for(const struct quorate_pool *pool,
+                                        const char *sql,
+                                        size_t sql_len,
+                                        const struct quorate_value *params,
+                                        size_t params_len,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_connection **out_connection,
+                                        struct quorate_error **out_error);
 
 /* =============
  * Sharding keys
@@ -3045,21 +3168,27 @@ quorate_status quorate_pool_acquire_for(const struct quorate_pool *pool, const c
  * the server is older than 25.5.1 and the user may not read `_pico_tier`. Returns `QUORATE_STATUS_DATABASE` if there
  * is no such table.
  */
-quorate_status quorate_pool_sharding_key(const struct quorate_pool *pool, const char *table, size_t table_len, int64_t timeout_ms,
-					 const struct quorate_cancel *cancel, struct quorate_sharding_key **out_key,
-					 struct quorate_error **out_error);
+quorate_status quorate_pool_sharding_key(const struct quorate_pool *pool,
+                                         const char *table,
+                                         size_t table_len,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_sharding_key **out_key,
+                                         struct quorate_error **out_error);
 
 /**
  * Returns the name of the table, which is NUL-terminated and valid until `key` is freed. `out_len` gets its length and
  * may be NULL. Returns NULL for NULL.
  */
-const char *quorate_sharding_key_table(const struct quorate_sharding_key *key, size_t *out_len);
+const char *quorate_sharding_key_table(const struct quorate_sharding_key *key,
+                                       size_t *out_len);
 
 /**
  * Returns the name of the tier that has the table's buckets, in the same form as `quorate_sharding_key_table`.
  * `out_len` may be NULL. Returns NULL for NULL.
  */
-const char *quorate_sharding_key_tier(const struct quorate_sharding_key *key, size_t *out_len);
+const char *quorate_sharding_key_tier(const struct quorate_sharding_key *key,
+                                      size_t *out_len);
 
 /**
  * Returns the number of columns in the key. Returns 0 for NULL.
@@ -3071,7 +3200,9 @@ size_t quorate_sharding_key_columns(const struct quorate_sharding_key *key);
  * the order for values that are given by position. `out_len` gets the length of the name and may be NULL. Returns NULL
  * if there is no such column.
  */
-const char *quorate_sharding_key_column_name(const struct quorate_sharding_key *key, size_t column, size_t *out_len);
+const char *quorate_sharding_key_column_name(const struct quorate_sharding_key *key,
+                                             size_t column,
+                                             size_t *out_len);
 
 /**
  * Gets the bucket of a row, from 1 to the number of buckets of the tier. `params` are the row's values for the key
@@ -3081,23 +3212,31 @@ const char *quorate_sharding_key_column_name(const struct quorate_sharding_key *
  * `QUORATE_STATUS_MISUSE` if a column has no value or two values, or if there is no such column, and
  * `QUORATE_STATUS_CONVERSION` if the type of a value does not match its column. Both errors name the column.
  */
-quorate_status quorate_sharding_key_bucket(const struct quorate_sharding_key *key, const struct quorate_value *params, size_t params_len,
-					   uint64_t *out_bucket, struct quorate_error **out_error);
+quorate_status quorate_sharding_key_bucket(const struct quorate_sharding_key *key,
+                                           const struct quorate_value *params,
+                                           size_t params_len,
+                                           uint64_t *out_bucket,
+                                           struct quorate_error **out_error);
 
 /**
  * Checks out a connection of the pool to the master of a row's bucket, or to any instance if the master is not known
  * or cannot be reached. `params` are the row's values for the key columns. Otherwise the same as
  * `quorate_pool_acquire`. `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
  */
-quorate_status quorate_sharding_key_acquire(const struct quorate_sharding_key *key, const struct quorate_value *params, size_t params_len,
-					    int64_t timeout_ms, const struct quorate_cancel *cancel,
-					    struct quorate_connection **out_connection, struct quorate_error **out_error);
+quorate_status quorate_sharding_key_acquire(const struct quorate_sharding_key *key,
+                                            const struct quorate_value *params,
+                                            size_t params_len,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            struct quorate_connection **out_connection,
+                                            struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same key.
  */
-quorate_status quorate_sharding_key_clone(const struct quorate_sharding_key *key, struct quorate_sharding_key **out_key,
-					  struct quorate_error **out_error);
+quorate_status quorate_sharding_key_clone(const struct quorate_sharding_key *key,
+                                          struct quorate_sharding_key **out_key,
+                                          struct quorate_error **out_error);
 
 /**
  * Frees a key. Connections that were checked out with it continue to work. NULL is allowed.
@@ -3125,10 +3264,15 @@ void quorate_sharding_key_free(struct quorate_sharding_key *key);
  * Invalidates rows and results that are being read on the connection. `params` may be NULL if `params_len` is 0;
  * `cancel` and `out_result` may be NULL.
  */
-quorate_status quorate_transaction_exec(const struct quorate_transaction *transaction, const char *sql, size_t sql_len,
-					const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_result *out_result,
-					struct quorate_error **out_error);
+quorate_status quorate_transaction_exec(const struct quorate_transaction *transaction,
+                                        const char *sql,
+                                        size_t sql_len,
+                                        const struct quorate_value *params,
+                                        size_t params_len,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_result *out_result,
+                                        struct quorate_error **out_error);
 
 /**
  * Runs one statement in the transaction and returns its rows; see `quorate_pool_query`.
@@ -3136,19 +3280,27 @@ quorate_status quorate_transaction_exec(const struct quorate_transaction *transa
  * The rows are valid until the connection is used for something else. `params` may be NULL if `params_len` is
  * 0; `cancel` may be NULL.
  */
-quorate_status quorate_transaction_query(const struct quorate_transaction *transaction, const char *sql, size_t sql_len,
-					 const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					 const struct quorate_cancel *cancel, struct quorate_rows **out_rows,
-					 struct quorate_error **out_error);
+quorate_status quorate_transaction_query(const struct quorate_transaction *transaction,
+                                         const char *sql,
+                                         size_t sql_len,
+                                         const struct quorate_value *params,
+                                         size_t params_len,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_rows **out_rows,
+                                         struct quorate_error **out_error);
 
 /**
  * Sends all statements of a batch at once in the transaction; see `quorate_pool_send_batch`.
  *
  * The results are valid until the connection is used for something else. `cancel` may be NULL.
  */
-quorate_status quorate_transaction_send_batch(const struct quorate_transaction *transaction, const struct quorate_batch *batch,
-					      int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_results **out_results,
-					      struct quorate_error **out_error);
+quorate_status quorate_transaction_send_batch(const struct quorate_transaction *transaction,
+                                              const struct quorate_batch *batch,
+                                              int64_t timeout_ms,
+                                              const struct quorate_cancel *cancel,
+                                              struct quorate_results **out_results,
+                                              struct quorate_error **out_error);
 
 /**
  * Commits the transaction. It ends even if the commit fails, and must still be freed. `cancel` may be NULL.
@@ -3156,43 +3308,54 @@ quorate_status quorate_transaction_send_batch(const struct quorate_transaction *
  * With `QUORATE_OUTCOME_NOT_SENT` and `QUORATE_OUTCOME_REJECTED` nothing was applied. With `QUORATE_OUTCOME_UNKNOWN`
  * (the connection broke, the timeout expired, leadership was lost) everything may have been applied, or nothing.
  */
-quorate_status quorate_transaction_commit(const struct quorate_transaction *transaction, int64_t timeout_ms,
-					  const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_transaction_commit(const struct quorate_transaction *transaction,
+                                          int64_t timeout_ms,
+                                          const struct quorate_cancel *cancel,
+                                          struct quorate_error **out_error);
 
 /**
  * Rolls the transaction back. It ends, and its changes are undone, even if this call fails: a connection that
  * does not respond is closed, and the server then rolls back. `cancel` may be NULL.
  */
-quorate_status quorate_transaction_rollback(const struct quorate_transaction *transaction, int64_t timeout_ms,
-					    const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_transaction_rollback(const struct quorate_transaction *transaction,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            struct quorate_error **out_error);
 
 /**
  * Sets a savepoint, so that the following part of the transaction can be undone by itself. Savepoints nest.
  * `cancel` may be NULL.
  */
-quorate_status quorate_transaction_savepoint(const struct quorate_transaction *transaction, int64_t timeout_ms,
-					     const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_transaction_savepoint(const struct quorate_transaction *transaction,
+                                             int64_t timeout_ms,
+                                             const struct quorate_cancel *cancel,
+                                             struct quorate_error **out_error);
 
 /**
  * Releases the last savepoint, and keeps the changes made since then as a part of the enclosing savepoint or
  * transaction. `cancel` may be NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
  */
-quorate_status quorate_transaction_release(const struct quorate_transaction *transaction, int64_t timeout_ms,
-					   const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_transaction_release(const struct quorate_transaction *transaction,
+                                           int64_t timeout_ms,
+                                           const struct quorate_cancel *cancel,
+                                           struct quorate_error **out_error);
 
 /**
  * Rolls back to the last savepoint, and releases it. If this fails, the whole transaction is lost. `cancel` may be
  * NULL. Returns `QUORATE_STATUS_MISUSE` if there is no savepoint.
  */
-quorate_status quorate_transaction_undo(const struct quorate_transaction *transaction, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_transaction_undo(const struct quorate_transaction *transaction,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_error **out_error);
 
 /**
  * Gets a handle to the connection of the transaction, for functions that only a connection has. It is the
  * same connection: statements on it run in the transaction. The handle must be freed.
  */
-quorate_status quorate_transaction_connection(const struct quorate_transaction *transaction, struct quorate_connection **out_connection,
-					      struct quorate_error **out_error);
+quorate_status quorate_transaction_connection(const struct quorate_transaction *transaction,
+                                              struct quorate_connection **out_connection,
+                                              struct quorate_error **out_error);
 
 /**
  * Frees a transaction, and rolls it back unless it was committed. Blocks for up to a second. NULL is allowed.
@@ -3220,8 +3383,13 @@ void quorate_transaction_free(struct quorate_transaction *transaction);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_pool_transaction(const struct quorate_pool *pool, int32_t mode, quorate_transaction_fn body, void *user_data,
-					int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_pool_transaction(const struct quorate_pool *pool,
+                                        int32_t mode,
+                                        quorate_transaction_fn body,
+                                        void *user_data,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_error **out_error);
 
 /* ===================
  * Prepared statements
@@ -3235,7 +3403,8 @@ quorate_status quorate_pool_transaction(const struct quorate_pool *pool, int32_t
  * Returns the SQL string, which is NUL-terminated and valid until the statement is freed. `out_len` may be NULL.
  * Returns NULL for NULL.
  */
-const char *quorate_statement_sql(const struct quorate_statement *statement, size_t *out_len);
+const char *quorate_statement_sql(const struct quorate_statement *statement,
+                                  size_t *out_len);
 
 /**
  * Returns the number of parameters, as the server counted them. Returns 0 for NULL.
@@ -3248,31 +3417,41 @@ size_t quorate_statement_parameters(const struct quorate_statement *statement);
  *
  * Since 0.2.0.
  */
-uint32_t quorate_statement_parameter_type(const struct quorate_statement *statement, size_t parameter);
+uint32_t quorate_statement_parameter_type(const struct quorate_statement *statement,
+                                          size_t parameter);
 
 /**
  * Runs the statement on a connection and discards its rows, if any; see `quorate_connection_exec`. `params` may be
  * NULL if `params_len` is 0; `cancel` and `out_result` may be NULL.
  */
-quorate_status quorate_statement_exec(const struct quorate_statement *statement, const struct quorate_connection *connection,
-				      const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-				      const struct quorate_cancel *cancel, struct quorate_result *out_result,
-				      struct quorate_error **out_error);
+quorate_status quorate_statement_exec(const struct quorate_statement *statement,
+                                      const struct quorate_connection *connection,
+                                      const struct quorate_value *params,
+                                      size_t params_len,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_result *out_result,
+                                      struct quorate_error **out_error);
 
 /**
  * Runs the statement on a connection and returns its rows; see `quorate_connection_query`. `params` may be
  * NULL if `params_len` is 0; `cancel` may be NULL.
  */
-quorate_status quorate_statement_query(const struct quorate_statement *statement, const struct quorate_connection *connection,
-				       const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-				       const struct quorate_cancel *cancel, struct quorate_rows **out_rows,
-				       struct quorate_error **out_error);
+quorate_status quorate_statement_query(const struct quorate_statement *statement,
+                                       const struct quorate_connection *connection,
+                                       const struct quorate_value *params,
+                                       size_t params_len,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       struct quorate_rows **out_rows,
+                                       struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same statement.
  */
-quorate_status quorate_statement_clone(const struct quorate_statement *statement, struct quorate_statement **out_statement,
-				       struct quorate_error **out_error);
+quorate_status quorate_statement_clone(const struct quorate_statement *statement,
+                                       struct quorate_statement **out_statement,
+                                       struct quorate_error **out_error);
 
 /**
  * Frees a statement. NULL is allowed.
@@ -3292,8 +3471,11 @@ void quorate_statement_free(struct quorate_statement *statement);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_sql_read(const char *sql, size_t sql_len, int32_t dialect, struct quorate_sql *out_sql,
-				struct quorate_error **out_error);
+quorate_status quorate_sql_read(const char *sql,
+                                size_t sql_len,
+                                int32_t dialect,
+                                struct quorate_sql *out_sql,
+                                struct quorate_error **out_error);
 
 /**
  * Reports whether an SQL string changes the state of its session, for example by changing a setting or creating a
@@ -3301,8 +3483,11 @@ quorate_status quorate_sql_read(const char *sql, size_t sql_len, int32_t dialect
  *
  * Since 0.4.0.
  */
-quorate_status quorate_sql_changes_session(const char *sql, size_t sql_len, int32_t dialect, bool *out_changes,
-					   struct quorate_error **out_error);
+quorate_status quorate_sql_changes_session(const char *sql,
+                                           size_t sql_len,
+                                           int32_t dialect,
+                                           bool *out_changes,
+                                           struct quorate_error **out_error);
 
 /**
  * Finds the parameters of an SQL string: `?`, `?5`, `:name`, `@name` and `$name` in SQLite's dialect;
@@ -3316,8 +3501,13 @@ quorate_status quorate_sql_changes_session(const char *sql, size_t sql_len, int3
  *
  * Since 0.2.0.
  */
-quorate_status quorate_sql_parameters(const char *sql, size_t sql_len, int32_t dialect, struct quorate_span *spans, size_t spans_len,
-				      size_t *out_count, struct quorate_error **out_error);
+quorate_status quorate_sql_parameters(const char *sql,
+                                      size_t sql_len,
+                                      int32_t dialect,
+                                      struct quorate_span *spans,
+                                      size_t spans_len,
+                                      size_t *out_count,
+                                      struct quorate_error **out_error);
 
 /**
  * Finds the parameters `%s` and `%(name)s` of an SQL string, as with the option `placeholders=pyformat`.
@@ -3325,8 +3515,13 @@ quorate_status quorate_sql_parameters(const char *sql, size_t sql_len, int32_t d
  *
  * Since 0.2.0.
  */
-quorate_status quorate_sql_pyformat_parameters(const char *sql, size_t sql_len, int32_t dialect, struct quorate_span *spans,
-					       size_t spans_len, size_t *out_count, struct quorate_error **out_error);
+quorate_status quorate_sql_pyformat_parameters(const char *sql,
+                                               size_t sql_len,
+                                               int32_t dialect,
+                                               struct quorate_span *spans,
+                                               size_t spans_len,
+                                               size_t *out_count,
+                                               struct quorate_error **out_error);
 
 /**
  * Finds the statements of a script, each without its `;` and the whitespace and comments around it. A `;` in a string,
@@ -3335,8 +3530,13 @@ quorate_status quorate_sql_pyformat_parameters(const char *sql, size_t sql_len, 
  *
  * Since 0.2.0.
  */
-quorate_status quorate_sql_statements(const char *sql, size_t sql_len, int32_t dialect, struct quorate_span *spans, size_t spans_len,
-				      size_t *out_count, struct quorate_error **out_error);
+quorate_status quorate_sql_statements(const char *sql,
+                                      size_t sql_len,
+                                      int32_t dialect,
+                                      struct quorate_span *spans,
+                                      size_t spans_len,
+                                      size_t *out_count,
+                                      struct quorate_error **out_error);
 
 /* ==========
  * Parameters
@@ -3351,84 +3551,123 @@ quorate_status quorate_sql_statements(const char *sql, size_t sql_len, int32_t d
 /**
  * Creates an empty builder.
  */
-quorate_status quorate_params_new(struct quorate_params **out_params, struct quorate_error **out_error);
+quorate_status quorate_params_new(struct quorate_params **out_params,
+                                  struct quorate_error **out_error);
 
 /**
  * Adds NULL. `name` may be NULL.
  */
-quorate_status quorate_params_add_null(const struct quorate_params *params, const char *name, size_t name_len,
-				       struct quorate_error **out_error);
+quorate_status quorate_params_add_null(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       struct quorate_error **out_error);
 
 /**
  * Adds a boolean. `name` may be NULL.
  */
-quorate_status quorate_params_add_bool(const struct quorate_params *params, const char *name, size_t name_len, bool value,
-				       struct quorate_error **out_error);
+quorate_status quorate_params_add_bool(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       bool value,
+                                       struct quorate_error **out_error);
 
 /**
  * Adds an integer. `name` may be NULL.
  */
-quorate_status quorate_params_add_int64(const struct quorate_params *params, const char *name, size_t name_len, int64_t value,
-					struct quorate_error **out_error);
+quorate_status quorate_params_add_int64(const struct quorate_params *params,
+                                        const char *name,
+                                        size_t name_len,
+                                        int64_t value,
+                                        struct quorate_error **out_error);
 
 /**
  * Adds a floating-point number. `name` may be NULL.
  */
-quorate_status quorate_params_add_double(const struct quorate_params *params, const char *name, size_t name_len, double value,
-					 struct quorate_error **out_error);
+quorate_status quorate_params_add_double(const struct quorate_params *params,
+                                         const char *name,
+                                         size_t name_len,
+                                         double value,
+                                         struct quorate_error **out_error);
 
 /**
  * Adds a UTF-8 string. `name` may be NULL.
  */
-quorate_status quorate_params_add_text(const struct quorate_params *params, const char *name, size_t name_len, const char *value,
-				       size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_params_add_text(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       const char *value,
+                                       size_t value_len,
+                                       struct quorate_error **out_error);
 
 /**
  * Adds a blob. `value` may be NULL if `value_len` is 0. `name` may be NULL.
  */
-quorate_status quorate_params_add_blob(const struct quorate_params *params, const char *name, size_t name_len, const uint8_t *value,
-				       size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_params_add_blob(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       const uint8_t *value,
+                                       size_t value_len,
+                                       struct quorate_error **out_error);
 
 /**
  * Adds a timestamp. `name` may be NULL.
  */
-quorate_status quorate_params_add_timestamp(const struct quorate_params *params, const char *name, size_t name_len,
-					    struct quorate_timestamp value, struct quorate_error **out_error);
+quorate_status quorate_params_add_timestamp(const struct quorate_params *params,
+                                            const char *name,
+                                            size_t name_len,
+                                            struct quorate_timestamp value,
+                                            struct quorate_error **out_error);
 
 /**
  * Adds a date, as the number of days since 1970-01-01. `name` may be NULL.
  */
-quorate_status quorate_params_add_date(const struct quorate_params *params, const char *name, size_t name_len, int64_t days,
-				       struct quorate_error **out_error);
+quorate_status quorate_params_add_date(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       int64_t days,
+                                       struct quorate_error **out_error);
 
 /**
  * Adds a UUID of 16 bytes. `name` may be NULL.
  */
-quorate_status quorate_params_add_uuid(const struct quorate_params *params, const char *name, size_t name_len, const uint8_t *value,
-				       struct quorate_error **out_error);
+quorate_status quorate_params_add_uuid(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       const uint8_t *value,
+                                       struct quorate_error **out_error);
 
 /**
  * Adds a decimal number in its text form. `name` may be NULL.
  */
-quorate_status quorate_params_add_decimal(const struct quorate_params *params, const char *name, size_t name_len, const char *value,
-					  size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_params_add_decimal(const struct quorate_params *params,
+                                          const char *name,
+                                          size_t name_len,
+                                          const char *value,
+                                          size_t value_len,
+                                          struct quorate_error **out_error);
 
 /**
  * Adds a JSON document in its text form. `name` may be NULL.
  */
-quorate_status quorate_params_add_json(const struct quorate_params *params, const char *name, size_t name_len, const char *value,
-				       size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_params_add_json(const struct quorate_params *params,
+                                       const char *name,
+                                       size_t name_len,
+                                       const char *value,
+                                       size_t value_len,
+                                       struct quorate_error **out_error);
 
 /**
  * Returns the array for the functions that run a statement. It is valid until the builder is changed or
  * freed. `out_len` gets its length, and may be NULL. Returns NULL for NULL.
  */
-const struct quorate_value *quorate_params_values(const struct quorate_params *params, size_t *out_len);
+const struct quorate_value *quorate_params_values(const struct quorate_params *params,
+                                                  size_t *out_len);
 
 /**
  * Removes all parameters.
  */
-quorate_status quorate_params_clear(const struct quorate_params *params, struct quorate_error **out_error);
+quorate_status quorate_params_clear(const struct quorate_params *params,
+                                    struct quorate_error **out_error);
 
 /**
  * Frees a builder. NULL is allowed.
@@ -3471,20 +3710,27 @@ size_t quorate_rows_columns(const struct quorate_rows *rows);
  * Gets the result of a statement that returns no rows; all zeros for a statement that returns rows. Makes no round
  * trip. So a caller need not know in advance whether a statement returns rows.
  */
-quorate_status quorate_rows_result(const struct quorate_rows *rows, struct quorate_result *out_result, struct quorate_error **out_error);
+quorate_status quorate_rows_result(const struct quorate_rows *rows,
+                                   struct quorate_result *out_result,
+                                   struct quorate_error **out_error);
 
 /**
  * Returns the name of a column, which is NUL-terminated and valid until `rows` is freed. `out_len` gets its length and
  * may be NULL. Returns NULL if there is no such column.
  */
-const char *quorate_rows_column_name(const struct quorate_rows *rows, size_t column, size_t *out_len);
+const char *quorate_rows_column_name(const struct quorate_rows *rows,
+                                     size_t column,
+                                     size_t *out_len);
 
 /**
  * Finds the first column called `name`. If no name matches exactly, the search ignores case. Returns
  * `QUORATE_STATUS_CONVERSION` if there is no such column.
  */
-quorate_status quorate_rows_column_index(const struct quorate_rows *rows, const char *name, size_t name_len, size_t *out_column,
-					 struct quorate_error **out_error);
+quorate_status quorate_rows_column_index(const struct quorate_rows *rows,
+                                         const char *name,
+                                         size_t name_len,
+                                         size_t *out_column,
+                                         struct quorate_error **out_error);
 
 /**
  * Gets the type of the values in a column, if the server announces it before the first row, as PostgreSQL and Picodata
@@ -3492,8 +3738,10 @@ quorate_status quorate_rows_column_index(const struct quorate_rows *rows, const 
  * own type; see `quorate_rows_get_type`. An infinite PostgreSQL timestamp or date is returned as text, regardless of
  * the column's type.
  */
-quorate_status quorate_rows_column_type(const struct quorate_rows *rows, size_t column, quorate_type *out_type,
-					struct quorate_error **out_error);
+quorate_status quorate_rows_column_type(const struct quorate_rows *rows,
+                                        size_t column,
+                                        quorate_type *out_type,
+                                        struct quorate_error **out_error);
 
 /**
  * Returns the server's name for the type of a column: `int4`, `timestamptz`, `text[]`, or the name of a user-defined
@@ -3502,7 +3750,9 @@ quorate_status quorate_rows_column_type(const struct quorate_rows *rows, size_t 
  *
  * Since 0.2.0.
  */
-const char *quorate_rows_column_type_name(const struct quorate_rows *rows, size_t column, size_t *out_len);
+const char *quorate_rows_column_type_name(const struct quorate_rows *rows,
+                                          size_t column,
+                                          size_t *out_len);
 
 /**
  * Returns the declared type of a column, as `sqlite3_column_decltype` does: `DECIMAL(10, 2)`, or an empty string for an
@@ -3511,7 +3761,9 @@ const char *quorate_rows_column_type_name(const struct quorate_rows *rows, size_
  *
  * Since 0.4.0.
  */
-const char *quorate_rows_column_declared_type(const struct quorate_rows *rows, size_t column, size_t *out_len);
+const char *quorate_rows_column_declared_type(const struct quorate_rows *rows,
+                                              size_t column,
+                                              size_t *out_len);
 
 /**
  * Gets a detail of a column's type; `detail` is a `quorate_column_detail`. 0 means that it does not apply or is not
@@ -3519,106 +3771,151 @@ const char *quorate_rows_column_declared_type(const struct quorate_rows *rows, s
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_column_detail(const struct quorate_rows *rows, size_t column, int32_t detail, int64_t *out_value,
-					  struct quorate_error **out_error);
+quorate_status quorate_rows_column_detail(const struct quorate_rows *rows,
+                                          size_t column,
+                                          int32_t detail,
+                                          int64_t *out_value,
+                                          struct quorate_error **out_error);
 
 /**
  * Moves to the next row. `out_row` says whether there is one. Blocks until the row has arrived.
  *
  * After an error there are no more rows.
  */
-quorate_status quorate_rows_next(const struct quorate_rows *rows, bool *out_row, struct quorate_error **out_error);
+quorate_status quorate_rows_next(const struct quorate_rows *rows,
+                                 bool *out_row,
+                                 struct quorate_error **out_error);
 
 /**
  * Gets the type of a column in the current row. SQLite gives each value its own type, so it may differ from row to
  * row.
  */
-quorate_status quorate_rows_get_type(const struct quorate_rows *rows, size_t column, quorate_type *out_type,
-				     struct quorate_error **out_error);
+quorate_status quorate_rows_get_type(const struct quorate_rows *rows,
+                                     size_t column,
+                                     quorate_type *out_type,
+                                     struct quorate_error **out_error);
 
 /**
  * Gets the server's name for the type of a column in the current row. With dqlite it is `INTEGER`, `FLOAT`, `TEXT`,
  * `BLOB`, `NULL`, `TIME` or `BOOL`; with Picodata also `TIMESTAMP`, `DATE`, `UUID`, `DECIMAL` or `JSON`. The name is a
  * static, NUL-terminated string. `out_len` gets its length.
  */
-quorate_status quorate_rows_get_type_name(const struct quorate_rows *rows, size_t column, const char **out_text, size_t *out_len,
-					  struct quorate_error **out_error);
+quorate_status quorate_rows_get_type_name(const struct quorate_rows *rows,
+                                          size_t column,
+                                          const char **out_text,
+                                          size_t *out_len,
+                                          struct quorate_error **out_error);
 
 /**
  * Gets a column of any type. Strings and blobs are pointers, with the same lifetime as those of the other
  * `quorate_rows_get_…` functions.
  */
-quorate_status quorate_rows_get_value(const struct quorate_rows *rows, size_t column, struct quorate_value *out_value,
-				      struct quorate_error **out_error);
+quorate_status quorate_rows_get_value(const struct quorate_rows *rows,
+                                      size_t column,
+                                      struct quorate_value *out_value,
+                                      struct quorate_error **out_error);
 
 /**
  * Reports in `out_null` whether a column is NULL. From other builds of dqlite than the engine, a NULL in a column declared
  * BOOLEAN arrives as false.
  */
-quorate_status quorate_rows_is_null(const struct quorate_rows *rows, size_t column, bool *out_null, struct quorate_error **out_error);
+quorate_status quorate_rows_is_null(const struct quorate_rows *rows,
+                                    size_t column,
+                                    bool *out_null,
+                                    struct quorate_error **out_error);
 
 /**
  * Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
  * false unless the database is embedded; see `quorate_rows_is_null`.
  */
-quorate_status quorate_rows_get_bool(const struct quorate_rows *rows, size_t column, bool *out_value, struct quorate_error **out_error);
+quorate_status quorate_rows_get_bool(const struct quorate_rows *rows,
+                                     size_t column,
+                                     bool *out_value,
+                                     struct quorate_error **out_error);
 
 /**
  * Gets an integer, or a boolean as 0 or 1.
  */
-quorate_status quorate_rows_get_int64(const struct quorate_rows *rows, size_t column, int64_t *out_value, struct quorate_error **out_error);
+quorate_status quorate_rows_get_int64(const struct quorate_rows *rows,
+                                      size_t column,
+                                      int64_t *out_value,
+                                      struct quorate_error **out_error);
 
 /**
  * Gets a floating-point number, or an integer that a double represents exactly.
  */
-quorate_status quorate_rows_get_double(const struct quorate_rows *rows, size_t column, double *out_value, struct quorate_error **out_error);
+quorate_status quorate_rows_get_double(const struct quorate_rows *rows,
+                                       size_t column,
+                                       double *out_value,
+                                       struct quorate_error **out_error);
 
 /**
  * Gets a string. Returns `QUORATE_STATUS_CONVERSION` if it is not UTF-8; `quorate_rows_get_blob` reads such a string.
  */
-quorate_status quorate_rows_get_text(const struct quorate_rows *rows, size_t column, const char **out_text, size_t *out_len,
-				     struct quorate_error **out_error);
+quorate_status quorate_rows_get_text(const struct quorate_rows *rows,
+                                     size_t column,
+                                     const char **out_text,
+                                     size_t *out_len,
+                                     struct quorate_error **out_error);
 
 /**
  * Gets the bytes of a blob, or those of a string as the server sent them.
  */
-quorate_status quorate_rows_get_blob(const struct quorate_rows *rows, size_t column, const char **out_bytes, size_t *out_len,
-				     struct quorate_error **out_error);
+quorate_status quorate_rows_get_blob(const struct quorate_rows *rows,
+                                     size_t column,
+                                     const char **out_bytes,
+                                     size_t *out_len,
+                                     struct quorate_error **out_error);
 
 /**
  * Gets a timestamp, or a string that contains one.
  */
-quorate_status quorate_rows_get_timestamp(const struct quorate_rows *rows, size_t column, struct quorate_timestamp *out_value,
-					  struct quorate_error **out_error);
+quorate_status quorate_rows_get_timestamp(const struct quorate_rows *rows,
+                                          size_t column,
+                                          struct quorate_timestamp *out_value,
+                                          struct quorate_error **out_error);
 
 /**
  * Gets a date, as the number of days since 1970-01-01. A timestamp, or a string that contains one, is accepted if it
  * is midnight.
  */
-quorate_status quorate_rows_get_date(const struct quorate_rows *rows, size_t column, int64_t *out_value, struct quorate_error **out_error);
+quorate_status quorate_rows_get_date(const struct quorate_rows *rows,
+                                     size_t column,
+                                     int64_t *out_value,
+                                     struct quorate_error **out_error);
 
 /**
  * Gets a UUID, or a string or 16 bytes that contain one. `out_bytes` must have room for 16 bytes.
  */
-quorate_status quorate_rows_get_uuid(const struct quorate_rows *rows, size_t column, uint8_t *out_bytes, struct quorate_error **out_error);
+quorate_status quorate_rows_get_uuid(const struct quorate_rows *rows,
+                                     size_t column,
+                                     uint8_t *out_bytes,
+                                     struct quorate_error **out_error);
 
 /**
  * Gets a decimal number in its text form, or a string.
  */
-quorate_status quorate_rows_get_decimal(const struct quorate_rows *rows, size_t column, const char **out_text, size_t *out_len,
-					struct quorate_error **out_error);
+quorate_status quorate_rows_get_decimal(const struct quorate_rows *rows,
+                                        size_t column,
+                                        const char **out_text,
+                                        size_t *out_len,
+                                        struct quorate_error **out_error);
 
 /**
  * Gets a JSON document in its text form, or a string.
  */
-quorate_status quorate_rows_get_json(const struct quorate_rows *rows, size_t column, const char **out_text, size_t *out_len,
-				     struct quorate_error **out_error);
+quorate_status quorate_rows_get_json(const struct quorate_rows *rows,
+                                     size_t column,
+                                     const char **out_text,
+                                     size_t *out_len,
+                                     struct quorate_error **out_error);
 
 /**
  * Stops reading, even if rows are left, and returns the server's final status, which matters for a statement that
  * writes. The handle must still be freed. Closing a second time does nothing.
  */
-quorate_status quorate_rows_close(const struct quorate_rows *rows, struct quorate_error **out_error);
+quorate_status quorate_rows_close(const struct quorate_rows *rows,
+                                  struct quorate_error **out_error);
 
 /**
  * Frees rows, and stops reading. Blocks for up to a second. NULL is allowed. If rows are left, what their statement
@@ -3661,8 +3958,12 @@ quorate_outcome quorate_connection_rows_outcome(const struct quorate_connection 
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows, size_t max_bytes, int64_t timeout_ms,
-				       const struct quorate_cancel *cancel, bool *out_ended, struct quorate_error **out_error);
+quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
+                                       size_t max_bytes,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       bool *out_ended,
+                                       struct quorate_error **out_error);
 
 /**
  * Sets `out_ready` to the number of rows that can be read without waiting, or to `SIZE_MAX` if that holds for all. If there
@@ -3671,7 +3972,10 @@ quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows, size_t m
  *
  * Since 0.5.0.
  */
-quorate_status quorate_rows_poll(const struct quorate_rows *rows, int64_t timeout_ms, size_t *out_ready, struct quorate_error **out_error);
+quorate_status quorate_rows_poll(const struct quorate_rows *rows,
+                                 int64_t timeout_ms,
+                                 size_t *out_ready,
+                                 struct quorate_error **out_error);
 
 /**
  * Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
@@ -3683,8 +3987,10 @@ quorate_status quorate_rows_poll(const struct quorate_rows *rows, int64_t timeou
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_keep(const struct quorate_rows *rows, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				 struct quorate_error **out_error);
+quorate_status quorate_rows_keep(const struct quorate_rows *rows,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_error **out_error);
 
 /**
  * Frees the connection for other statements, like `quorate_rows_keep`, but with little memory. With this release's
@@ -3700,8 +4006,10 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows, int64_t timeou
  *
  * Since 0.4.0.
  */
-quorate_status quorate_rows_set_aside(const struct quorate_rows *rows, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				      struct quorate_error **out_error);
+quorate_status quorate_rows_set_aside(const struct quorate_rows *rows,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_error **out_error);
 
 /**
  * Returns whether rows that were set aside use their connection for the next row. Returns false for NULL.
@@ -3718,7 +4026,8 @@ bool quorate_rows_needs_connection(const struct quorate_rows *rows);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_finish_query(const struct quorate_connection *connection, struct quorate_error **out_error);
+quorate_status quorate_connection_finish_query(const struct quorate_connection *connection,
+                                               struct quorate_error **out_error);
 
 /**
  * Like `quorate_pool_query_row`, but `out_rows` gets a `quorate_rows` with the first row buffered in memory, or NULL
@@ -3727,10 +4036,15 @@ quorate_status quorate_connection_finish_query(const struct quorate_connection *
  *
  * Since 0.2.0.
  */
-quorate_status quorate_pool_query_first(const struct quorate_pool *pool, const char *sql, size_t sql_len,
-					const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_rows **out_rows,
-					struct quorate_error **out_error);
+quorate_status quorate_pool_query_first(const struct quorate_pool *pool,
+                                        const char *sql,
+                                        size_t sql_len,
+                                        const struct quorate_value *params,
+                                        size_t params_len,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_rows **out_rows,
+                                        struct quorate_error **out_error);
 
 /* ============
  * Rows in bulk
@@ -3751,15 +4065,24 @@ quorate_status quorate_pool_query_first(const struct quorate_pool *pool, const c
  * Reads up to `max_rows` rows into `columns`, an array of `columns_len` elements, one for each column of the
  * rows. `out_rows` gets the number of rows read, and `out_done` whether they were the last.
  */
-quorate_status quorate_rows_fetch_columns(const struct quorate_rows *rows, size_t max_rows, struct quorate_column *columns,
-					  size_t columns_len, size_t *out_rows, bool *out_done, struct quorate_error **out_error);
+quorate_status quorate_rows_fetch_columns(const struct quorate_rows *rows,
+                                          size_t max_rows,
+                                          struct quorate_column *columns,
+                                          size_t columns_len,
+                                          size_t *out_rows,
+                                          bool *out_done,
+                                          struct quorate_error **out_error);
 
 /**
  * Reads up to `max_rows` rows into `buffer` as values, each with its own type. A string that is not UTF-8 is
  * returned as a blob. `out_rows` gets the number of rows read, and `out_done` whether they were the last.
  */
-quorate_status quorate_rows_fetch_values(const struct quorate_rows *rows, size_t max_rows, struct quorate_value_buffer *buffer,
-					 size_t *out_rows, bool *out_done, struct quorate_error **out_error);
+quorate_status quorate_rows_fetch_values(const struct quorate_rows *rows,
+                                         size_t max_rows,
+                                         struct quorate_value_buffer *buffer,
+                                         size_t *out_rows,
+                                         bool *out_done,
+                                         struct quorate_error **out_error);
 
 /**
  * Runs one statement and writes its first row to `buffer`, which has room for `values_len` values. This is a
@@ -3770,28 +4093,49 @@ quorate_status quorate_rows_fetch_values(const struct quorate_rows *rows, size_t
  * and `bytes_needed` says how many bytes its row needs. If the row has more columns than `values_len`, returns
  * `QUORATE_STATUS_MISUSE`, and the statement was run too.
  */
-quorate_status quorate_pool_query_row(const struct quorate_pool *pool, const char *sql, size_t sql_len, const struct quorate_value *params,
-				      size_t params_len, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				      struct quorate_value_buffer *buffer, size_t values_len, size_t *out_columns,
-				      struct quorate_error **out_error);
+quorate_status quorate_pool_query_row(const struct quorate_pool *pool,
+                                      const char *sql,
+                                      size_t sql_len,
+                                      const struct quorate_value *params,
+                                      size_t params_len,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_value_buffer *buffer,
+                                      size_t values_len,
+                                      size_t *out_columns,
+                                      struct quorate_error **out_error);
 
 /**
  * Like `quorate_pool_query_row`, on a connection. Invalidates rows and results that are being read on it. `params` may
  * be NULL if `params_len` is 0; `cancel` may be NULL.
  */
-quorate_status quorate_connection_query_row(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-					    const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					    const struct quorate_cancel *cancel, struct quorate_value_buffer *buffer, size_t values_len,
-					    size_t *out_columns, struct quorate_error **out_error);
+quorate_status quorate_connection_query_row(const struct quorate_connection *connection,
+                                            const char *sql,
+                                            size_t sql_len,
+                                            const struct quorate_value *params,
+                                            size_t params_len,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            struct quorate_value_buffer *buffer,
+                                            size_t values_len,
+                                            size_t *out_columns,
+                                            struct quorate_error **out_error);
 
 /**
  * Like `quorate_pool_query_row`, in a transaction. Invalidates rows and results that are being read on its connection.
  * `params` may be NULL if `params_len` is 0; `cancel` may be NULL.
  */
-quorate_status quorate_transaction_query_row(const struct quorate_transaction *transaction, const char *sql, size_t sql_len,
-					     const struct quorate_value *params, size_t params_len, int64_t timeout_ms,
-					     const struct quorate_cancel *cancel, struct quorate_value_buffer *buffer, size_t values_len,
-					     size_t *out_columns, struct quorate_error **out_error);
+quorate_status quorate_transaction_query_row(const struct quorate_transaction *transaction,
+                                             const char *sql,
+                                             size_t sql_len,
+                                             const struct quorate_value *params,
+                                             size_t params_len,
+                                             int64_t timeout_ms,
+                                             const struct quorate_cancel *cancel,
+                                             struct quorate_value_buffer *buffer,
+                                             size_t values_len,
+                                             size_t *out_columns,
+                                             struct quorate_error **out_error);
 
 /* ===========
  * Raw results
@@ -3810,16 +4154,20 @@ quorate_status quorate_transaction_query_row(const struct quorate_transaction *t
  *
  * Since 0.3.0.
  */
-quorate_status quorate_config_set_binary_types(const struct quorate_config *config, const uint32_t *types, size_t types_len,
-					       struct quorate_error **out_error);
+quorate_status quorate_config_set_binary_types(const struct quorate_config *config,
+                                               const uint32_t *types,
+                                               size_t types_len,
+                                               struct quorate_error **out_error);
 
 /**
  * Gets the server's description of a column.
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_raw_column(const struct quorate_rows *rows, size_t column, struct quorate_raw_column *out_description,
-				       struct quorate_error **out_error);
+quorate_status quorate_rows_raw_column(const struct quorate_rows *rows,
+                                       size_t column,
+                                       struct quorate_raw_column *out_description,
+                                       struct quorate_error **out_error);
 
 /**
  * Like `quorate_rows_fetch_values`, but each value is NULL or a blob: the bytes that the server has sent, in the
@@ -3828,8 +4176,12 @@ quorate_status quorate_rows_raw_column(const struct quorate_rows *rows, size_t c
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_fetch_raw(const struct quorate_rows *rows, size_t max_rows, struct quorate_value_buffer *buffer,
-				      size_t *out_rows, bool *out_done, struct quorate_error **out_error);
+quorate_status quorate_rows_fetch_raw(const struct quorate_rows *rows,
+                                      size_t max_rows,
+                                      struct quorate_value_buffer *buffer,
+                                      size_t *out_rows,
+                                      bool *out_done,
+                                      struct quorate_error **out_error);
 
 /**
  * Gets the command tag of the statement, once all its rows have been read or the rows were closed. It is empty before
@@ -3837,16 +4189,18 @@ quorate_status quorate_rows_fetch_raw(const struct quorate_rows *rows, size_t ma
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_command_tag(const struct quorate_rows *rows, struct quorate_command_tag *out_tag,
-					struct quorate_error **out_error);
+quorate_status quorate_rows_command_tag(const struct quorate_rows *rows,
+                                        struct quorate_command_tag *out_tag,
+                                        struct quorate_error **out_error);
 
 /**
  * Gets the command tag of the last statement that `quorate_connection_exec` has run.
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_command_tag(const struct quorate_connection *connection, struct quorate_command_tag *out_tag,
-					      struct quorate_error **out_error);
+quorate_status quorate_connection_command_tag(const struct quorate_connection *connection,
+                                              struct quorate_command_tag *out_tag,
+                                              struct quorate_error **out_error);
 
 /* ===============
  * Rows for Python
@@ -3889,8 +4243,10 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_query_pickle(const struct quorate_connection *connection, const struct quorate_pickled_query *query,
-					       struct quorate_rows **out_rows, struct quorate_error **out_error);
+quorate_status quorate_connection_query_pickle(const struct quorate_connection *connection,
+                                               const struct quorate_pickled_query *query,
+                                               struct quorate_rows **out_rows,
+                                               struct quorate_error **out_error);
 
 /**
  * Like `quorate_connection_query_pickle`, but the SQL string and the parameters in `query` are ignored. They are in
@@ -3901,9 +4257,12 @@ quorate_status quorate_connection_query_pickle(const struct quorate_connection *
  *
  * Since 0.4.0.
  */
-quorate_status quorate_connection_query_marshal(const struct quorate_connection *connection, const struct quorate_pickled_query *query,
-						const uint8_t *statement, uint32_t statement_len, struct quorate_rows **out_rows,
-						struct quorate_error **out_error);
+quorate_status quorate_connection_query_marshal(const struct quorate_connection *connection,
+                                                const struct quorate_pickled_query *query,
+                                                const uint8_t *statement,
+                                                uint32_t statement_len,
+                                                struct quorate_rows **out_rows,
+                                                struct quorate_error **out_error);
 
 /**
  * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
@@ -3914,8 +4273,9 @@ quorate_status quorate_connection_query_marshal(const struct quorate_connection 
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_rows_again(const struct quorate_connection *connection, struct quorate_rows **out_rows,
-					     struct quorate_error **out_error);
+quorate_status quorate_connection_rows_again(const struct quorate_connection *connection,
+                                             struct quorate_rows **out_rows,
+                                             struct quorate_error **out_error);
 
 /**
  * Reads up to `max_rows` rows, as many as fit into `buffer_len` bytes, and writes them to `buffer` as a pickle.
@@ -3925,8 +4285,11 @@ quorate_status quorate_connection_rows_again(const struct quorate_connection *co
  *
  * Since 0.2.0.
  */
-quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows, size_t max_rows, uint8_t *buffer, size_t buffer_len,
-					 struct quorate_error **out_error);
+quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows,
+                                         size_t max_rows,
+                                         uint8_t *buffer,
+                                         size_t buffer_len,
+                                         struct quorate_error **out_error);
 
 /**
  * Runs one statement once for each parameter set, in one round trip, and discards any rows that it returns. `sets` is
@@ -3940,9 +4303,15 @@ quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows, size_t
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_exec_pickle(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-					      const uint8_t *sets, size_t sets_len, int64_t timeout_ms, const struct quorate_cancel *cancel,
-					      struct quorate_result *out_result, struct quorate_error **out_error);
+quorate_status quorate_connection_exec_pickle(const struct quorate_connection *connection,
+                                              const char *sql,
+                                              size_t sql_len,
+                                              const uint8_t *sets,
+                                              size_t sets_len,
+                                              int64_t timeout_ms,
+                                              const struct quorate_cancel *cancel,
+                                              struct quorate_result *out_result,
+                                              struct quorate_error **out_error);
 
 /**
  * Like `quorate_connection_exec_pickle`, for the next parameter sets of a bulk write. Adds their results to `many`,
@@ -3950,9 +4319,15 @@ quorate_status quorate_connection_exec_pickle(const struct quorate_connection *c
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_exec_many_pickle(const struct quorate_connection *connection, const char *sql, size_t sql_len,
-						   const uint8_t *sets, size_t sets_len, struct quorate_many *many, int64_t timeout_ms,
-						   const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_connection_exec_many_pickle(const struct quorate_connection *connection,
+                                                   const char *sql,
+                                                   size_t sql_len,
+                                                   const uint8_t *sets,
+                                                   size_t sets_len,
+                                                   struct quorate_many *many,
+                                                   int64_t timeout_ms,
+                                                   const struct quorate_cancel *cancel,
+                                                   struct quorate_error **out_error);
 
 /**
  * Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle has the same format
@@ -3963,9 +4338,13 @@ quorate_status quorate_connection_exec_many_pickle(const struct quorate_connecti
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_write_pickle(const struct quorate_connection *connection, const char *pickle, size_t pickle_len,
-						    int64_t timeout_ms, const struct quorate_cancel *cancel, bool *out_written,
-						    struct quorate_error **out_error);
+quorate_status quorate_connection_copy_write_pickle(const struct quorate_connection *connection,
+                                                    const char *pickle,
+                                                    size_t pickle_len,
+                                                    int64_t timeout_ms,
+                                                    const struct quorate_cancel *cancel,
+                                                    bool *out_written,
+                                                    struct quorate_error **out_error);
 
 /* ===================
  * Sessions for Python
@@ -3982,17 +4361,24 @@ quorate_status quorate_connection_copy_write_pickle(const struct quorate_connect
  *
  * Since 0.5.0.
  */
-quorate_status quorate_session_inspect(const struct quorate_connection *connection, struct quorate_session_state *out_state,
-				       struct quorate_error **out_error);
+quorate_status quorate_session_inspect(const struct quorate_connection *connection,
+                                       struct quorate_session_state *out_state,
+                                       struct quorate_error **out_error);
 
 /**
  * Takes a `quorate_step`. `begin` is a `quorate_begin`. `sql` is empty for a step without a text. `cancel` may be NULL.
  *
  * Since 0.5.0.
  */
-quorate_status quorate_session_step(const struct quorate_connection *connection, int32_t step, int32_t begin, const char *sql,
-				    size_t sql_len, int64_t timeout_ms, const struct quorate_cancel *cancel, bool *out_answer,
-				    struct quorate_error **out_error);
+quorate_status quorate_session_step(const struct quorate_connection *connection,
+                                    int32_t step,
+                                    int32_t begin,
+                                    const char *sql,
+                                    size_t sql_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    bool *out_answer,
+                                    struct quorate_error **out_error);
 
 /**
  * Runs a statement, like `quorate_connection_query_pickle`. If `query->sql` is NULL, the buffer begins with the statement, as
@@ -4004,8 +4390,11 @@ quorate_status quorate_session_step(const struct quorate_connection *connection,
  *
  * Since 0.5.0.
  */
-quorate_status quorate_session_query(const struct quorate_connection *connection, const struct quorate_pickled_query *query, int32_t begin,
-				     struct quorate_cursor **out_cursor, struct quorate_error **out_error);
+quorate_status quorate_session_query(const struct quorate_connection *connection,
+                                     const struct quorate_pickled_query *query,
+                                     int32_t begin,
+                                     struct quorate_cursor **out_cursor,
+                                     struct quorate_error **out_error);
 
 /**
  * Like `quorate_session_query`, for an event loop: it waits for nothing, and calls no callback. It runs only a query that the
@@ -4016,8 +4405,10 @@ quorate_status quorate_session_query(const struct quorate_connection *connection
  *
  * Since 0.5.0.
  */
-quorate_status quorate_session_query_local(const struct quorate_connection *connection, const struct quorate_pickled_query *query,
-					   struct quorate_cursor **out_cursor, struct quorate_error **out_error);
+quorate_status quorate_session_query_local(const struct quorate_connection *connection,
+                                           const struct quorate_pickled_query *query,
+                                           struct quorate_cursor **out_cursor,
+                                           struct quorate_error **out_error);
 
 /**
  * Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
@@ -4028,10 +4419,19 @@ quorate_status quorate_session_query_local(const struct quorate_connection *conn
  *
  * Since 0.5.0.
  */
-quorate_status quorate_session_write(const struct quorate_connection *connection, const char *sql, size_t sql_len, const uint8_t *sets,
-				     size_t sets_len, const struct quorate_batch *batch, struct quorate_many *many, int32_t begin,
-				     bool is_attempt, int64_t timeout_ms, const struct quorate_cancel *cancel, bool *out_applied,
-				     struct quorate_error **out_error);
+quorate_status quorate_session_write(const struct quorate_connection *connection,
+                                     const char *sql,
+                                     size_t sql_len,
+                                     const uint8_t *sets,
+                                     size_t sets_len,
+                                     const struct quorate_batch *batch,
+                                     struct quorate_many *many,
+                                     int32_t begin,
+                                     bool is_attempt,
+                                     int64_t timeout_ms,
+                                     const struct quorate_cancel *cancel,
+                                     bool *out_applied,
+                                     struct quorate_error **out_error);
 
 /**
  * Like `quorate_rows_fetch_pickle`, for a cursor of `connection`, with bounds of its own. It may return no rows before their
@@ -4039,17 +4439,25 @@ quorate_status quorate_session_write(const struct quorate_connection *connection
  *
  * Since 0.5.0.
  */
-quorate_status quorate_cursor_fetch(const struct quorate_connection *connection, const struct quorate_cursor *cursor, size_t max_rows,
-				    uint8_t *buffer, size_t buffer_len, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				    struct quorate_error **out_error);
+quorate_status quorate_cursor_fetch(const struct quorate_connection *connection,
+                                    const struct quorate_cursor *cursor,
+                                    size_t max_rows,
+                                    uint8_t *buffer,
+                                    size_t buffer_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_error **out_error);
 
 /**
  * Ends the rows of a cursor of `connection`. Returns their error if their statement may write. `cancel` may be NULL.
  *
  * Since 0.5.0.
  */
-quorate_status quorate_cursor_close(const struct quorate_connection *connection, const struct quorate_cursor *cursor, int64_t timeout_ms,
-				    const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cursor_close(const struct quorate_connection *connection,
+                                    const struct quorate_cursor *cursor,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_error **out_error);
 
 /**
  * Like `quorate_rows_outcome`.
@@ -4064,7 +4472,9 @@ quorate_outcome quorate_cursor_outcome(const struct quorate_cursor *cursor);
  *
  * Since 0.5.0.
  */
-bool quorate_cursor_counts(const struct quorate_cursor *cursor, int64_t *out_total, int64_t *out_rowid);
+bool quorate_cursor_counts(const struct quorate_cursor *cursor,
+                           int64_t *out_total,
+                           int64_t *out_rowid);
 
 /**
  * Frees a cursor, on any thread. The next call on its connection discards the rows. NULL is allowed.
@@ -4111,8 +4521,12 @@ void quorate_cursor_free(struct quorate_cursor *cursor);
  * a later batch, is an error that names its row and column; declare the type in this case. The rows before the
  * value are returned before the error, and the rows after it can be read after the error.
  */
-quorate_status quorate_rows_export_arrow(const struct quorate_rows *rows, size_t batch_rows, const int32_t *types, size_t types_len,
-					 struct ArrowArrayStream *out_stream, struct quorate_error **out_error);
+quorate_status quorate_rows_export_arrow(const struct quorate_rows *rows,
+                                         size_t batch_rows,
+                                         const int32_t *types,
+                                         size_t types_len,
+                                         struct ArrowArrayStream *out_stream,
+                                         struct quorate_error **out_error);
 
 /* ===============
  * Arrow in Python
@@ -4129,7 +4543,8 @@ quorate_status quorate_rows_export_arrow(const struct quorate_rows *rows, size_t
  *
  * Since 0.2.0.
  */
-quorate_status quorate_arrow_stream_new(struct ArrowArrayStream **out_stream, struct quorate_error **out_error);
+quorate_status quorate_arrow_stream_new(struct ArrowArrayStream **out_stream,
+                                        struct quorate_error **out_error);
 
 /**
  * Frees a stream made by `quorate_arrow_stream_new`, and releases it if that has not been done. NULL is allowed.
@@ -4145,7 +4560,9 @@ void quorate_arrow_stream_free(struct ArrowArrayStream *stream);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_arrow_schema_new(struct ArrowArrayStream *stream, struct ArrowSchema **out_schema, struct quorate_error **out_error);
+quorate_status quorate_arrow_schema_new(struct ArrowArrayStream *stream,
+                                        struct ArrowSchema **out_schema,
+                                        struct quorate_error **out_error);
 
 /**
  * The destructor for a Python capsule: pass it as the third argument of `PyCapsule_New`. Frees the stream of
@@ -4167,14 +4584,19 @@ void quorate_arrow_capsule_free(void *capsule);
 /**
  * Creates an empty batch.
  */
-quorate_status quorate_batch_new(struct quorate_batch **out_batch, struct quorate_error **out_error);
+quorate_status quorate_batch_new(struct quorate_batch **out_batch,
+                                 struct quorate_error **out_error);
 
 /**
  * Appends a statement. Its SQL string and parameters are copied. `params` may be NULL if `params_len` is 0. An error
  * in the SQL is reported when the batch is sent.
  */
-quorate_status quorate_batch_queue(const struct quorate_batch *batch, const char *sql, size_t sql_len, const struct quorate_value *params,
-				   size_t params_len, struct quorate_error **out_error);
+quorate_status quorate_batch_queue(const struct quorate_batch *batch,
+                                   const char *sql,
+                                   size_t sql_len,
+                                   const struct quorate_value *params,
+                                   size_t params_len,
+                                   struct quorate_error **out_error);
 
 /**
  * Makes the server skip all statements after the first one that fails. This applies until the batch is cleared.
@@ -4186,7 +4608,8 @@ quorate_status quorate_batch_queue(const struct quorate_batch *batch, const char
  *
  * Since 0.2.0.
  */
-quorate_status quorate_batch_stop_at_error(const struct quorate_batch *batch, struct quorate_error **out_error);
+quorate_status quorate_batch_stop_at_error(const struct quorate_batch *batch,
+                                           struct quorate_error **out_error);
 
 /**
  * Returns the number of statements in the batch. Returns 0 for NULL.
@@ -4196,7 +4619,8 @@ size_t quorate_batch_len(const struct quorate_batch *batch);
 /**
  * Removes all statements, so that the batch can be filled again.
  */
-quorate_status quorate_batch_clear(const struct quorate_batch *batch, struct quorate_error **out_error);
+quorate_status quorate_batch_clear(const struct quorate_batch *batch,
+                                   struct quorate_error **out_error);
 
 /**
  * Frees a batch. Its results continue to work. NULL is allowed.
@@ -4213,15 +4637,17 @@ size_t quorate_results_left(const struct quorate_results *results);
  * Gets the result of the next statement, and discards its rows, if any. `out_result` may be NULL. Returns
  * `QUORATE_STATUS_MISUSE` if no result is left.
  */
-quorate_status quorate_results_exec(const struct quorate_results *results, struct quorate_result *out_result,
-				    struct quorate_error **out_error);
+quorate_status quorate_results_exec(const struct quorate_results *results,
+                                    struct quorate_result *out_result,
+                                    struct quorate_error **out_error);
 
 /**
  * Gets the rows of the next statement, which are valid until the next result is requested. For a statement
  * without rows there are none. Returns `QUORATE_STATUS_MISUSE` if no result is left.
  */
-quorate_status quorate_results_query(const struct quorate_results *results, struct quorate_rows **out_rows,
-				     struct quorate_error **out_error);
+quorate_status quorate_results_query(const struct quorate_results *results,
+                                     struct quorate_rows **out_rows,
+                                     struct quorate_error **out_error);
 
 /**
  * Reads the remaining results and returns the first error among them, with the outcome of the whole batch:
@@ -4231,7 +4657,8 @@ quorate_status quorate_results_query(const struct quorate_results *results, stru
  * To get the result of each statement, call `quorate_results_exec` instead. The handle must
  * still be freed.
  */
-quorate_status quorate_results_close(const struct quorate_results *results, struct quorate_error **out_error);
+quorate_status quorate_results_close(const struct quorate_results *results,
+                                     struct quorate_error **out_error);
 
 /**
  * Reports whether a statement of the batch was, or may have been, permanently applied. Also returns true until all
@@ -4262,7 +4689,9 @@ void quorate_results_free(struct quorate_results *results);
  *
  * Since 0.2.0.
  */
-quorate_retry quorate_retry_next(int32_t status, int32_t outcome, uint32_t retries);
+quorate_retry quorate_retry_next(int32_t status,
+                                 int32_t outcome,
+                                 uint32_t retries);
 
 /**
  * Returns the backoff delay, in microseconds, after a failed attempt. `retries` is the number of attempts before that
@@ -4289,8 +4718,11 @@ bool quorate_status_is_transient(int32_t status);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_can_roll_back(const struct quorate_connection *connection, int64_t timeout_ms,
-						const struct quorate_cancel *cancel, bool *out_whole, struct quorate_error **out_error);
+quorate_status quorate_connection_can_roll_back(const struct quorate_connection *connection,
+                                                int64_t timeout_ms,
+                                                const struct quorate_cancel *cancel,
+                                                bool *out_whole,
+                                                struct quorate_error **out_error);
 
 /**
  * Sends the next batch of a bulk write, reads all its results, and adds them to `many`. Invalidates rows and results
@@ -4305,9 +4737,12 @@ quorate_status quorate_connection_can_roll_back(const struct quorate_connection 
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_exec_many(const struct quorate_connection *connection, const struct quorate_batch *batch,
-					    struct quorate_many *many, int64_t timeout_ms, const struct quorate_cancel *cancel,
-					    struct quorate_error **out_error);
+quorate_status quorate_connection_exec_many(const struct quorate_connection *connection,
+                                            const struct quorate_batch *batch,
+                                            struct quorate_many *many,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            struct quorate_error **out_error);
 
 /**
  * Reports whether any rows would stay written if your loop stopped now with an error of its own. If so, the outcome of
@@ -4339,7 +4774,8 @@ bool quorate_pool_multiplexes(const struct quorate_pool *pool);
  *
  * Since 0.3.0.
  */
-quorate_status quorate_pending_new(struct quorate_pending **out_pending, struct quorate_error **out_error);
+quorate_status quorate_pending_new(struct quorate_pending **out_pending,
+                                   struct quorate_error **out_error);
 
 /**
  * Returns a file descriptor that becomes readable when `quorate_pending_ended` has tags to return. It is non-blocking
@@ -4360,9 +4796,17 @@ int32_t quorate_pending_descriptor(const struct quorate_pending *pending);
  *
  * Since 0.3.0.
  */
-quorate_status quorate_pool_queue(const struct quorate_pool *pool, const char *sql, size_t sql_len, const struct quorate_value *params,
-				  size_t params_len, bool wants_rows, int64_t timeout_ms, const struct quorate_pending *pending,
-				  uint64_t tag, bool *out_queued, struct quorate_error **out_error);
+quorate_status quorate_pool_queue(const struct quorate_pool *pool,
+                                  const char *sql,
+                                  size_t sql_len,
+                                  const struct quorate_value *params,
+                                  size_t params_len,
+                                  bool wants_rows,
+                                  int64_t timeout_ms,
+                                  const struct quorate_pending *pending,
+                                  uint64_t tag,
+                                  bool *out_queued,
+                                  struct quorate_error **out_error);
 
 /**
  * Moves up to `tags_len` tags of completed statements into `tags`, and their number into `out_count`. Never blocks.
@@ -4371,8 +4815,11 @@ quorate_status quorate_pool_queue(const struct quorate_pool *pool, const char *s
  *
  * Since 0.3.0.
  */
-quorate_status quorate_pending_ended(const struct quorate_pending *pending, uint64_t *tags, size_t tags_len, size_t *out_count,
-				     struct quorate_error **out_error);
+quorate_status quorate_pending_ended(const struct quorate_pending *pending,
+                                     uint64_t *tags,
+                                     size_t tags_len,
+                                     size_t *out_count,
+                                     struct quorate_error **out_error);
 
 /**
  * Returns the result of a queued statement as rows, or its error. Waits for the statement if it has not completed,
@@ -4384,8 +4831,11 @@ quorate_status quorate_pending_ended(const struct quorate_pending *pending, uint
  *
  * Since 0.3.0.
  */
-quorate_status quorate_pending_finish(const struct quorate_pending *pending, uint64_t tag, const struct quorate_cancel *cancel,
-				      struct quorate_rows **out_rows, struct quorate_error **out_error);
+quorate_status quorate_pending_finish(const struct quorate_pending *pending,
+                                      uint64_t tag,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_rows **out_rows,
+                                      struct quorate_error **out_error);
 
 /**
  * Frees a handle. Statements that have not been sent yet will never be sent; the outcome of the others is unknown.
@@ -4410,7 +4860,8 @@ void quorate_pending_free(struct quorate_pending *pending);
  *
  * Since 0.4.0.
  */
-struct quorate_mailbox *quorate_mailbox_open(int32_t descriptor, int64_t timeout_ms);
+struct quorate_mailbox *quorate_mailbox_open(int32_t descriptor,
+                                             int64_t timeout_ms);
 
 /**
  * Returns the bytes that have each call, and get its answer. They belong to the mailbox. Returns NULL for NULL.
@@ -4425,7 +4876,8 @@ void *quorate_mailbox_bytes(const struct quorate_mailbox *mailbox);
  *
  * Since 0.4.0.
  */
-void quorate_mailbox_listen(const struct quorate_mailbox *mailbox, const struct quorate_cancel *cancel);
+void quorate_mailbox_listen(const struct quorate_mailbox *mailbox,
+                            const struct quorate_cancel *cancel);
 
 /**
  * Hands over the answer to the last call of the mailbox, and waits up to 2 ms for another. Returns 1 if the bytes have
@@ -4463,9 +4915,16 @@ void quorate_mailbox_free(struct quorate_mailbox *mailbox);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy(const struct quorate_connection *connection, const char *sql, size_t sql_len, int32_t direction,
-				       int64_t timeout_ms, const struct quorate_cancel *cancel, bool *out_writes, bool *out_binary,
-				       size_t *out_columns, struct quorate_error **out_error);
+quorate_status quorate_connection_copy(const struct quorate_connection *connection,
+                                       const char *sql,
+                                       size_t sql_len,
+                                       int32_t direction,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       bool *out_writes,
+                                       bool *out_binary,
+                                       size_t *out_columns,
+                                       struct quorate_error **out_error);
 
 /**
  * Begins a COPY for `quorate_connection_copy_write_rows`, in the fastest format for the types of its columns. `target` is
@@ -4473,9 +4932,13 @@ quorate_status quorate_connection_copy(const struct quorate_connection *connecti
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_rows(const struct quorate_connection *connection, const char *target, size_t target_len,
-					    int64_t timeout_ms, const struct quorate_cancel *cancel, size_t *out_columns,
-					    struct quorate_error **out_error);
+quorate_status quorate_connection_copy_rows(const struct quorate_connection *connection,
+                                            const char *target,
+                                            size_t target_len,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            size_t *out_columns,
+                                            struct quorate_error **out_error);
 
 /**
  * Returns the OID of the type of a column that a COPY FROM writes; for a domain, that of its base type. Columns are
@@ -4483,15 +4946,20 @@ quorate_status quorate_connection_copy_rows(const struct quorate_connection *con
  *
  * Since 0.2.0.
  */
-uint32_t quorate_connection_copy_column_type(const struct quorate_connection *connection, size_t column);
+uint32_t quorate_connection_copy_column_type(const struct quorate_connection *connection,
+                                             size_t column);
 
 /**
  * Writes data in the format of the COPY. It need not end at a row boundary. `cancel` may be NULL.
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_write(const struct quorate_connection *connection, const char *data, size_t data_len,
-					     int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_connection_copy_write(const struct quorate_connection *connection,
+                                             const char *data,
+                                             size_t data_len,
+                                             int64_t timeout_ms,
+                                             const struct quorate_cancel *cancel,
+                                             struct quorate_error **out_error);
 
 /**
  * Writes `rows` rows, whose values are stored row by row in `values`. They are converted like parameters of the
@@ -4499,9 +4967,13 @@ quorate_status quorate_connection_copy_write(const struct quorate_connection *co
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_write_rows(const struct quorate_connection *connection, const struct quorate_value *values,
-						  size_t values_len, size_t rows, int64_t timeout_ms, const struct quorate_cancel *cancel,
-						  struct quorate_error **out_error);
+quorate_status quorate_connection_copy_write_rows(const struct quorate_connection *connection,
+                                                  const struct quorate_value *values,
+                                                  size_t values_len,
+                                                  size_t rows,
+                                                  int64_t timeout_ms,
+                                                  const struct quorate_cancel *cancel,
+                                                  struct quorate_error **out_error);
 
 /**
  * Gets the next chunk of a COPY TO: one or more whole rows, valid until the next call on the connection.
@@ -4509,9 +4981,12 @@ quorate_status quorate_connection_copy_write_rows(const struct quorate_connectio
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_read(const struct quorate_connection *connection, int64_t timeout_ms,
-					    const struct quorate_cancel *cancel, const uint8_t **out_data, size_t *out_data_len,
-					    struct quorate_error **out_error);
+quorate_status quorate_connection_copy_read(const struct quorate_connection *connection,
+                                            int64_t timeout_ms,
+                                            const struct quorate_cancel *cancel,
+                                            const uint8_t **out_data,
+                                            size_t *out_data_len,
+                                            struct quorate_error **out_error);
 
 /**
  * Ends the data of a COPY FROM, which commits it outside of a transaction, or discards the rest of a COPY TO. Gets the
@@ -4519,8 +4994,11 @@ quorate_status quorate_connection_copy_read(const struct quorate_connection *con
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_finish(const struct quorate_connection *connection, int64_t timeout_ms,
-					      const struct quorate_cancel *cancel, uint64_t *out_rows, struct quorate_error **out_error);
+quorate_status quorate_connection_copy_finish(const struct quorate_connection *connection,
+                                              int64_t timeout_ms,
+                                              const struct quorate_cancel *cancel,
+                                              uint64_t *out_rows,
+                                              struct quorate_error **out_error);
 
 /**
  * Aborts the COPY, if one is in progress, as closing the connection does. Nothing of a COPY FROM is applied, and an
@@ -4529,7 +5007,8 @@ quorate_status quorate_connection_copy_finish(const struct quorate_connection *c
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_copy_abort(const struct quorate_connection *connection, struct quorate_error **out_error);
+quorate_status quorate_connection_copy_abort(const struct quorate_connection *connection,
+                                             struct quorate_error **out_error);
 
 /* =======
  * Notices
@@ -4544,8 +5023,11 @@ quorate_status quorate_connection_copy_abort(const struct quorate_connection *co
  *
  * Since 0.2.0.
  */
-quorate_status quorate_config_set_notice(const struct quorate_config *config, quorate_notice_fn notice, void *user_data,
-					 quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_notice(const struct quorate_config *config,
+                                         quorate_notice_fn notice,
+                                         void *user_data,
+                                         quorate_destroy_fn destroy,
+                                         struct quorate_error **out_error);
 
 /**
  * Sets the callback that receives the notices of one connection, in place of the pool's callback, until the connection
@@ -4553,8 +5035,11 @@ quorate_status quorate_config_set_notice(const struct quorate_config *config, qu
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_set_notice(const struct quorate_connection *connection, quorate_notice_fn notice, void *user_data,
-					     quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_connection_set_notice(const struct quorate_connection *connection,
+                                             quorate_notice_fn notice,
+                                             void *user_data,
+                                             quorate_destroy_fn destroy,
+                                             struct quorate_error **out_error);
 
 /* =============
  * Notifications
@@ -4570,8 +5055,12 @@ quorate_status quorate_connection_set_notice(const struct quorate_connection *co
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_listen(const struct quorate_connection *connection, const char *channel, size_t channel_len,
-					 int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_connection_listen(const struct quorate_connection *connection,
+                                         const char *channel,
+                                         size_t channel_len,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_error **out_error);
 
 /**
  * Makes the connection reject LISTEN statements, as a pool does. This is for a connection pool of your own that may
@@ -4582,7 +5071,8 @@ quorate_status quorate_connection_listen(const struct quorate_connection *connec
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_refuse_listen(const struct quorate_connection *connection, struct quorate_error **out_error);
+quorate_status quorate_connection_refuse_listen(const struct quorate_connection *connection,
+                                                struct quorate_error **out_error);
 
 /**
  * Gets the next notification, and waits up to `timeout_ms` for one. Succeeds, with `out_notification` set to NULL, if
@@ -4599,9 +5089,11 @@ quorate_status quorate_connection_refuse_listen(const struct quorate_connection 
  *
  * Since 0.2.0.
  */
-quorate_status quorate_connection_wait_for_notification(const struct quorate_connection *connection, int64_t timeout_ms,
-							const struct quorate_cancel *cancel, struct quorate_notification **out_notification,
-							struct quorate_error **out_error);
+quorate_status quorate_connection_wait_for_notification(const struct quorate_connection *connection,
+                                                        int64_t timeout_ms,
+                                                        const struct quorate_cancel *cancel,
+                                                        struct quorate_notification **out_notification,
+                                                        struct quorate_error **out_error);
 
 /**
  * Returns the name of the channel, which is valid until the notification is freed. `out_len` may be NULL. Returns NULL for
@@ -4609,7 +5101,8 @@ quorate_status quorate_connection_wait_for_notification(const struct quorate_con
  *
  * Since 0.2.0.
  */
-const char *quorate_notification_channel(const struct quorate_notification *notification, size_t *out_len);
+const char *quorate_notification_channel(const struct quorate_notification *notification,
+                                         size_t *out_len);
 
 /**
  * Returns the payload, which is empty if there is none, and valid until the notification is freed. `out_len` may be NULL.
@@ -4617,7 +5110,8 @@ const char *quorate_notification_channel(const struct quorate_notification *noti
  *
  * Since 0.2.0.
  */
-const char *quorate_notification_payload(const struct quorate_notification *notification, size_t *out_len);
+const char *quorate_notification_payload(const struct quorate_notification *notification,
+                                         size_t *out_len);
 
 /**
  * Returns the `pg_backend_pid()` of the session that has sent the notification. Returns 0 for NULL.
@@ -4656,7 +5150,10 @@ size_t quorate_error_row_ranges(const struct quorate_error *error);
  *
  * Since 0.2.0.
  */
-quorate_row_outcome quorate_error_row_range(const struct quorate_error *error, size_t index, uint64_t *out_first, uint64_t *out_last);
+quorate_row_outcome quorate_error_row_range(const struct quorate_error *error,
+                                            size_t index,
+                                            uint64_t *out_first,
+                                            uint64_t *out_last);
 
 /* ==============
  * Cancel handles
@@ -4671,15 +5168,19 @@ quorate_row_outcome quorate_error_row_range(const struct quorate_error *error, s
 /**
  * Creates a handle that can be passed to calls.
  */
-quorate_status quorate_cancel_new(struct quorate_cancel **out_cancel, struct quorate_error **out_error);
+quorate_status quorate_cancel_new(struct quorate_cancel **out_cancel,
+                                  struct quorate_error **out_error);
 
 /**
  * Creates a handle that calls `ask` to find out whether to cancel, for programs whose signal handlers only set a flag.
  * Once `ask` has returned true, the handle is fired and stays fired. A call that need not wait does not call `ask`,
  * and costs no more than one without a handle. `user_data` and `destroy` may be NULL.
  */
-quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask, void *user_data, quorate_destroy_fn destroy,
-					    struct quorate_cancel **out_cancel, struct quorate_error **out_error);
+quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask,
+                                            void *user_data,
+                                            quorate_destroy_fn destroy,
+                                            struct quorate_cancel **out_cancel,
+                                            struct quorate_error **out_error);
 
 /**
  * Schedules one extra call of the `ask` callback of a handle from `quorate_cancel_new_interrupt`. The first call that
@@ -4689,7 +5190,9 @@ quorate_status quorate_cancel_new_interrupt(quorate_interrupt_fn ask, void *user
  *
  * Since 0.4.0.
  */
-quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel, uint32_t delay_ms, struct quorate_error **out_error);
+quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel,
+                                  uint32_t delay_ms,
+                                  struct quorate_error **out_error);
 
 /**
  * Puts off the `ask` callback of a handle from `quorate_cancel_new_interrupt` until `grace_ms` have passed since a
@@ -4699,7 +5202,9 @@ quorate_status quorate_cancel_ask(const struct quorate_cancel *cancel, uint32_t 
  *
  * Since 0.5.0.
  */
-quorate_status quorate_cancel_set_grace(const struct quorate_cancel *cancel, uint32_t grace_ms, struct quorate_error **out_error);
+quorate_status quorate_cancel_set_grace(const struct quorate_cancel *cancel,
+                                        uint32_t grace_ms,
+                                        struct quorate_error **out_error);
 
 /**
  * For the `ask` callback of a handle that was given a grace period, even one of 0: completes the call that is waiting beneath
@@ -4711,19 +5216,23 @@ quorate_status quorate_cancel_set_grace(const struct quorate_cancel *cancel, uin
  *
  * Since 0.5.0.
  */
-quorate_status quorate_cancel_complete(const struct quorate_cancel *cancel, const struct quorate_cancel *instead, uint32_t patience_ms,
-				       struct quorate_error **out_error);
+quorate_status quorate_cancel_complete(const struct quorate_cancel *cancel,
+                                       const struct quorate_cancel *instead,
+                                       uint32_t patience_ms,
+                                       struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same object: firing one fires both.
  */
-quorate_status quorate_cancel_clone(const struct quorate_cancel *cancel, struct quorate_cancel **out_cancel,
-				    struct quorate_error **out_error);
+quorate_status quorate_cancel_clone(const struct quorate_cancel *cancel,
+                                    struct quorate_cancel **out_cancel,
+                                    struct quorate_error **out_error);
 
 /**
  * Cancels all calls that use the handle. Never blocks, and may be called any number of times.
  */
-quorate_status quorate_cancel_fire(const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cancel_fire(const struct quorate_cancel *cancel,
+                                   struct quorate_error **out_error);
 
 /**
  * Waits until the handle is fired. This is for a dial callback that connects on another thread, which fires the handle
@@ -4734,7 +5243,8 @@ quorate_status quorate_cancel_fire(const struct quorate_cancel *cancel, struct q
  *
  * Since 0.4.0.
  */
-quorate_status quorate_cancel_wait(const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cancel_wait(const struct quorate_cancel *cancel,
+                                   struct quorate_error **out_error);
 
 /**
  * Reports whether the handle was fired. Returns false for NULL.
@@ -4759,8 +5269,12 @@ void quorate_cancel_free(struct quorate_cancel *cancel);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_config_set_statement_hook(const struct quorate_config *config, quorate_begin_fn begin, quorate_hook_fn hook,
-						 void *user_data, quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_config_set_statement_hook(const struct quorate_config *config,
+                                                 quorate_begin_fn begin,
+                                                 quorate_hook_fn hook,
+                                                 void *user_data,
+                                                 quorate_destroy_fn destroy,
+                                                 struct quorate_error **out_error);
 
 /**
  * Describes the statement of a report as a span, which is valid as long as the report. It contains no literals,
@@ -4777,7 +5291,9 @@ const struct quorate_trace_span *quorate_report_span(const struct quorate_report
  *
  * Since 0.2.0.
  */
-quorate_status quorate_cancel_set_waited(const struct quorate_cancel *cancel, uint64_t waited_ns, struct quorate_error **out_error);
+quorate_status quorate_cancel_set_waited(const struct quorate_cancel *cancel,
+                                         uint64_t waited_ns,
+                                         struct quorate_error **out_error);
 
 /**
  * For a binding whose callers wait for a connection outside of the library: reports a statement that was abandoned
@@ -4786,8 +5302,12 @@ quorate_status quorate_cancel_set_waited(const struct quorate_cancel *cancel, ui
  *
  * Since 0.2.0.
  */
-quorate_status quorate_pool_report_unsent(const struct quorate_pool *pool, const char *sql, size_t sql_len, int32_t status,
-					  uint64_t waited_ns, struct quorate_error **out_error);
+quorate_status quorate_pool_report_unsent(const struct quorate_pool *pool,
+                                          const char *sql,
+                                          size_t sql_len,
+                                          int32_t status,
+                                          uint64_t waited_ns,
+                                          struct quorate_error **out_error);
 
 /* =========
  * Callbacks
@@ -4808,7 +5328,9 @@ quorate_status quorate_pool_report_unsent(const struct quorate_pool *pool, const
  *
  * Since 0.2.0.
  */
-quorate_status quorate_callbacks_revoke(quorate_destroy_fn destroy, int64_t timeout_ms, struct quorate_error **out_error);
+quorate_status quorate_callbacks_revoke(quorate_destroy_fn destroy,
+                                        int64_t timeout_ms,
+                                        struct quorate_error **out_error);
 
 /* =======
  * Buffers
@@ -4822,7 +5344,8 @@ quorate_status quorate_callbacks_revoke(quorate_destroy_fn destroy, int64_t time
  * Returns the bytes, followed by a NUL that `out_len` does not count. They are valid until the buffer is
  * freed. `out_len` may be NULL. Returns NULL for NULL.
  */
-const char *quorate_buffer_data(const struct quorate_buffer *buffer, size_t *out_len);
+const char *quorate_buffer_data(const struct quorate_buffer *buffer,
+                                size_t *out_len);
 
 /**
  * Frees a buffer. NULL is allowed.
@@ -4839,14 +5362,19 @@ void quorate_buffer_free(struct quorate_buffer *buffer);
 /**
  * Creates an empty list.
  */
-quorate_status quorate_nodes_new(struct quorate_nodes **out_nodes, struct quorate_error **out_error);
+quorate_status quorate_nodes_new(struct quorate_nodes **out_nodes,
+                                 struct quorate_error **out_error);
 
 /**
  * Appends a node. `id` is its raft id, or 0 if that is not known; `address` is `host:port` or `@name`;
  * `role` is a `quorate_node_role`.
  */
-quorate_status quorate_nodes_add(const struct quorate_nodes *nodes, uint64_t id, const char *address, size_t address_len, int32_t role,
-				 struct quorate_error **out_error);
+quorate_status quorate_nodes_add(const struct quorate_nodes *nodes,
+                                 uint64_t id,
+                                 const char *address,
+                                 size_t address_len,
+                                 int32_t role,
+                                 struct quorate_error **out_error);
 
 /**
  * Returns the number of nodes. Returns 0 for NULL.
@@ -4857,8 +5385,13 @@ size_t quorate_nodes_len(const struct quorate_nodes *nodes);
  * Gets the node `index`, counted from 0. The address is NUL-terminated and valid until the list is freed. Returns
  * `QUORATE_STATUS_MISUSE` if there is no such node.
  */
-quorate_status quorate_nodes_get(const struct quorate_nodes *nodes, size_t index, uint64_t *out_id, const char **out_address,
-				 size_t *out_address_len, quorate_node_role *out_role, struct quorate_error **out_error);
+quorate_status quorate_nodes_get(const struct quorate_nodes *nodes,
+                                 size_t index,
+                                 uint64_t *out_id,
+                                 const char **out_address,
+                                 size_t *out_address_len,
+                                 quorate_node_role *out_role,
+                                 struct quorate_error **out_error);
 
 /**
  * Frees a list. NULL is allowed.
@@ -4877,34 +5410,49 @@ void quorate_nodes_free(struct quorate_nodes *nodes);
 /**
  * Creates a store in memory. `nodes` is its initial content, which is copied, and may be NULL.
  */
-quorate_status quorate_store_new(const struct quorate_nodes *nodes, struct quorate_store **out_store, struct quorate_error **out_error);
+quorate_status quorate_store_new(const struct quorate_nodes *nodes,
+                                 struct quorate_store **out_store,
+                                 struct quorate_error **out_error);
 
 /**
  * Opens the store in the file at `path`. The file is YAML if its name ends in `.yaml` or `.yml`, and an
  * SQLite database otherwise, which is created if it is missing.
  */
-quorate_status quorate_store_open(const char *path, size_t path_len, struct quorate_store **out_store, struct quorate_error **out_error);
+quorate_status quorate_store_open(const char *path,
+                                  size_t path_len,
+                                  struct quorate_store **out_store,
+                                  struct quorate_error **out_error);
 
 /**
  * Creates a store from callbacks. `user_data` and `destroy` may be NULL.
  */
-quorate_status quorate_store_new_callbacks(quorate_store_get_fn get, quorate_store_set_fn set, void *user_data, quorate_destroy_fn destroy,
-					   struct quorate_store **out_store, struct quorate_error **out_error);
+quorate_status quorate_store_new_callbacks(quorate_store_get_fn get,
+                                           quorate_store_set_fn set,
+                                           void *user_data,
+                                           quorate_destroy_fn destroy,
+                                           struct quorate_store **out_store,
+                                           struct quorate_error **out_error);
 
 /**
  * Gets the nodes of a store. The list must be freed.
  */
-quorate_status quorate_store_get(const struct quorate_store *store, struct quorate_nodes **out_nodes, struct quorate_error **out_error);
+quorate_status quorate_store_get(const struct quorate_store *store,
+                                 struct quorate_nodes **out_nodes,
+                                 struct quorate_error **out_error);
 
 /**
  * Replaces the nodes of a store. Returns `QUORATE_STATUS_MISUSE` if the list or an address is empty.
  */
-quorate_status quorate_store_set(const struct quorate_store *store, const struct quorate_nodes *nodes, struct quorate_error **out_error);
+quorate_status quorate_store_set(const struct quorate_store *store,
+                                 const struct quorate_nodes *nodes,
+                                 struct quorate_error **out_error);
 
 /**
  * Creates another handle to the same store.
  */
-quorate_status quorate_store_clone(const struct quorate_store *store, struct quorate_store **out_store, struct quorate_error **out_error);
+quorate_status quorate_store_clone(const struct quorate_store *store,
+                                   struct quorate_store **out_store,
+                                   struct quorate_error **out_error);
 
 /**
  * Frees a handle. Pools that use the store keep it. NULL is allowed.
@@ -4925,8 +5473,9 @@ void quorate_store_free(struct quorate_store *store);
  * Creates a client from a configuration, which is copied. Does not connect yet. Returns `QUORATE_STATUS_UNSUPPORTED`
  * if the configuration is for Picodata.
  */
-quorate_status quorate_cluster_new(const struct quorate_config *config, struct quorate_cluster **out_cluster,
-				   struct quorate_error **out_error);
+quorate_status quorate_cluster_new(const struct quorate_config *config,
+                                   struct quorate_cluster **out_cluster,
+                                   struct quorate_error **out_error);
 
 /**
  * Creates a client that talks to the node at `address` instead of the leader. It sends each request once, without
@@ -4937,8 +5486,11 @@ quorate_status quorate_cluster_new(const struct quorate_config *config, struct q
  *
  * Since 0.2.0.
  */
-quorate_status quorate_cluster_only(const struct quorate_cluster *cluster, const char *address, size_t address_len,
-				    struct quorate_cluster **out_cluster, struct quorate_error **out_error);
+quorate_status quorate_cluster_only(const struct quorate_cluster *cluster,
+                                    const char *address,
+                                    size_t address_len,
+                                    struct quorate_cluster **out_cluster,
+                                    struct quorate_error **out_error);
 
 /**
  * Gets the leader and the nodes of the cluster, as the node at `address` knows them. Only this node is asked, and it
@@ -4947,77 +5499,125 @@ quorate_status quorate_cluster_only(const struct quorate_cluster *cluster, const
  *
  * Since 0.2.0.
  */
-quorate_status quorate_cluster_view(const struct quorate_cluster *cluster, const char *address, size_t address_len, int64_t timeout_ms,
-				    const struct quorate_cancel *cancel, uint64_t *out_leader_id, struct quorate_buffer **out_leader,
-				    struct quorate_nodes **out_nodes, struct quorate_error **out_error);
+quorate_status quorate_cluster_view(const struct quorate_cluster *cluster,
+                                    const char *address,
+                                    size_t address_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    uint64_t *out_leader_id,
+                                    struct quorate_buffer **out_leader,
+                                    struct quorate_nodes **out_nodes,
+                                    struct quorate_error **out_error);
 
 /**
  * Gets the address of the leader. `cancel` may be NULL. After `QUORATE_STATUS_NO_LEADER` the error has the reply of
  * each node.
  */
-quorate_status quorate_cluster_leader(const struct quorate_cluster *cluster, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				      struct quorate_buffer **out_address, struct quorate_error **out_error);
+quorate_status quorate_cluster_leader(const struct quorate_cluster *cluster,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_buffer **out_address,
+                                      struct quorate_error **out_error);
 
 /**
  * Gets the nodes of the cluster, as the leader lists them. If no leader is found within 3 s or half of the timeout,
  * whichever is shorter, gets the list of another node that responds, which may be older. `cancel` may be NULL.
  */
-quorate_status quorate_cluster_nodes(const struct quorate_cluster *cluster, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				     struct quorate_nodes **out_nodes, struct quorate_error **out_error);
+quorate_status quorate_cluster_nodes(const struct quorate_cluster *cluster,
+                                     int64_t timeout_ms,
+                                     const struct quorate_cancel *cancel,
+                                     struct quorate_nodes **out_nodes,
+                                     struct quorate_error **out_error);
 
 /**
  * Adds a node as a spare, which holds no data until it gets another role. `cancel` may be NULL.
  */
-quorate_status quorate_cluster_add(const struct quorate_cluster *cluster, uint64_t id, const char *address, size_t address_len,
-				   int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cluster_add(const struct quorate_cluster *cluster,
+                                   uint64_t id,
+                                   const char *address,
+                                   size_t address_len,
+                                   int64_t timeout_ms,
+                                   const struct quorate_cancel *cancel,
+                                   struct quorate_error **out_error);
 
 /**
  * Assigns a role to a node; `role` is a `quorate_node_role`. Making a node a voter waits until it has caught up.
  * `cancel` may be NULL.
  */
-quorate_status quorate_cluster_assign(const struct quorate_cluster *cluster, uint64_t id, int32_t role, int64_t timeout_ms,
-				      const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cluster_assign(const struct quorate_cluster *cluster,
+                                      uint64_t id,
+                                      int32_t role,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_error **out_error);
 
 /**
  * Removes a node. The node itself is not notified, and should be stopped. `cancel` may be NULL.
  */
-quorate_status quorate_cluster_remove(const struct quorate_cluster *cluster, uint64_t id, int64_t timeout_ms,
-				      const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cluster_remove(const struct quorate_cluster *cluster,
+                                      uint64_t id,
+                                      int64_t timeout_ms,
+                                      const struct quorate_cancel *cancel,
+                                      struct quorate_error **out_error);
 
 /**
  * Transfers leadership to the voter `id`, or to any voter if `id` is 0. `cancel` may be NULL.
  */
-quorate_status quorate_cluster_transfer(const struct quorate_cluster *cluster, uint64_t id, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cluster_transfer(const struct quorate_cluster *cluster,
+                                        uint64_t id,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_error **out_error);
 
 /**
  * Gets the number of the failure domain of the node at `address`, and its weight for the assignment of roles.
  * `cancel` may be NULL.
  */
-quorate_status quorate_cluster_describe(const struct quorate_cluster *cluster, const char *address, size_t address_len, int64_t timeout_ms,
-					const struct quorate_cancel *cancel, uint64_t *out_failure_domain, uint64_t *out_weight,
-					struct quorate_error **out_error);
+quorate_status quorate_cluster_describe(const struct quorate_cluster *cluster,
+                                        const char *address,
+                                        size_t address_len,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        uint64_t *out_failure_domain,
+                                        uint64_t *out_weight,
+                                        struct quorate_error **out_error);
 
 /**
  * Sets the weight of the node at `address`. Nodes with a lower weight are preferred when roles are assigned.
  * `cancel` may be NULL.
  */
-quorate_status quorate_cluster_set_weight(const struct quorate_cluster *cluster, const char *address, size_t address_len, uint64_t weight,
-					  int64_t timeout_ms, const struct quorate_cancel *cancel, struct quorate_error **out_error);
+quorate_status quorate_cluster_set_weight(const struct quorate_cluster *cluster,
+                                          const char *address,
+                                          size_t address_len,
+                                          uint64_t weight,
+                                          int64_t timeout_ms,
+                                          const struct quorate_cancel *cancel,
+                                          struct quorate_error **out_error);
 
 /**
  * Copies the database `name` from the leader into memory. `cancel` may be NULL. The dump must be freed.
  */
-quorate_status quorate_cluster_dump(const struct quorate_cluster *cluster, const char *name, size_t name_len, int64_t timeout_ms,
-				    const struct quorate_cancel *cancel, struct quorate_dump **out_dump, struct quorate_error **out_error);
+quorate_status quorate_cluster_dump(const struct quorate_cluster *cluster,
+                                    const char *name,
+                                    size_t name_len,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_dump **out_dump,
+                                    struct quorate_error **out_error);
 
 /**
  * Copies the database `name` from the node at `address` into memory, even if that node is not the leader. A node
  * that lags behind has an older state. `cancel` may be NULL. The dump must be freed.
  */
-quorate_status quorate_cluster_dump_from(const struct quorate_cluster *cluster, const char *address, size_t address_len, const char *name,
-					 size_t name_len, int64_t timeout_ms, const struct quorate_cancel *cancel,
-					 struct quorate_dump **out_dump, struct quorate_error **out_error);
+quorate_status quorate_cluster_dump_from(const struct quorate_cluster *cluster,
+                                         const char *address,
+                                         size_t address_len,
+                                         const char *name,
+                                         size_t name_len,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_dump **out_dump,
+                                         struct quorate_error **out_error);
 
 /**
  * Writes the SQLite database in the file at `path` to the database `name`, which must be new or empty. Writes either
@@ -5029,9 +5629,15 @@ quorate_status quorate_cluster_dump_from(const struct quorate_cluster *cluster, 
  *
  * Since 0.2.0.
  */
-quorate_status quorate_cluster_restore(const struct quorate_cluster *cluster, const char *path, size_t path_len, const char *name,
-				       size_t name_len, int64_t timeout_ms, const struct quorate_cancel *cancel, uint64_t *out_rows,
-				       struct quorate_error **out_error);
+quorate_status quorate_cluster_restore(const struct quorate_cluster *cluster,
+                                       const char *path,
+                                       size_t path_len,
+                                       const char *name,
+                                       size_t name_len,
+                                       int64_t timeout_ms,
+                                       const struct quorate_cancel *cancel,
+                                       uint64_t *out_rows,
+                                       struct quorate_error **out_error);
 
 /**
  * Returns the number of files. Returns 0 for NULL.
@@ -5042,8 +5648,13 @@ size_t quorate_dump_len(const struct quorate_dump *dump);
  * Gets the file `index`, counted from 0: its name, which is NUL-terminated, and its content. Both are valid until the
  * dump is freed. Returns `QUORATE_STATUS_MISUSE` if there is no such file.
  */
-quorate_status quorate_dump_get(const struct quorate_dump *dump, size_t index, const char **out_name, size_t *out_name_len,
-				const char **out_data, size_t *out_data_len, struct quorate_error **out_error);
+quorate_status quorate_dump_get(const struct quorate_dump *dump,
+                                size_t index,
+                                const char **out_name,
+                                size_t *out_name_len,
+                                const char **out_data,
+                                size_t *out_data_len,
+                                struct quorate_error **out_error);
 
 /**
  * Frees a dump. NULL is allowed.
@@ -5075,8 +5686,13 @@ void quorate_cluster_free(struct quorate_cluster *cluster);
  * `QUORATE_STATUS_CONFIG` (see the option `moved`). The id 1 bootstraps a new cluster; for a node that joins one,
  * generate an id with `quorate_node_generate_id`.
  */
-quorate_status quorate_node_config_new(uint64_t id, const char *address, size_t address_len, const char *directory, size_t directory_len,
-				       struct quorate_node_config **out_config, struct quorate_error **out_error);
+quorate_status quorate_node_config_new(uint64_t id,
+                                       const char *address,
+                                       size_t address_len,
+                                       const char *directory,
+                                       size_t directory_len,
+                                       struct quorate_node_config **out_config,
+                                       struct quorate_error **out_error);
 
 /**
  * Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds, and booleans as `true`
@@ -5111,8 +5727,12 @@ quorate_status quorate_node_config_new(uint64_t id, const char *address, size_t 
  * - `sslservername`: the name to expect in those certificates instead of the host
  * - `library`: the path of the libdqlite shared library
  */
-quorate_status quorate_node_config_set(const struct quorate_node_config *config, const char *option, size_t option_len, const char *value,
-				       size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_node_config_set(const struct quorate_node_config *config,
+                                       const char *option,
+                                       size_t option_len,
+                                       const char *value,
+                                       size_t value_len,
+                                       struct quorate_error **out_error);
 
 /**
  * Sets the callback that connects the node to other nodes. The library does not add TLS to the connections that it
@@ -5121,8 +5741,11 @@ quorate_status quorate_node_config_set(const struct quorate_node_config *config,
  *
  * Since 0.2.0.
  */
-quorate_status quorate_node_config_set_dial(const struct quorate_node_config *config, quorate_dial_fn dial, void *user_data,
-					    quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_node_config_set_dial(const struct quorate_node_config *config,
+                                            quorate_dial_fn dial,
+                                            void *user_data,
+                                            quorate_destroy_fn destroy,
+                                            struct quorate_error **out_error);
 
 /**
  * Frees a configuration. Nodes that were started from it continue to run. NULL is allowed.
@@ -5133,8 +5756,9 @@ void quorate_node_config_free(struct quorate_node_config *config);
  * Starts a node. Blocks without a timeout until the node accepts connections, which includes reading its log.
  * Concurrent starts in one process run one after the other.
  */
-quorate_status quorate_node_start(const struct quorate_node_config *config, struct quorate_node **out_node,
-				  struct quorate_error **out_error);
+quorate_status quorate_node_start(const struct quorate_node_config *config,
+                                  struct quorate_node **out_node,
+                                  struct quorate_error **out_error);
 
 /**
  * Like `quorate_node_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
@@ -5142,8 +5766,11 @@ quorate_status quorate_node_start(const struct quorate_node_config *config, stru
  *
  * Since 0.2.0.
  */
-quorate_status quorate_node_start_within(const struct quorate_node_config *config, int64_t timeout_ms, const struct quorate_cancel *cancel,
-					 struct quorate_node **out_node, struct quorate_error **out_error);
+quorate_status quorate_node_start_within(const struct quorate_node_config *config,
+                                         int64_t timeout_ms,
+                                         const struct quorate_cancel *cancel,
+                                         struct quorate_node **out_node,
+                                         struct quorate_error **out_error);
 
 /**
  * Returns the id of a node. Returns 0 for NULL.
@@ -5154,13 +5781,15 @@ uint64_t quorate_node_id(const struct quorate_node *node);
  * Returns the address at which clients and other nodes reach a node. It is NUL-terminated and valid until the node is
  * freed. `out_len` may be NULL. Returns NULL for NULL.
  */
-const char *quorate_node_address(const struct quorate_node *node, size_t *out_len);
+const char *quorate_node_address(const struct quorate_node *node,
+                                 size_t *out_len);
 
 /**
  * Returns the address that a node listens on, with host names resolved. It is NUL-terminated and valid until the node
  * is freed. `out_len` may be NULL. Returns NULL for NULL.
  */
-const char *quorate_node_bind_address(const struct quorate_node *node, size_t *out_len);
+const char *quorate_node_bind_address(const struct quorate_node *node,
+                                      size_t *out_len);
 
 /**
  * Returns the address at which only this process reaches a node, without TLS: the address that the node listens on or,
@@ -5168,14 +5797,16 @@ const char *quorate_node_bind_address(const struct quorate_node *node, size_t *o
  *
  * Since 0.2.0.
  */
-const char *quorate_node_local_address(const struct quorate_node *node, size_t *out_len);
+const char *quorate_node_local_address(const struct quorate_node *node,
+                                       size_t *out_len);
 
 /**
  * Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node. Blocks
  * without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and `QUORATE_STATUS_NODE` if not
  * everything could be handed over. You can still stop the node.
  */
-quorate_status quorate_node_handover(const struct quorate_node *node, struct quorate_error **out_error);
+quorate_status quorate_node_handover(const struct quorate_node *node,
+                                     struct quorate_error **out_error);
 
 /**
  * Stops a node. It closes its connections, and its data is on disk when this call returns. Blocks until running
@@ -5183,7 +5814,8 @@ quorate_status quorate_node_handover(const struct quorate_node *node, struct quo
  * and keeps running until the process exits; everything that it has acknowledged is on disk. Stopping a second time
  * does nothing. The handle must still be freed.
  */
-quorate_status quorate_node_stop(const struct quorate_node *node, struct quorate_error **out_error);
+quorate_status quorate_node_stop(const struct quorate_node *node,
+                                 struct quorate_error **out_error);
 
 /**
  * Frees a node, after stopping it if it is running. NULL is allowed.
@@ -5193,7 +5825,10 @@ void quorate_node_free(struct quorate_node *node);
 /**
  * Generates a node id from an address and the clock. Two calls return two different ids.
  */
-quorate_status quorate_node_generate_id(const char *address, size_t address_len, uint64_t *out_id, struct quorate_error **out_error);
+quorate_status quorate_node_generate_id(const char *address,
+                                        size_t address_len,
+                                        uint64_t *out_id,
+                                        struct quorate_error **out_error);
 
 /**
  * Forcibly replaces the cluster membership in a data directory, to recover a cluster that has lost the majority of its
@@ -5208,8 +5843,10 @@ quorate_status quorate_node_generate_id(const char *address, size_t address_len,
  *
  * Since 0.2.0.
  */
-quorate_status quorate_node_reconfigure(const char *directory, size_t directory_len, const struct quorate_nodes *nodes,
-					struct quorate_error **out_error);
+quorate_status quorate_node_reconfigure(const char *directory,
+                                        size_t directory_len,
+                                        const struct quorate_nodes *nodes,
+                                        struct quorate_error **out_error);
 
 /**
  * Gets the term and the index of the last log entry in a data directory whose node is not running. Both are 0 if
@@ -5217,21 +5854,26 @@ quorate_status quorate_node_reconfigure(const char *directory, size_t directory_
  *
  * Since 0.2.0.
  */
-quorate_status quorate_node_last_entry(const char *directory, size_t directory_len, uint64_t *out_term, uint64_t *out_index,
-				       struct quorate_error **out_error);
+quorate_status quorate_node_last_entry(const char *directory,
+                                       size_t directory_len,
+                                       uint64_t *out_term,
+                                       uint64_t *out_index,
+                                       struct quorate_error **out_error);
 
 /**
  * Gets the version that libdqlite reports: major × 1,000,000 + minor × 1,000 + release. Some releases report an
  * older one.
  */
-quorate_status quorate_node_library_version(uint32_t *out_version, struct quorate_error **out_error);
+quorate_status quorate_node_library_version(uint32_t *out_version,
+                                            struct quorate_error **out_error);
 
 /**
  * Gets the version of the SQLite with which nodes run statements, as a number of the same form.
  *
  * Since 0.3.0.
  */
-quorate_status quorate_node_sqlite_version(uint32_t *out_version, struct quorate_error **out_error);
+quorate_status quorate_node_sqlite_version(uint32_t *out_version,
+                                           struct quorate_error **out_error);
 
 /* ====
  * Apps
@@ -5248,8 +5890,10 @@ quorate_status quorate_node_sqlite_version(uint32_t *out_version, struct quorate
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_config_new(const char *directory, size_t directory_len, struct quorate_app_config **out_config,
-				      struct quorate_error **out_error);
+quorate_status quorate_app_config_new(const char *directory,
+                                      size_t directory_len,
+                                      struct quorate_app_config **out_config,
+                                      struct quorate_error **out_error);
 
 /**
  * Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds.
@@ -5283,8 +5927,12 @@ quorate_status quorate_app_config_new(const char *directory, size_t directory_le
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_config_set(const struct quorate_app_config *config, const char *option, size_t option_len, const char *value,
-				      size_t value_len, struct quorate_error **out_error);
+quorate_status quorate_app_config_set(const struct quorate_app_config *config,
+                                      const char *option,
+                                      size_t option_len,
+                                      const char *value,
+                                      size_t value_len,
+                                      struct quorate_error **out_error);
 
 /**
  * Sets the callback that connects to other nodes, for the app's node and for its clients. The library does not add TLS
@@ -5294,16 +5942,22 @@ quorate_status quorate_app_config_set(const struct quorate_app_config *config, c
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_config_set_dial(const struct quorate_app_config *config, quorate_dial_fn dial, void *user_data,
-					   quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_app_config_set_dial(const struct quorate_app_config *config,
+                                           quorate_dial_fn dial,
+                                           void *user_data,
+                                           quorate_destroy_fn destroy,
+                                           struct quorate_error **out_error);
 
 /**
  * Sets the callback that receives the roles. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_config_set_roles(const struct quorate_app_config *config, quorate_roles_fn roles, void *user_data,
-					    quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_app_config_set_roles(const struct quorate_app_config *config,
+                                            quorate_roles_fn roles,
+                                            void *user_data,
+                                            quorate_destroy_fn destroy,
+                                            struct quorate_error **out_error);
 
 /**
  * Sets the callback that receives the app's log messages. Without one they are discarded, except for a few important
@@ -5311,8 +5965,11 @@ quorate_status quorate_app_config_set_roles(const struct quorate_app_config *con
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_config_set_log(const struct quorate_app_config *config, quorate_log_fn log, void *user_data,
-					  quorate_destroy_fn destroy, struct quorate_error **out_error);
+quorate_status quorate_app_config_set_log(const struct quorate_app_config *config,
+                                          quorate_log_fn log,
+                                          void *user_data,
+                                          quorate_destroy_fn destroy,
+                                          struct quorate_error **out_error);
 
 /**
  * Frees a configuration. Apps that were started from it continue to run. NULL is allowed.
@@ -5328,7 +5985,9 @@ void quorate_app_config_free(struct quorate_app_config *config);
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_start(const struct quorate_app_config *config, struct quorate_app **out_app, struct quorate_error **out_error);
+quorate_status quorate_app_start(const struct quorate_app_config *config,
+                                 struct quorate_app **out_app,
+                                 struct quorate_error **out_error);
 
 /**
  * Like `quorate_app_start`, with a timeout. `QUORATE_TIMEOUT_DEFAULT` means no timeout. `cancel` may be NULL. If the
@@ -5336,8 +5995,11 @@ quorate_status quorate_app_start(const struct quorate_app_config *config, struct
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_start_within(const struct quorate_app_config *config, int64_t timeout_ms, const struct quorate_cancel *cancel,
-					struct quorate_app **out_app, struct quorate_error **out_error);
+quorate_status quorate_app_start_within(const struct quorate_app_config *config,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_app **out_app,
+                                        struct quorate_error **out_error);
 
 /**
  * Returns the id of an app's node. Returns 0 for NULL.
@@ -5352,7 +6014,8 @@ uint64_t quorate_app_id(const struct quorate_app *app);
  *
  * Since 0.2.0.
  */
-const char *quorate_app_address(const struct quorate_app *app, size_t *out_len);
+const char *quorate_app_address(const struct quorate_app *app,
+                                size_t *out_len);
 
 /**
  * Returns the address that an app's node listens on, with host names resolved. Otherwise the same as
@@ -5360,7 +6023,8 @@ const char *quorate_app_address(const struct quorate_app *app, size_t *out_len);
  *
  * Since 0.2.0.
  */
-const char *quorate_app_bind_address(const struct quorate_app *app, size_t *out_len);
+const char *quorate_app_bind_address(const struct quorate_app *app,
+                                     size_t *out_len);
 
 /**
  * Returns the address at which only this process reaches an app's node, without TLS: `@name` for an abstract Unix
@@ -5368,7 +6032,8 @@ const char *quorate_app_bind_address(const struct quorate_app *app, size_t *out_
  *
  * Since 0.2.0.
  */
-const char *quorate_app_local_address(const struct quorate_app *app, size_t *out_len);
+const char *quorate_app_local_address(const struct quorate_app *app,
+                                      size_t *out_len);
 
 /**
  * Waits until the node is a member of its cluster and has its role. The default timeout is 30 seconds. `cancel` may
@@ -5376,8 +6041,10 @@ const char *quorate_app_local_address(const struct quorate_app *app, size_t *out
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_ready(const struct quorate_app *app, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				 struct quorate_error **out_error);
+quorate_status quorate_app_ready(const struct quorate_app *app,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_error **out_error);
 
 /**
  * Gets the configuration of a client for the database `name`. It knows the nodes of the cluster and how to reach
@@ -5386,8 +6053,11 @@ quorate_status quorate_app_ready(const struct quorate_app *app, int64_t timeout_
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_client(const struct quorate_app *app, const char *name, size_t name_len, struct quorate_config **out_config,
-				  struct quorate_error **out_error);
+quorate_status quorate_app_client(const struct quorate_app *app,
+                                  const char *name,
+                                  size_t name_len,
+                                  struct quorate_config **out_config,
+                                  struct quorate_error **out_error);
 
 /**
  * Hands over the node's duties before the app is closed: its role to a node with a lesser one, and leadership to
@@ -5395,8 +6065,10 @@ quorate_status quorate_app_client(const struct quorate_app *app, const char *nam
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_handover(const struct quorate_app *app, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				    struct quorate_error **out_error);
+quorate_status quorate_app_handover(const struct quorate_app *app,
+                                    int64_t timeout_ms,
+                                    const struct quorate_cancel *cancel,
+                                    struct quorate_error **out_error);
 
 /**
  * Hands over the node's duties, and removes the node from the cluster. Close the app afterwards. If an app is
@@ -5405,8 +6077,10 @@ quorate_status quorate_app_handover(const struct quorate_app *app, int64_t timeo
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_leave(const struct quorate_app *app, int64_t timeout_ms, const struct quorate_cancel *cancel,
-				 struct quorate_error **out_error);
+quorate_status quorate_app_leave(const struct quorate_app *app,
+                                 int64_t timeout_ms,
+                                 const struct quorate_cancel *cancel,
+                                 struct quorate_error **out_error);
 
 /**
  * Stops an app and its node, whose data is on disk when this call returns. Blocks as `quorate_node_stop` does, and
@@ -5415,7 +6089,8 @@ quorate_status quorate_app_leave(const struct quorate_app *app, int64_t timeout_
  *
  * Since 0.2.0.
  */
-quorate_status quorate_app_close(const struct quorate_app *app, struct quorate_error **out_error);
+quorate_status quorate_app_close(const struct quorate_app *app,
+                                 struct quorate_error **out_error);
 
 /**
  * Frees an app, after closing it if it is running. NULL is allowed.
@@ -5444,7 +6119,7 @@ uint32_t quorate_version(void);
 const char *quorate_version_text(void);
 
 #ifdef __cplusplus
-} // extern "C"
-#endif // __cplusplus
+}  // extern "C"
+#endif  // __cplusplus
 
-#endif /* QUORATE_H */
+#endif  /* QUORATE_H */
