@@ -22,14 +22,14 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 PREFIX, ADDRESS, BATCH = ROOT / "target/prefix", "127.77.8.1:9600", 500
 os.environ["QUORATE_LIBRARY"] = f"{PREFIX}/lib/libquorate.so"
-sys.path.insert(0, str(ROOT / "bindings/python/src"))
+sys.path[:0] = [str(ROOT / "bindings/python/src"), str(ROOT / "bindings/testing")]
+import dqlite_testing  # noqa: E402
 import quorate  # noqa: E402
 
 
 class Node:
-    def __init__(self, directory: str, options: list[str]) -> None:
-        self.command = [f"{PREFIX}/bin/quorate", "node", "--address", ADDRESS, "--dir", directory, *options]
-        self.peak = 0
+    def __init__(self, top: Path, options: list[str]) -> None:
+        self.top, self.options, self.peak = top, options, 0
 
     def watch(self, process: subprocess.Popen[bytes]) -> None:
         # The file goes with its process.
@@ -42,10 +42,10 @@ class Node:
     def start(self) -> float:
         """Return the seconds until the first answer."""
         began = time.monotonic()
-        self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        data, log = self.top / "data", self.top / "log"
+        self.process = dqlite_testing.Node(ADDRESS, data, log, arguments=self.options, program=PREFIX / "bin/quorate")
         threading.Thread(target=self.watch, args=(self.process,), daemon=True).start()
-        if not (self.process.stdout and self.process.stdout.readline()):
-            sys.exit(f"the node does not start: {' '.join(self.command)}")
+        self.process.wait_until_ready()
         self.db = quorate.connect(f"dqlite://{ADDRESS}/app", autocommit=True, timeout=300)
         self.run("SELECT count(*) FROM sqlite_schema")
         return time.monotonic() - began
@@ -53,7 +53,7 @@ class Node:
     def stop(self, how: signal.Signals) -> None:
         self.db.close()
         self.process.send_signal(how)
-        self.process.communicate()
+        self.process.wait()
 
     def run(self, sql: str, *values: object) -> list[tuple[object, ...]]:
         cursor = self.db.execute(sql, values)
@@ -94,7 +94,7 @@ def main() -> None:
     print("    MB  memory  with sort  load MB/s  written  after a kill  after a stop")
     for size in map(int, sys.argv[1:cut]):
         with tempfile.TemporaryDirectory() as top:
-            node = Node(top, sys.argv[cut + 1 :])
+            node = Node(Path(top), sys.argv[cut + 1 :])
             node.start()
             try:
                 print(measure(node, size), flush=True)

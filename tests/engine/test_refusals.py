@@ -14,6 +14,8 @@ MEMORY, EARLIER, OTHER, STOP, LOST = "memory", "an earlier error", "any other re
 NO_STATEMENT = PASSED_ON = None
 # For each file of engine/src, the row of each call that makes a request fail, in their order.
 CAUSES = {
+    "disk/fetches.c": [NO_STATEMENT],
+    "disk/places.c": [OTHER],
     "limits/descriptors.c": [LOST],
     "limits/quota.c": [QUOTA],
     "limits/roles.c": [ROLE],
