@@ -42,7 +42,12 @@ def go_down(nodes, owners, is_advised):
         cli("backup", everything, nodes.directory / "backup")
         if is_advised:
             db.execute("DROP TABLE item")
-            cli("restore", nodes.directory / "backup", everything, "--replace")
+            way = "--replace"
+            # On disk, the data need not fit in one transaction: docs/sizing.md.
+            if "QUORATE_TEST_DISK" in os.environ:
+                db.executescript("BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")
+                way = "--skip-existing"
+            cli("restore", nodes.directory / "backup", everything, way)
             assert db.execute("SELECT count(*), total(n) FROM item").fetchone() == rows
         while db.execute("DELETE FROM item WHERE id IN (SELECT id FROM item LIMIT 1000)").rowcount:
             pass

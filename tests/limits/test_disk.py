@@ -2,11 +2,13 @@
 
 import os
 import random
+import signal
 import sqlite3
+import struct
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 import pytest
 import quorate
@@ -126,6 +128,53 @@ def test_a_restarted_leader_needs_a_follower_that_is_far_behind(tmp_path, limit)
         with nodes.connect() as db:
             fill(db, 1)
             assert count_right(db) == 160 * 1024
+
+
+def test_segments_that_are_put_back_are_not_applied_up_to_a_later_commit(tmp_path):
+    def commit(db):
+        with suppress(quorate.Error), closing(db):
+            db.execute("COMMIT")
+
+    def log_of(folder):
+        return [*folder.glob("0000*"), *folder.glob("open-*")]
+
+    with DiskNodes(tmp_path, ["disk"] * 3, RARE) as nodes, ThreadPoolExecutor(24) as threads:
+        until("three voters", lambda: cli("sql", nodes.url(), ".cluster").count("voter") == 3)
+        leader, databases = (
+            nodes.leader(),
+            [quorate.connect(nodes.url(f"d{n}"), autocommit=True, timeout=2) for n in range(24)],
+        )
+        followers, folder = ([(leader + step) % 3 for step in (1, 2)], nodes.folder(leader))
+        for db in databases:
+            db.execute("CREATE TABLE t (n)")
+            db.execute("BEGIN")
+            db.execute("INSERT INTO t VALUES (1)")
+        for index in followers:
+            nodes.running(index).send_signal(signal.SIGSTOP)
+        list(threads.map(commit, databases))
+        before = nodes.progress(leader)
+        for index in range(3):
+            nodes.kill(index)
+        old = {path: path.read_bytes() for path in log_of(folder)}
+        for index in followers:
+            nodes.launch(index)
+        cli("sql", nodes.url("d0"), "INSERT INTO t VALUES (2)")
+        nodes.restart(leader)
+        nodes.await_equal()
+        after = nodes.progress(leader).applied
+        until("the record", lambda: struct.unpack_from("<Q", (folder / "quorate-progress").read_bytes(), 56) == (after,))
+        for index in range(3):
+            nodes.kill(index)
+        assert before.applied < after <= before.stored
+        for path in log_of(folder):
+            path.unlink()
+        for path, content in old.items():
+            path.write_bytes(content)
+        nodes.launch(leader)
+        until("a start", lambda: nodes.named_leader(leader) is not None)
+        # The index is raised at a tick of raft.
+        time.sleep(1.5)
+        assert nodes.progress(leader).applied <= before.applied
 
 
 @pytest.mark.parametrize("snapshots", [RARE, FREQUENT], ids=["segments", "snapshots"])

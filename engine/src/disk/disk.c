@@ -4,17 +4,19 @@
 
 #include <stdlib.h>
 
+#include "src/raft/log.h"
 #include "src/raft/uv.h"
 
-EXPORTED bool quorate_engine_use_disk(struct patches *patches, uint64_t committed);
+EXPORTED bool quorate_engine_use_disk(struct patches *patches, uint64_t committed, uint64_t term);
 EXPORTED void quorate_engine_set_kept_log(struct patches *patches, size_t bytes);
 
-/* For a node that is not started, before its quota is set. Its log is known to be committed up to that entry. Returns false if it
- * cannot. */
-bool quorate_engine_use_disk(struct patches *patches, uint64_t committed)
+/* For a node that is not started, before its quota is set. It has learned in that term that the log is committed up to that entry.
+ * Returns false if it cannot. */
+bool quorate_engine_use_disk(struct patches *patches, uint64_t committed, uint64_t term)
 {
 	OWNS(patches);
 	patches->disk.committed = committed;
+	patches->disk.committed_in = term;
 	queue_init(&patches->disk.files);
 	patches->disk.kept_log = KEPT_LOG;
 	/* Raft has a path through a descriptor. */
@@ -41,8 +43,10 @@ void quorate_disk_tick(struct patches *patches)
 	if (!disk->is_used) {
 		return;
 	}
-	/* A leader sends only what it has applied in parts, and the rest of its log may not fit in memory. */
-	if (patches->node->running && raft->commit_index < disk->committed && disk->committed <= raft->last_stored) {
+	/* A leader sends only what it has applied in parts, and the rest of its log may not fit in memory. An entry of an earlier
+	 * term may be one that was replaced, in segments that somebody has put back. */
+	if (patches->node->running && raft->commit_index < disk->committed && disk->committed <= raft->last_stored &&
+	    logTermOf(raft->log, disk->committed) == disk->committed_in) {
 		raft->commit_index = disk->committed;
 	}
 	quorate_check_files(patches);

@@ -29,6 +29,7 @@ struct on_disk {
 	size_t kept_log;
 	/* The commit index before the start. */
 	raft_index committed;
+	raft_term committed_in;
 	/* places.c: all files, and the path of their directory for other processes, or NULL. */
 	char *path;
 	queue files;

@@ -352,8 +352,8 @@ impl RawNode {
         unsafe { self.patches.set_watcher(watcher, wants_totals) };
     }
 
-    /// For a node that is patched and not started, before [`set_quota`](Self::set_quota). Its log is committed up to `committed`.
-    pub(crate) fn use_disk(&mut self, committed: u64) -> Result<()> {
+    /// For a node that is patched and not started, before [`set_quota`](Self::set_quota). `committed` is an index and a term.
+    pub(crate) fn use_disk(&mut self, committed: (u64, u64)) -> Result<()> {
         let message = "storage=disk needs a file descriptor and the system call memfd_create, which the node did not get";
         // SAFETY: the node is not started.
         let is_used = unsafe { self.patches.use_disk(committed) };

@@ -132,12 +132,12 @@ impl Startup {
                 && identity::recorded(directory)?.is_none())
     }
 
-    /// Returns the entry up to which this log is known to be committed, or 0.
-    pub(crate) fn known_commit(&self) -> Result<u64> {
+    /// Returns the entry up to which this log is known to be committed, and the term in which that became known, or zeros.
+    pub(crate) fn known_commit(&self) -> Result<(u64, u64)> {
         let is_whole = Behind::read(&self.directory)?.is_none();
         let record = self.survey.record.filter(|one| is_whole && !one.is_copy);
-        let committed = record.map(|one| one.progress.committed);
-        Ok((committed.filter(|index| *index <= self.survey.last_entry().1)).unwrap_or(0))
+        let known = record.map(|one| (one.progress.committed, one.progress.committed_in));
+        Ok((known.filter(|(index, _)| *index <= self.survey.last_entry().1)).unwrap_or_default())
     }
 
     /// Begins the log of a first node, unless it has one.

@@ -78,7 +78,7 @@ pub(crate) struct Functions {
     /// Nor these two.
     set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
     has_account: bool,
-    use_disk: Option<unsafe extern "C" fn(*mut c_void, u64) -> bool>,
+    use_disk: Option<unsafe extern "C" fn(*mut c_void, u64, u64) -> bool>,
     set_kept_log: Option<unsafe extern "C" fn(*mut c_void, usize)>,
     withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
     detach: unsafe extern "C" fn(*mut c_void),
@@ -225,10 +225,10 @@ impl Node {
     /// # Safety
     ///
     /// The node must not be started.
-    pub(super) unsafe fn use_disk(self, committed: u64) -> bool {
+    pub(super) unsafe fn use_disk(self, (index, term): (u64, u64)) -> bool {
         // SAFETY: guaranteed by the caller.
         let is_used = (self.functions.use_disk)
-            .is_some_and(|set| unsafe { set(self.patches.as_ptr(), committed) });
+            .is_some_and(|set| unsafe { set(self.patches.as_ptr(), index, term) });
         if let Some((set, bytes)) = self.functions.set_kept_log.zip(cache_of_tests()) {
             // SAFETY: as above.
             unsafe { set(self.patches.as_ptr(), bytes) };

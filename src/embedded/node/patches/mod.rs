@@ -188,7 +188,7 @@ impl NodePatches {
     /// # Safety
     ///
     /// The node must not be started.
-    pub(super) unsafe fn use_disk(&mut self, committed: u64) -> bool {
+    pub(super) unsafe fn use_disk(&mut self, committed: (u64, u64)) -> bool {
         // SAFETY: guaranteed by the caller.
         matches!(self, NodePatches::Linked(node, _) if unsafe { node.use_disk(committed) })
     }
