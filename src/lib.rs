@@ -139,9 +139,9 @@ pub use crate::net::cancel::CancelHandle;
 pub use crate::net::deadline::Deadline;
 pub use crate::net::dial::DialFn;
 // For the program `quorate` alone.
-#[doc(hidden)]
-pub use crate::net::tls::role as tls_role;
 pub use crate::net::tls::{TlsConfig, TlsMode};
+#[doc(hidden)]
+pub use crate::net::tls::{contents as tls_contents, role as tls_role};
 pub use crate::pool::driver::ExecResult;
 pub use crate::pool::inbox::Notification;
 pub use crate::pool::stats::{EndpointStats, Stats};

@@ -84,9 +84,11 @@
 /* Has pages as COPY_LOAD does, which the connection keeps without a lock. In the first of such requests, the first number is the count of
  * the pages of all; in the others it is 0. The answer is the XXH64 of the request's last page, with that of the one before as its seed. */
 #define COPY_STAGE 13
-/* Releases before 0.6 answer with SQLITE_MISUSE (quota.c). The answer has the bytes of all databases, and then for this node and for each
- * member that has told its own: the id, and the bytes of data that it can hold, with HAS_QUOTA. */
+/* Releases before 0.6 answer with SQLITE_MISUSE (quota.c). The answer has the bytes of all databases, the quota that holds or 0, and
+ * whether that refuses writes. Then for this node and for each member that has told its own: the id, and the bytes of data that it can hold, with HAS_QUOTA. */
 #define COPY_LIMITS 14
+/* As new as that. The answer is a text, in which the node describes itself (src/dqlite/facts.rs). */
+#define COPY_FACTS 15
 /* 2,047 MiB of pages with their numbers. Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
 #define LARGEST_ENTRY 0x7ff00000
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */

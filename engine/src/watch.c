@@ -5,6 +5,7 @@
 #include "node.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
+#include "storage/storage.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +18,7 @@
 #define ACCOUNT_PAUSE (500 * MILLISECOND)
 
 EXPORTED void quorate_engine_watch(struct patches *patches, const struct watch_calls *calls, const void *context, bool wants_totals);
+EXPORTED void quorate_engine_describe(struct patches *patches, describe_node *describe);
 
 /* The types of patches/watch.rs. Only a leader knows `heard` and `lag`. */
 struct watched_member {
@@ -36,6 +38,7 @@ struct observation {
 	uint64_t commits, commit_entries, lost_commits;
 	uint64_t data_limit;
 	uint64_t memory[FIGURES];
+	uint64_t is_full;
 };
 
 struct watch_calls {
@@ -171,6 +174,7 @@ static void report(struct watch *watch, struct raft *raft, bool with_totals)
 		.commit_entries = raft->patches->commit_totals.entries,
 		.lost_commits = raft->patches->commit_totals.lost,
 		.data_limit = raft->patches->quota.limit,
+		.is_full = raft->patches->quota.is_full,
 	};
 	if (with_totals) {
 		count_sessions(raft->patches->node, &watch->sessions);
@@ -287,6 +291,19 @@ void quorate_engine_watch(struct patches *patches, const struct watch_calls *cal
 	};
 	io->set_term = set_term;
 	io->set_vote = set_vote;
+}
+
+/* For a node that is watched, and not started. */
+void quorate_engine_describe(struct patches *patches, describe_node *describe)
+{
+	OWNS(patches);
+	patches->watch.describe = describe;
+}
+
+int quorate_put_facts(struct patches *patches, struct buffer *answer)
+{
+	const struct watch *watch = &patches->watch;
+	return watch->describe == NULL ? SQLITE_MISUSE : watch->describe(watch->context, quorate_put, answer);
 }
 
 void quorate_watch_end(struct patches *patches)

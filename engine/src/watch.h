@@ -6,10 +6,14 @@
 #include "limits/limits.h"
 #include "requests/sessions.h"
 
+/* Has `put` append the facts of the node to the answer, and returns its code. */
+typedef int describe_node(const void *context, int (*put)(struct buffer *, const void *, size_t), struct buffer *answer);
+
 /* Only the loop uses this. Times are nanoseconds of uv_hrtime. */
 struct watch {
 	/* NULL if nobody watches the node. */
 	const struct watch_calls *calls;
+	describe_node *describe;
 	const void *context;
 	bool wants_totals;
 	/* What was reported last. */
@@ -39,5 +43,6 @@ struct watch {
 void quorate_watch_message(struct patches *patches, const struct raft_message *message);
 void quorate_watch_changes(struct patches *patches);
 void quorate_watch_end(struct patches *patches);
+int quorate_put_facts(struct patches *patches, struct buffer *answer);
 
 #endif

@@ -26,6 +26,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader: the cluster lacks a quorum, or this node is cut off. Run quorate check."
+      - alert: QuorateTwoClusters
+        expr: count by (job) (count by (job, history) (quorate_cluster_info)) > 1 or sum by (job) (quorate_raft_is_leader) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} are in two clusters, and clients may write to either. quorate check with all addresses names them."
+      - alert: QuorateQuotaExhausted
+        expr: quorate_quota_exhausted == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The quota of {{ $labels.instance }} refuses writes. Delete data and run VACUUM, or raise the quota."
       - alert: QuoratePeerUnreachable
         expr: quorate_peer_up == 0
         for: 1m
@@ -83,6 +95,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within 30 days."
+      - alert: QuorateTrustDiffers
+        expr: count by (job) (count by (job, digest) (quorate_tls_trust_info)) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} have different CA files, so one may accept a revoked key. quorate check names it."
+      - alert: QuorateReloadFailed
+        expr: quorate_tls_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its changed TLS files, and goes by the earlier ones. quorate check says why."
+      - alert: QuorateTrustHasFault
+        expr: quorate_tls_trust_faults > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The CA file of {{ $labels.instance }} has a left-over issuer, or a revocation list that is not honoured. Run quorate check."
+      - alert: QuorateReleasesDiffer
+        expr: count by (job) (count by (job, version) (quorate_info)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} run different releases. Finish the upgrade."
       - alert: QuorateArchiveLags
         expr: quorate_archive_lag_seconds > 60 or up{job="quorate-archive"} == 0
         for: 1m
@@ -90,11 +126,16 @@ groups:
         annotations:
           summary: "The archiver {{ $labels.instance }} is down, or more than a minute behind."
       - alert: QuorateArchiveRemoteLags
-        expr: quorate_archive_remote_lag_seconds > 60
+        expr: quorate_archive_remote_lag_seconds > 60 unless quorate_archive_remote_lag_seconds - quorate_archive_upload_interval_seconds <= 60
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The remote copy of the archiver {{ $labels.instance }} is more than a minute behind, or has no base backup."
+      - alert: QuorateArchiveRemoteShared
+        expr: quorate_archive_remote_shared == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Another cluster uses the remote of the archiver {{ $labels.instance }}. Give each cluster a remote of its own."
       - alert: QuorateArchiveHasGap
         expr: increase(quorate_archive_gaps_total[1h]) > 0
         labels: {severity: warning}

@@ -64,6 +64,12 @@ impl Allegiance {
         self.state.lock().own.is_some()
     }
 
+    /// Returns the address that has led to the pool's cluster, if a leader with this term is of another.
+    pub(super) fn rival_of(&self, term: u64) -> Option<String> {
+        let own = self.state.lock().own.clone()?;
+        are_foreign(own.term, term).then_some(own.through)
+    }
+
     /// Fails unless the pool may use the `leader` with this term, to which the address `through` has led.
     pub(super) fn check(&self, leader: &str, term: u64, through: &str, ask: Ask<'_>) -> Result<()> {
         let through = through.to_owned();

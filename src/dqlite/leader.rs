@@ -7,7 +7,7 @@
 //! first round, and twice as long in each further round.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::config::LookupConfig;
@@ -17,7 +17,7 @@ use crate::lock::Mutex;
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
-use crate::net::deadline::Deadline;
+use crate::net::deadline::{Deadline, Moment};
 use crate::net::waker::Waker;
 use crate::node_store::{NodeInfo, NodeStore, order_for_lookup};
 use crate::pool::lookout::Lookout;
@@ -27,6 +27,9 @@ use crate::thread;
 /// Until then, the pauses double only once, unless there is a limit of retries, which
 /// would be reached too early.
 const ELECTION: Duration = Duration::from_secs(2);
+
+/// How long the first lookup waits for the other answers, once it has a leader: this, or twice as long as that has taken.
+const SECOND_OPINIONS: Duration = Duration::from_millis(25);
 
 /// A lookup of the leader among the nodes of a store.
 pub(crate) struct Lookup {
@@ -42,6 +45,8 @@ pub(crate) struct Lookup {
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.
     failure: Mutex<Option<Error>>,
     lookout: Arc<Lookout>,
+    /// Set by the first round of several nodes that has found a leader. Its probes go on, since they may find a second cluster.
+    first_round: OnceLock<EndOfRound>,
 }
 
 impl Lookup {
@@ -61,6 +66,7 @@ impl Lookup {
             config,
             failure: Mutex::default(),
             lookout,
+            first_round: OnceLock::new(),
         }
     }
 
@@ -131,7 +137,11 @@ impl Lookup {
                     cause.node,
                     cause.error.message()
                 );
-                return Err(Error::new(cause.error.kind(), text).with_causes(causes));
+                let mut error = Error::new(cause.error.kind(), text);
+                if let Some(code) = cause.error.code() {
+                    error = error.with_code(code);
+                }
+                return Err(error.with_causes(causes));
             }
             let failure = match last.take() {
                 // The end of the call cut this round short: the previous round's error says more.
@@ -209,6 +219,11 @@ impl Lookup {
         })
     }
 
+    /// Ends the probes that have outlived the first lookup.
+    pub(crate) fn close(&self) {
+        self.first_round.get().inspect(|end| end.0.cancel());
+    }
+
     /// Keeps the nodes of the cluster in memory, if they cannot be stored. Returns false if it has them already.
     pub(crate) fn keep_unsaved(&self, nodes: Vec<NodeInfo>) -> bool {
         let mut unsaved = self.unsaved.lock();
@@ -272,7 +287,7 @@ impl Lookup {
             waker: Arc::clone(&waker),
             cancel: CancelHandle::new(),
         });
-        let _end = EndOfRound(&round.cancel);
+        let (end, began) = (EndOfRound(round.cancel.clone()), Moment::now());
         let mut causes = Vec::new();
         let mut threads = 0;
         for _ in 0..self.config.probe_limit.min(nodes.len()) {
@@ -302,9 +317,19 @@ impl Lookup {
         let mut bounded = *call;
         while causes.len() < nodes.len() {
             let answers = std::mem::take(&mut *round.answers.lock());
+            let outstanding = nodes.len() - causes.len() - answers.len();
             for (node, answer) in answers {
                 match answer {
-                    Ok(leader) => return Ok(leader),
+                    Ok(leader) => {
+                        if self.first_round.set(end).is_ok() {
+                            let time = SECOND_OPINIONS.max(2 * Moment::now().since(began));
+                            let time = time
+                                .min(answer_timeout)
+                                .min(call.deadline.remaining().map_or(time, |left| left / 4));
+                            round.await_answers(outstanding, &call.at_most(Deadline::after(time)));
+                        }
+                        return Ok(leader);
+                    }
                     Err(error) => causes.push(cause(&node, error)),
                 }
                 bounded = call.at_most(Deadline::after(answer_timeout));
@@ -337,6 +362,11 @@ struct Round {
 }
 
 impl Round {
+    fn await_answers(&self, count: usize, call: &Call<'_>) {
+        // The caller's next step notices the end of its call.
+        while self.answers.lock().len() < count && call.wait(&self.waker).is_ok() {}
+    }
+
     fn probe_waiting(&self, prober: &Prober, answer_timeout: Duration, call: &Call<'_>) {
         loop {
             let Some(node) = self.waiting.lock().pop_front() else {
@@ -350,9 +380,9 @@ impl Round {
 }
 
 /// A guard that cancels the probes still running when a round ends.
-struct EndOfRound<'a>(&'a CancelHandle);
+struct EndOfRound(CancelHandle);
 
-impl Drop for EndOfRound<'_> {
+impl Drop for EndOfRound {
     fn drop(&mut self) {
         self.0.cancel();
     }

@@ -10,6 +10,7 @@ mod confirmation;
 // For the program `quorate` alone.
 #[doc(hidden)]
 pub mod copies;
+pub(crate) mod facts;
 mod floor;
 pub(crate) mod history;
 mod identity;

@@ -442,7 +442,17 @@ impl Prober {
             && let Some(term) = session.term(call)?
         {
             let ask = |node: &str| self.identify(node, self.attempt_timeout, call);
-            self.allegiance.check(address, term, through, &ask)?;
+            let checked = self.allegiance.check(address, term, through, &ask);
+            if let Some(own) = checked.as_ref().err().and(self.allegiance.rival_of(term)) {
+                self.logger.warn_once(
+                    ("two clusters", term),
+                    format_args!(
+                        "this client's addresses lead to two clusters, and each accepts writes that the other never gets: it has \
+                         found its own through {own}, and another through {through}; stop the nodes of the one that is not wanted"
+                    ),
+                );
+            }
+            checked?;
         }
         session.rest();
         Ok(Box::new(session))

@@ -1,5 +1,6 @@
 import pytest
 from archives import Nodes, run
+from buckets import Bucket
 
 
 @pytest.fixture
@@ -12,3 +13,10 @@ def node(tmp_path):
     with Nodes(tmp_path / "nodes") as nodes:
         run("sql", nodes.url(), "CREATE TABLE t (n INTEGER PRIMARY KEY, body)")
         yield nodes
+
+
+@pytest.fixture
+def bucket(tmp_path, monkeypatch):
+    bucket = Bucket(tmp_path)
+    monkeypatch.setenv("PATH", str(bucket.tools), prepend=":")
+    return bucket

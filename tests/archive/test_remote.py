@@ -13,44 +13,6 @@ import pytest
 from archives import HOST, PORTS, TABLE, Archiver, Refused, end_of, files, insert, now, numbers, periods, run, wait_for
 from synthetic import Past, merged
 
-WRAPPER = """#!/bin/sh
-echo "$*" >>{0}/calls
-case "$*" in $(cat {0}/fails)) echo the remote is down >&2; exit 1 ;; esac
-while case "$*" in $(cat {0}/waits)) true ;; *) false ;; esac; do sleep 0.1; done
-tee -a {0}/calls | {1} "$@"
-"""
-
-
-class Bucket:
-    """A folder behind the real rclone, whose calls are logged. Those that match a pattern fail, or wait."""
-
-    def __init__(self, top):
-        self.path, self.remote, self.tools = top / "bucket", f":local:{top}/bucket", top / "tools"
-        self.tools.mkdir()
-        self.set(rclone=WRAPPER.format(self.tools, shutil.which("rclone")), fails="", waits="", calls="")
-        (self.tools / "rclone").chmod(0o700)
-
-    def set(self, **texts):
-        for name, text in texts.items():
-            (self.tools / name).write_text(text)
-
-    def calls(self):
-        return (self.tools / "calls").read_text()
-
-    def await_files(self, archive, paths):
-        def has(path):
-            copy = self.path / path.relative_to(archive)
-            return copy.exists() and copy.read_bytes() == path.read_bytes()
-
-        wait_for("the older files", lambda: all(map(has, paths)) or None)
-
-
-@pytest.fixture
-def bucket(tmp_path, monkeypatch):
-    bucket = Bucket(tmp_path)
-    monkeypatch.setenv("PATH", str(bucket.tools), prepend=":")
-    return bucket
-
 
 def write_until(node, archiver, condition, first=0):
     """Return a moment after each row, of which each is in a file of its own."""
@@ -143,29 +105,13 @@ def test_a_local_loss_takes_nothing_from_the_remote_and_mixes_nothing(node, arch
     with archiver:
         write_until(node, archiver, lambda count: count == 3, 3)
         bucket.set(fails="")
-        archiver.await_log("timeline 2 begins")
+        if "rollback" in loss or not is_down:
+            archiver.await_log("timeline 2 begins")
         archiver.upload()
     assert all(path.read_bytes() == content for path, content in stored.items())
     assert len(list(bucket.path.iterdir())) == 2
     kept = {"archive and data": [], "rollback of both": [1]}.get(loss, [1, 2])
     assert (numbers(bucket.remote, "--at", old), numbers(bucket.remote)) == ([1, 2], [*kept, 3, 4, 5])
-
-
-@pytest.mark.parametrize("was_stopped", [True, False])
-def test_the_archiver_of_a_lost_site_leaves_the_remote_to_its_successor(node, archive, bucket, tmp_path, was_stopped):
-    run("sql", new := f"dqlite://{tmp_path}/new/app", f"{TABLE}; INSERT INTO t (n) VALUES (2)")
-    with Archiver(node.url(), archive, "--remote", bucket.remote, "--retention", "1m") as lost:
-        lost.upload()
-        if was_stopped:
-            lost.end()
-        with Archiver(new, tmp_path / "successor", "--remote", bucket.remote) as successor:
-            successor.upload()
-            if was_stopped:
-                lost.start()
-            lost.await_log("another archiver has taken it over")
-        insert(node.url(), 1)
-        assert lost.metrics()["remote_lag_seconds"] == math.inf
-    assert (numbers(bucket.remote), numbers(archive)) == ([2], [1])
 
 
 def test_a_remote_that_leads_to_the_archive_is_no_copy(node, archive):
@@ -237,6 +183,23 @@ def test_older_files_are_uploaded_once_and_fetched_only_if_needed(node, archive,
     bucket.set(calls="")
     assert "1/31" in run("restore", bucket.remote, "--list", "--at", f"@{start + 30}", "--window", "1s")
     assert "base" not in bucket.calls()
+
+
+def test_an_interval_saves_requests_and_shows_in_the_lag(node, archive, bucket):
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--upload-interval", "1h") as archiver:
+        insert(node.url(), 0)
+        archiver.upload()
+        bucket.set(calls="")
+        moments = write_until(node, archiver, lambda count: count == 4, 1)
+        metrics = archiver.metrics()
+        assert "copyto" not in bucket.calls() and metrics["upload_interval_seconds"] == 3600
+        assert metrics["remote_lag_seconds"] > (moments[-1] - moments[0]).total_seconds()
+    assert (numbers(bucket.remote, "--at", moments[1]), numbers(bucket.remote)) == ([0, 1, 2], [0, 1, 2, 3, 4])
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--upload-interval", "3s") as archiver:
+        for number in (5, 6):
+            insert(node.url(), number)
+            archiver.upload()
+        assert numbers(bucket.remote) == list(range(7))
 
 
 def test_a_missing_rclone_and_a_wrong_remote_are_errors_at_the_start(node, archive, monkeypatch):

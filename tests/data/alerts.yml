@@ -13,6 +13,18 @@ tests:
       - {series: 'quorate_archive_lag_seconds{instance="well"}', values: 1x41}
       - {series: 'quorate_archive_remote_lag_seconds{instance="cut-off"}', values: 0+30x41}
       - {series: 'quorate_archive_remote_lag_seconds{instance="well"}', values: 2x41}
+      - {series: 'quorate_archive_remote_lag_seconds{instance="seldom"}', values: 300x41}
+      - {series: 'quorate_archive_upload_interval_seconds{instance="seldom"}', values: 300x41}
+      - {series: 'quorate_archive_remote_lag_seconds{instance="late"}', values: 400x41}
+      - {series: 'quorate_archive_upload_interval_seconds{instance="late"}', values: 300x41}
+      - {series: 'quorate_archive_remote_shared{instance="shared"}', values: 1x41}
+      - {series: 'quorate_archive_remote_shared{instance="well"}', values: 0x41}
+      - {series: 'quorate_quota_exhausted{instance="full"}', values: 1x41}
+      - {series: 'quorate_quota_exhausted{instance="well"}', values: 0x41}
+      - {series: 'quorate_tls_reload_failed{instance="unreadable"}', values: 1x41}
+      - {series: 'quorate_tls_reload_failed{instance="renews"}', values: 0x38 1x2}
+      - {series: 'quorate_tls_trust_faults{instance="left-over"}', values: 1x41}
+      - {series: 'quorate_tls_trust_faults{instance="well"}', values: 0x41}
       - {series: 'quorate_archive_gaps_total{instance="missed"}', values: 0x30 1x10}
       - {series: 'quorate_archive_gaps_total{instance="long-ago"}', values: 1x41}
       - {series: 'quorate_live{instance="stalled"}', values: 0x41}
@@ -78,6 +90,39 @@ tests:
           - {labels: '{alertname="QuorateArchiveLags", instance="behind"}', value: 1}
           - {labels: '{alertname="QuorateArchiveRemoteLags", instance="cut-off"}', value: 1}
           - {labels: '{alertname="QuorateArchiveHasGap", instance="missed"}', value: 1}
+          - {labels: '{alertname="QuorateArchiveRemoteLags", instance="late"}', value: 1}
+          - {labels: '{alertname="QuorateArchiveRemoteShared", instance="shared"}', value: 1}
+          - {labels: '{alertname="QuorateQuotaExhausted", instance="full"}', value: 1}
+          - {labels: '{alertname="QuorateReloadFailed", instance="unreadable"}', value: 1}
+          - {labels: '{alertname="QuorateTrustHasFault", instance="left-over"}', value: 1}
+  - name: the nodes of a job are compared
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate"}', values: 1x70}
+      - {series: 'quorate_cluster_info{job="mixed", instance="a", history="1"}', values: 1x70}
+      - {series: 'quorate_cluster_info{job="mixed", instance="b", history="2"}', values: 1x70}
+      - {series: 'quorate_cluster_info{job="well", instance="a", history="3"}', values: 1x70}
+      - {series: 'quorate_cluster_info{job="well", instance="b", history="3"}', values: 1x70}
+      - {series: 'quorate_tls_trust_info{job="mixed", instance="a", digest="1"}', values: 1x70}
+      - {series: 'quorate_tls_trust_info{job="mixed", instance="b", digest="2"}', values: 1x70}
+      - {series: 'quorate_tls_trust_info{job="well", instance="a", digest="3"}', values: 1x70}
+      - {series: 'quorate_tls_trust_info{job="well", instance="b", digest="3"}', values: 1x70}
+      - {series: 'quorate_info{job="mixed", instance="a", version="1"}', values: 1x70}
+      - {series: 'quorate_info{job="mixed", instance="b", version="2"}', values: 1x70}
+      - {series: 'quorate_info{job="well", instance="a", version="3"}', values: 1x70}
+      - {series: 'quorate_info{job="well", instance="b", version="3"}', values: 1x70}
+      - {series: 'quorate_raft_is_leader{job="old", instance="a"}', values: 1x70}
+      - {series: 'quorate_raft_is_leader{job="old", instance="b"}', values: 1x70}
+      - {series: 'quorate_raft_is_leader{job="well", instance="a"}', values: 1x70}
+      - {series: 'quorate_raft_is_leader{job="well", instance="b"}', values: 0x70}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="QuorateTwoClusters", job="mixed"}', value: 1}
+          - {labels: '{alertname="QuorateTwoClusters", job="old"}', value: 1}
+          - {labels: '{alertname="QuorateTrustDiffers", job="mixed"}', value: 1}
+          - {labels: '{alertname="QuorateReleasesDiffer", job="mixed"}', value: 1}
   - name: a job without targets is noticed
     interval: 30s
     input_series:

@@ -1,5 +1,6 @@
 """What the tests of the limits share."""
 
+import json
 import random
 import re
 import socket
@@ -30,6 +31,12 @@ def cli(*arguments, status=0):
     done = subprocess.run([default_program(), *arguments], capture_output=True, text=True, timeout=300)
     assert status in (done.returncode, None), done
     return done.stdout + done.stderr
+
+
+def findings(url, *options):
+    """Return the message and the advice of each problem and warning of `quorate check`, by level, code and subject."""
+    found = [one for one in json.loads(cli("check", url, "--json", *options, status=None))["findings"] if one["code"] != "ok"]
+    return {(one["level"], one["code"], one["subject"]): f"{one['message']}: {one['advice']}" for one in found}
 
 
 def get(address, path):

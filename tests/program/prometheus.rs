@@ -93,6 +93,12 @@ fn the_metrics_are_those_of_the_manual_and_follow_the_node() {
     let mut served: BTreeSet<_> = types.flat_map(|line| words(line, &prefixes)).collect();
     // These nodes have no TLS; tests/program/monitor.rs has one with it.
     served.insert("quorate_tls_expiry_timestamp_seconds");
+    // Those are in tests/limits/test_trust.py.
+    served.extend([
+        "quorate_tls_trust_info",
+        "quorate_tls_trust_faults",
+        "quorate_tls_reload_failed",
+    ]);
     assert_eq!(served, words(&read("docs/monitoring.md"), &prefixes));
     // tests/archive compares these with what an archiver serves.
     let archiver = read("docs/disaster-recovery.md");

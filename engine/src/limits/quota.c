@@ -28,6 +28,8 @@
 #define RESTORE_DATABASE "~restore"
 #define NOTE_PAGES 256
 #define WARNING_PERCENT 80
+/* Below this, a commit that is refused is too large by itself. */
+#define FULL_PERCENT 90
 /* Milliseconds. The limit of a container can change. */
 #define LOOK_PAUSE 10000
 #define WARNING_PAUSE 3600000
@@ -123,21 +125,6 @@ uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id)
 	return 0;
 }
 
-int quorate_put_limits(struct patches *patches, struct buffer *answer)
-{
-	const struct quota *quota = &patches->quota;
-	struct page_totals pages;
-	quorate_count_pages(&patches->node->vfs, &pages);
-	int code = quorate_put_word(answer, pages.data_size);
-	for (unsigned i = 0; code == SQLITE_OK && i <= quota->member_count; i++) {
-		code = quorate_put_word(answer, i == 0 ? patches->node->raft.id : quota->members[i - 1].id);
-		code = code != SQLITE_OK
-			       ? code
-			       : quorate_put_word(answer, i == 0 ? quorate_quota_features(patches) : quota->members[i - 1].features);
-	}
-	return code;
-}
-
 static void count(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
@@ -163,7 +150,28 @@ static void count(struct patches *patches)
 	quota->is_enforced = is_enforced;
 	quota->limit = limit;
 	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
+	quota->has_refused &= is_enforced && raft->state == RAFT_LEADER;
+	quota->is_full = quota->has_refused && quota->size / FULL_PERCENT >= limit / 100;
 	pthread_mutex_unlock(&quota->lock);
+}
+
+int quorate_put_limits(struct patches *patches, struct buffer *answer)
+{
+	const struct quota *quota = &patches->quota;
+	struct page_totals pages;
+	count(patches);
+	quorate_count_pages(&patches->node->vfs, &pages);
+	const uint64_t words[] = { pages.data_size, quota->is_enforced ? quota->limit : 0, quota->is_full, patches->node->raft.id,
+				   quorate_quota_features(patches) };
+	int code = SQLITE_OK;
+	for (unsigned i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
+		code = quorate_put_word(answer, words[i]);
+	}
+	for (unsigned i = 0; code == SQLITE_OK && i < quota->member_count; i++) {
+		code = quorate_put_word(answer, quota->members[i].id);
+		code = code != SQLITE_OK ? code : quorate_put_word(answer, quota->members[i].features);
+	}
+	return code;
 }
 
 /* A writer begins only after the entries of earlier leaders are applied. */
@@ -260,6 +268,7 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	bool fits =
 		excess == 0 || is_note ||
 		(is_load ? fits_as_load(limit, size, pages * page_size) : allowance > 0 && fits_allowance(quota, allowance, size, excess));
+	quota->has_refused = !fits || (quota->has_refused && pages == before && !client->transaction.deletes);
 	if (fits) {
 		quota->borrowed += is_load ? 0 : excess;
 		quota->size = size;

@@ -10,6 +10,7 @@ REQUEST(DQLITE_REQUEST_CLUSTER, READ | WRITE | BACKUP)
 /* It has the term, and lists only the databases of the certificate. */
 ACTION(COPY_STATE, READ | WRITE | BACKUP)
 ACTION(COPY_LIMITS, READ | WRITE | BACKUP)
+ACTION(COPY_FACTS, READ | WRITE | BACKUP)
 
 /* The database that the connection has open. */
 REQUEST(DQLITE_REQUEST_OPEN, READ | WRITE | BACKUP | NAMED)

@@ -333,6 +333,8 @@ static int run(struct patches *patches, const struct request_call *call)
 		return quorate_put_word(answer, 0);
 	case COPY_LIMITS:
 		return quorate_put_limits(patches, answer);
+	case COPY_FACTS:
+		return quorate_put_facts(patches, answer);
 	case COPY_SESSIONS:
 		return quorate_list_sessions(patches->node, count == WITH_CERTIFICATES, answer);
 	case COPY_END_SESSION:

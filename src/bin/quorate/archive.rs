@@ -14,10 +14,12 @@
 //! | `upkeep` | runs both, and verifies the last files, on a thread |
 //! | `rclone` | lists, copies and deletes the files of a remote |
 //! | `inventory` | what the remote has, lacks and does not need |
+//! | `others` | the timelines of other archivers there |
 //! | `upload` | keeps the remote current |
 //! | `metrics` | the lags |
 //! | `store` | the folder or the remote that a restore reads |
 //! | `scratch` | its temporary folder |
+//! | `overlap` | tells copies of one history from rivals |
 //! | `plan` | finds a moment, and the files that lead to it |
 //! | `rebuild` | makes SQLite files of those |
 //! | `listing` | `quorate restore --list` |
@@ -30,6 +32,8 @@ pub(crate) mod layout;
 pub(crate) mod listing;
 mod merge;
 mod metrics;
+mod others;
+mod overlap;
 pub(crate) mod plan;
 pub(crate) mod rclone;
 pub(crate) mod rebuild;

@@ -4,6 +4,7 @@ pub(crate) mod folder;
 pub(crate) mod manifest;
 pub(crate) mod place;
 pub(crate) mod restore;
+mod source;
 pub(crate) mod unfinished;
 
 use std::ffi::OsString;
@@ -24,6 +25,7 @@ use crate::common::{Stop, say, tell};
 use folder::Folder;
 use manifest::{Entry, Manifest, file_name};
 use place::Place;
+use source::Source;
 
 const DESCRIPTION: &str = "\
 Copies all databases of SOURCE to a new folder in DIR, as SQLite files, and
@@ -45,6 +47,7 @@ To restore a backup, use quorate restore.";
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How often a closed directory is read, if a node begins to write to it meanwhile.
 const ATTEMPTS: u32 = 3;
+const LONGEST_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Back up all databases of a dqlite cluster or data directory to SQLite files
 #[derive(Args)]
@@ -67,6 +70,9 @@ pub(crate) struct Options {
     /// With --follow, keep a copy of the archive at this remote of rclone, such as s3:bucket/archive
     #[arg(long, value_name = "REMOTE", requires = "follow")]
     remote: Option<String>,
+    /// Upload commits at most this often, such as 1m, up to 1h. That takes fewer requests, and the loss of the site costs as much more
+    #[arg(long, value_name = "TIME", value_parser = upload_interval, requires = "remote")]
+    upload_interval: Option<Duration>,
     /// With --follow, serve Prometheus's /metrics over HTTP at this address, without TLS
     #[arg(long, value_name = "HOST:PORT", requires = "follow")]
     monitor: Option<String>,
@@ -103,7 +109,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
                     directory,
                     options.retention,
                     options.monitor.as_deref(),
-                    remote,
+                    remote.map(|remote| (remote, options.upload_interval.unwrap_or_default())),
                 );
             }
         };
@@ -111,10 +117,10 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     }
     let folder = Folder::lock(directory)?;
     let mut attempts = 1;
-    let (partial, names) = loop {
+    let (partial, (names, cluster)) = loop {
         let partial = folder.begin()?;
         match copy_all(&source, &chosen, partial.path()) {
-            Ok(names) => break (partial, names),
+            Ok(copied) => break (partial, copied),
             Err(Stop::Failure(error)) if error.kind() == ErrorKind::Busy && attempts < ATTEMPTS => {
                 attempts += 1;
             }
@@ -143,16 +149,22 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         let message = "the source has no database with a table, so no backup is made";
         return Err(place::refused(message));
     }
-    let source = match chosen.is_empty() {
-        true => source.label()?,
-        false => format!("{} ({})", source.label()?, chosen.join(", ")),
-    };
-    let manifest = Manifest::new(&source, entries);
+    // Copies of a directory have the same ID, so its path names it.
+    let cluster = cluster.filter(|_| source.config.directory().is_none());
+    let source = Source::new(&source.label()?, &chosen, cluster);
+    let manifest = Manifest::new(&source.to_string(), entries);
     let made = partial.complete(&manifest)?;
     say(&made.display().to_string())?;
     match options.keep {
-        Some(count) => folder.keep_last(count.get(), &manifest.source),
+        Some(count) => folder.keep_last(count.get(), source),
         None => Ok(()),
+    }
+}
+
+fn upload_interval(text: &str) -> Result<Duration, String> {
+    match archive::time::period(text)? {
+        interval if interval <= LONGEST_INTERVAL => Ok(interval),
+        _ => Err("expected at most 1h; for a daily copy, upload the nightly backup".into()),
     }
 }
 
@@ -208,8 +220,11 @@ fn check_apart(data: &Path, backups: &Path) -> Result<(), Stop> {
     }
 }
 
-/// Writes the databases to `folder`, and returns their names. All are `chosen` if none is.
-fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Vec<String>, Stop> {
+/// The names of the databases, and the ID of their cluster if its leader has told one.
+type Copied = (Vec<String>, Option<u64>);
+
+/// Writes the databases to `folder`. All are `chosen` if none is.
+fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Copied, Stop> {
     let Some(directory) = source.config.directory() else {
         return copy_from_leader(source.config.clone(), chosen, folder);
     };
@@ -230,12 +245,12 @@ fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Vec<Stri
                     copied.members
                 ));
             }
-            Ok(copied.names)
+            Ok((copied.names, None))
         }
     }
 }
 
-fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<Vec<String>, Stop> {
+fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<Copied, Stop> {
     let cluster = cluster(config)?;
     let names = match chosen {
         [] => cluster.names()?.ok_or_else(|| {
@@ -252,7 +267,11 @@ fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<
             copied.push(name);
         }
     }
-    Ok(copied)
+    let Some(name) = copied.first() else {
+        return Ok((copied, None));
+    };
+    let history = cluster.term(name)?.and_then(copy::history_of);
+    Ok((copied, history.map(|history| history.number())))
 }
 
 pub(crate) fn cluster(config: Config) -> Result<Copies, Stop> {

@@ -1,5 +1,6 @@
 //! `quorate certificates`: makes the certificates with which the nodes and the clients of one cluster know each other.
 
+mod listing;
 mod roles;
 
 use std::fs::{DirBuilder, File};
@@ -29,7 +30,9 @@ ca.crt:
   quorate certificates DIR --name reports --role read --database shop
 
 With --revoke, adds a leaked certificate to ca.crt as revoked:
-  quorate certificates DIR --revoke DIR/reports.crt";
+  quorate certificates DIR --revoke DIR/reports.crt
+
+With --list, shows what DIR/ca.crt trusts and revokes. DIR may also be a CA file.";
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const NAMES: [&str; 5] = ["ca.crt", "node.crt", "node.key", "client.crt", "client.key"];
@@ -64,9 +67,18 @@ pub(crate) struct Options {
     /// Revoke the client certificate in FILE
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["role", "name", "database", "hosts", "days"])]
     revoke: Option<PathBuf>,
+    /// Show what the CA file trusts and revokes, by name and expiry
+    #[arg(long, conflicts_with_all = ["role", "name", "database", "hosts", "days", "revoke"])]
+    list: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<(), Stop> {
+    if options.list {
+        return listing::run(&match options.directory.is_dir() {
+            true => options.directory.join("ca.crt"),
+            false => options.directory.clone(),
+        });
+    }
     if let Some(file) = &options.revoke {
         return roles::revoke(&options.directory, file);
     }
@@ -107,12 +119,13 @@ fn check_absent<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, other: &str) -
     Err(Error::new(ErrorKind::Misuse, message).into())
 }
 
-/// Writes a new file that only its owner can read.
+/// Writes a new file. Only its owner can read a key. A certificate is no secret, and a node must be able to read a copy of it.
 fn create(path: &Path, text: &str) -> Result<(), Stop> {
+    let is_public = path.extension().is_some_and(|end| end == "crt");
     let file = File::options()
         .write(true)
         .create_new(true)
-        .mode(0o600)
+        .mode(if is_public { 0o644 } else { 0o600 })
         .open(path);
     let written = file.and_then(|mut file| {
         file.write_all(text.as_bytes())

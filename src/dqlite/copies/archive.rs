@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::time::Duration;
 
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
@@ -20,6 +21,8 @@ const FRAME_HEAD: u64 = 8;
 /// The bytes behind the trailer's JSON: its size, and the checksum.
 const END: u64 = 4 + SHA256_OUTPUT_LEN as u64;
 const LARGEST_TRAILER: u64 = 1 << 16;
+/// So many of the last bytes of a file have any trailer that an archiver writes.
+pub const TAIL: u64 = 8 << 10;
 /// The bytes after which a file is synced, so that no sync keeps the archiver from the log for long.
 const SYNC_STEP: u64 = 16 << 20;
 
@@ -42,14 +45,26 @@ pub struct Trailer {
     pub last: Position,
     /// The term of the leader that it was read from.
     pub leader_term: u64,
+    /// The latest end of the other timelines that the archiver knew when it began this one. `None` if that was before 0.6.
+    pub follows: Option<u64>,
+    /// The retention of the archiver, which is zero if it deletes nothing. `None` before 0.6.
+    pub retention: Option<Duration>,
 }
 
 impl Trailer {
+    /// Reads the trailer from the last bytes of a file, without checking the file.
+    pub fn at_end_of(tail: &[u8]) -> Option<Trailer> {
+        let (rest, _) = tail.split_last_chunk::<SHA256_OUTPUT_LEN>()?;
+        let (rest, len) = rest.split_last_chunk()?;
+        Trailer::decode(&rest[rest.len().checked_sub(u32::from_le_bytes(*len) as usize)?..])
+    }
+
     fn encode(&self) -> String {
         let fields = json!({
             "format": FORMAT, "name": self.name, "timeline": self.timeline, "cause": self.cause,
             "previous": self.previous, "base": self.base, "after": self.after, "index": self.last.index,
             "term": self.last.term, "time": self.last.time, "leader_term": self.leader_term,
+            "follows": self.follows, "retention": self.retention.map(|age| age.as_nanos().div_ceil(1_000_000_000) as u64),
         });
         fields.to_string()
     }
@@ -71,6 +86,8 @@ impl Trailer {
                 time: number("time")?,
             },
             leader_term: number("leader_term")?,
+            follows: number("follows"),
+            retention: number("retention").map(Duration::from_secs),
         })
     }
 }

@@ -6,9 +6,11 @@ use std::ops::Range;
 
 use crate::dqlite::copies::link::{Link, receive_patiently, text};
 use crate::dqlite::copies::pages::{self, Sink, invalid, read_text, read_word, unwrapped};
+use crate::dqlite::facts::Facts;
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{
-    COPY_DIGESTS, COPY_LIMITS, COPY_PAGES, COPY_PIN, COPY_STATE, DATA_LIMIT_MASK, REQUEST_COPY,
+    COPY_DIGESTS, COPY_FACTS, COPY_LIMITS, COPY_PAGES, COPY_PIN, COPY_STATE, DATA_LIMIT_MASK,
+    REQUEST_COPY,
 };
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, ErrorKind, Result};
@@ -99,27 +101,49 @@ pub(super) fn ask<R>(
 pub struct Limits {
     /// In bytes.
     pub size: u64,
+    /// The smallest quota of a voter, if any has one.
+    pub quota: Option<u64>,
+    /// Whether that refuses writes.
+    pub is_full: bool,
     /// The id of each node that has told the leader, with its quota, or else the bytes that it is safe for.
     pub nodes: Vec<(u64, u64)>,
 }
 
-/// Returns `None` if the node runs another libdqlite, or an earlier release.
-pub(super) fn limits(link: &mut Link) -> Result<Option<Limits>> {
+/// Returns `None` if the node runs another libdqlite, or a release that lacks the action.
+fn ask_if_known<R>(
+    link: &mut Link,
+    action: u64,
+    read: impl FnOnce(&mut &[u8]) -> io::Result<R>,
+) -> Result<Option<R>> {
     const SQLITE_MISUSE: i32 = 21;
     if !link.channel.has_own_engine() {
         return Ok(None);
     }
-    let answer = ask(link, (COPY_LIMITS, ""), 0..0, |body| {
-        let (size, mut nodes) = (read_word(body)?, Vec::new());
+    match ask(link, (action, ""), 0..0, read) {
+        Err(error) if error.code() == Some(SQLITE_MISUSE) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+pub(super) fn limits(link: &mut Link) -> Result<Option<Limits>> {
+    ask_if_known(link, COPY_LIMITS, |body| {
+        let mut limits = Limits {
+            size: read_word(body)?,
+            quota: Some(read_word(body)?).filter(|quota| *quota > 0),
+            is_full: read_word(body)? != 0,
+            nodes: Vec::new(),
+        };
         while !body.is_empty() {
-            nodes.push((read_word(body)?, read_word(body)? & DATA_LIMIT_MASK));
+            (limits.nodes).push((read_word(body)?, read_word(body)? & DATA_LIMIT_MASK));
         }
-        Ok(Some(Limits { size, nodes }))
-    });
-    answer.or_else(|error| {
-        (error.code() == Some(SQLITE_MISUSE))
-            .then_some(None)
-            .ok_or(error)
+        Ok(limits)
+    })
+}
+
+pub(super) fn facts(link: &mut Link) -> Result<Option<Facts>> {
+    ask_if_known(link, COPY_FACTS, |body| {
+        let text = body.split(|byte| *byte == 0).next().unwrap_or_default();
+        Facts::decode(text).ok_or_else(|| invalid("it does not describe a node"))
     })
 }
 

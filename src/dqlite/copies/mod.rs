@@ -38,6 +38,7 @@ pub use crate::dqlite::copies::engine::Limits;
 pub use crate::dqlite::copies::image::Images;
 #[cfg(feature = "sqlite-store")]
 pub use crate::dqlite::copies::integrity::{Verified, verify};
+pub use crate::dqlite::facts::{Facts, Trust};
 
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::image::Image;
@@ -84,9 +85,19 @@ impl Copies {
         Ok(names)
     }
 
+    /// Returns the term of the leader, if it runs this project's libdqlite. The client must be allowed to open the database `name`.
+    pub fn term(&self, name: &str) -> Result<Option<u64>> {
+        Ok(engine::state(&mut self.open(name)?.0)?.map(|state| state.term))
+    }
+
     /// Returns what the leader knows of the room for the data, if it can tell.
     pub fn limits(&self) -> Result<Option<Limits>> {
         engine::limits(&mut self.open(self.client.own_database())?.0)
+    }
+
+    /// Returns what the node at `address` says of itself, if it runs quorate 0.6 or later.
+    pub fn facts(&self, address: &str) -> Result<Option<Facts>> {
+        engine::facts(&mut Link::to(&self.client, address, self.patience)?)
     }
 
     /// Connects to the leader, to read its log.

@@ -25,8 +25,6 @@ macro_rules! from_header {
 from_header! {
     COPY_LOAD: u64,
     COPY_STAGE: u64,
-    COPY_LIMITS: u64,
-    DATA_LIMIT_MASK: u64,
     THE_STAGED: u64,
     LARGEST_ENTRY: u64,
 }
@@ -58,6 +56,9 @@ from_header! {
     COPY_LOG_AND_PIN: u64,
     COPY_FIRST_PIN: u64,
     COPY_UNPIN: u64,
+    COPY_LIMITS: u64,
+    DATA_LIMIT_MASK: u64,
+    COPY_FACTS: u64,
     LARGEST_HASH: u64,
     DIGEST_WRITTEN: u64,
     SESSION_IDLE: u64,

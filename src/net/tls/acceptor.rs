@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use rustls::{ServerConfig, ServerConnection};
 
+use crate::dqlite::facts;
 use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
 use crate::net::tls::algorithms::provider;
 use crate::net::tls::chain::Trust;
 use crate::net::tls::connector::{ReloadedOnChange, given_roots, identity, versions};
+use crate::net::tls::contents::{self, Entry};
 use crate::net::tls::recheck::Recheck;
 use crate::net::tls::session::TlsSession;
 use crate::net::tls::verifier::ClientVerifier;
@@ -16,7 +19,13 @@ use crate::net::tls::{Roots, TlsConfig};
 /// Creates the server side of each connection. Clients must present a certificate that the CA has signed.
 ///
 /// Certificates are read again when their files change.
-pub(crate) struct TlsAcceptor(ReloadedOnChange<(Arc<ServerConfig>, Arc<Trust>)>);
+pub(crate) struct TlsAcceptor {
+    files: ReloadedOnChange<Loaded>,
+    /// As of the last look at the files. Nobody reads a file while this is locked.
+    known: Mutex<facts::Trust>,
+}
+
+type Loaded = (Arc<ServerConfig>, Arc<Trust>, Arc<[Entry]>);
 
 impl TlsAcceptor {
     /// Reads the files. A node presents the same certificate as a server and as a client.
@@ -25,17 +34,42 @@ impl TlsAcceptor {
     ///
     /// Those of [`TlsConfig::build`]. The CA, the certificate and the key are all required.
     pub(crate) fn new(options: &TlsConfig) -> Result<Self> {
-        ReloadedOnChange::new(options, server_config).map(TlsAcceptor)
+        let acceptor = TlsAcceptor {
+            files: ReloadedOnChange::new(options, server_config)?,
+            known: Mutex::default(),
+        };
+        acceptor.look();
+        Ok(acceptor)
+    }
+
+    fn look(&self) -> Loaded {
+        let (loaded, failure) = self.files.get_with_failure();
+        *self.known.lock() = facts::Trust {
+            entries: Arc::clone(&loaded.2),
+            failure: failure.map(|error| error.message().to_owned()),
+        };
+        loaded
+    }
+
+    /// Returns what the node goes by, without any I/O. Each new connection brings it up to date.
+    pub(crate) fn known_trust(&self) -> facts::Trust {
+        self.known.lock().clone()
+    }
+
+    /// Returns the same after a look at the files.
+    pub(crate) fn trust(&self) -> facts::Trust {
+        self.look();
+        self.known_trust()
     }
 
     /// Returns what judges open sessions by the files as they are now.
     pub(crate) fn recheck(&self) -> Recheck {
-        Recheck::new(self.0.get().1)
+        Recheck::new(self.look().1)
     }
 
     /// Starts a session with a client that has connected. Does no I/O.
     pub(crate) fn session(&self) -> Result<TlsSession> {
-        ServerConnection::new(self.0.get().0)
+        ServerConnection::new(self.look().0)
             .map(|connection| TlsSession::new(connection.into(), None, true))
             .map_err(|error| {
                 Error::new(ErrorKind::Tls, format!("cannot begin a session: {error}"))
@@ -44,7 +78,7 @@ impl TlsAcceptor {
     }
 }
 
-fn server_config(options: &TlsConfig) -> Result<(Arc<ServerConfig>, Arc<Trust>)> {
+fn server_config(options: &TlsConfig) -> Result<Loaded> {
     let needed = |what: &str| {
         Error::new(
             ErrorKind::Config,
@@ -69,5 +103,12 @@ fn server_config(options: &TlsConfig) -> Result<(Arc<ServerConfig>, Arc<Trust>)>
         .with_cert_resolver(identity(cert, key, "certificate")?);
     // As on the client side, each connection verifies its peer again.
     config.send_tls13_tickets = 0;
-    Ok((Arc::new(config), trust))
+    let entries = contents::of(roots)?;
+    for entry in &entries {
+        if let Some((fault, cure)) = &entry.fault {
+            let title = entry.title();
+            log::warn!(target: "quorate", "in the node's ca file, {title} {fault}: {cure}");
+        }
+    }
+    Ok((Arc::new(config), trust, entries.into()))
 }

@@ -141,6 +141,12 @@ impl IssuerId {
         IssuerId::new(certificate.issuer(), authority)
     }
 
+    /// Reports whether both may mean the same issuer.
+    pub(super) fn agrees_with(&self, other: &IssuerId) -> bool {
+        let keys = self.key_id.as_ref().zip(other.key_id.as_ref());
+        self.name == other.name && keys.is_none_or(|(one, other)| one == other)
+    }
+
     /// Reports whether nothing of it rules `issuer` out.
     pub(super) fn fits(&self, issuer: &X509Certificate<'_>) -> bool {
         let is =

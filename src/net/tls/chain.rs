@@ -50,6 +50,8 @@ pub(super) struct Trust {
     lists: Option<Vec<RevocationList>>,
     /// Those of the certificates that the CA file revokes. Anybody can give a certificate another valid signature, but no other key.
     pub(super) revoked_keys: Vec<Vec<u8>>,
+    /// The lists in the CA file of a dqlite cluster.
+    pub(super) own_lists: Vec<RevocationList>,
 }
 
 impl Trust {
@@ -59,6 +61,7 @@ impl Trust {
             follows_libpq,
             lists,
             revoked_keys: Vec::new(),
+            own_lists: Vec::new(),
         }
     }
 
@@ -81,6 +84,10 @@ impl Trust {
         all.any(|(.., der)| **der == *certificate.as_raw())
     }
 
+    fn lists(&self, certificate: &X509Certificate<'_>) -> bool {
+        self.own_lists.iter().any(|list| list.names(certificate))
+    }
+
     /// Returns the verified chain, which begins with the peer's certificate. `sent` are the others that the peer has sent.
     pub(super) fn verify<'a>(
         &'a self,
@@ -95,6 +102,7 @@ impl Trust {
             .revoked_keys
             .iter()
             .any(|key| key == own.public_key().raw)
+            || self.lists(&own)
         {
             return Err(CertificateError::Revoked);
         }
@@ -214,6 +222,9 @@ impl<'a> Search<'a> {
         fitness::check(chain, self.purpose, trust.follows_libpq, self.now)?;
         let is_validated = self.validate()?;
         constraints::check(chain, is_validated, trust.follows_libpq)?;
+        if chain.iter().any(|one| trust.lists(one)) {
+            return Err(CertificateError::Revoked);
+        }
         match &trust.lists {
             Some(lists) => revocation::check(chain, lists, self.now),
             None => Ok(()),

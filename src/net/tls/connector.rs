@@ -19,6 +19,7 @@ use crate::net::tls::algorithms::{provider, signing_key};
 use crate::net::tls::certificate::{PublicKey, parse};
 use crate::net::tls::chain::Trust;
 use crate::net::tls::pem::Source;
+use crate::net::tls::revocation::RevocationList;
 use crate::net::tls::session::TlsSession;
 use crate::net::tls::verifier::ServerVerifier;
 use crate::net::tls::{Roots, TlsConfig, TlsMode, TlsVersion};
@@ -175,6 +176,11 @@ pub(super) fn given_roots(source: &Source, options: &TlsConfig) -> Result<Trust>
         }
     }
     trust.revoked_keys = source.revoked_keys("ca")?;
+    if !options.follows_libpq {
+        // A node warns of one that is broken.
+        let lists = source.revocation_lists("ca")?;
+        trust.own_lists = (lists.iter().filter_map(|der| RevocationList::parse(der))).collect();
+    }
     Ok(trust)
 }
 
@@ -334,7 +340,12 @@ impl<T: Clone> ReloadedOnChange<T> {
     /// Returns the value for the current files. If the files cannot be used, for example because a certificate is
     /// new and its key is not yet replaced, returns the last value; the files are read again the next time.
     pub(super) fn get(&self) -> T {
-        let now = states(&self.options);
+        self.get_with_failure().0
+    }
+
+    /// Also returns why the current files cannot be used.
+    pub(super) fn get_with_failure(&self) -> (T, Option<Error>) {
+        let (now, mut failure) = (states(&self.options), None);
         let mut current = self.current.lock();
         if now != current.0 {
             match (self.make)(&self.options) {
@@ -346,10 +357,11 @@ impl<T: Clone> ReloadedOnChange<T> {
                             "changed certificates cannot be used, the previous ones are kept: {error}"
                         );
                     }
+                    failure = Some(error);
                 }
             }
         }
-        current.1.clone()
+        (current.1.clone(), failure)
     }
 }
 

@@ -14,6 +14,7 @@ mod certificate;
 pub(crate) mod chain;
 mod connector;
 mod constraints;
+pub mod contents;
 mod failure;
 mod fitness;
 mod names;

@@ -73,21 +73,32 @@ impl Source {
             .map_err(|_| self.broken(what))
     }
 
+    /// Returns how often the text has these words.
+    pub(super) fn count(&self, what: &str, words: &str) -> Result<usize> {
+        let pem = self.read(what, |_| Ok(()))?;
+        Ok(String::from_utf8_lossy(&pem).matches(words).count())
+    }
+
     /// Reads the keys of the certificates that have the label [`REVOKED`].
     pub(super) fn revoked_keys(&self, what: &str) -> Result<Vec<Vec<u8>>> {
+        let key_of = |der: &CertificateDer<'_>| Some(PublicKey::of(der)?.info.to_vec());
+        let keys: Option<_> = self.revoked(what)?.iter().map(key_of).collect();
+        keys.ok_or_else(|| self.broken(what))
+    }
+
+    pub(super) fn revoked(&self, what: &str) -> Result<Vec<CertificateDer<'static>>> {
         let pem = self.read(what, |_| Ok(()))?;
         let (pem, begin) = (
             String::from_utf8_lossy(&pem),
             format!("-----BEGIN {REVOKED}"),
         );
-        let key_of = |rest: &str| {
+        let certificate = |rest: &str| {
             let (body, _) = rest.split_once(&format!("-----END {REVOKED}"))?;
             let section = format!("-----BEGIN CERTIFICATE{body}-----END CERTIFICATE-----\n");
-            let der = CertificateDer::from_pem_slice(section.as_bytes()).ok()?;
-            Some(PublicKey::of(&der)?.info.to_vec())
+            CertificateDer::from_pem_slice(section.as_bytes()).ok()
         };
-        let keys: Option<_> = pem.split(&begin).skip(1).map(key_of).collect();
-        keys.ok_or_else(|| self.broken(what))
+        let all: Option<_> = pem.split(&begin).skip(1).map(certificate).collect();
+        all.ok_or_else(|| self.broken(what))
     }
 
     /// Reads the first private key.

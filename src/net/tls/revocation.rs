@@ -1,5 +1,6 @@
 //! Certificate revocation lists (RFC 5280, section 5), with libpq's rule: once there is any, every certificate of a chain needs a
-//! current list of its issuer, the root too.
+//! current list of its issuer, the root too. For dqlite, a list in the CA file only refuses what it names, so that a cluster
+//! does not stop when one expires.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -22,6 +23,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::certificate::{
     IssuerId, extension, is_root, is_self_issued, verify_signature,
 };
+use crate::net::tls::contents::name_in;
 use crate::net::tls::failure::{date, unfit};
 use crate::net::tls::fitness::has_critical_policy;
 use crate::net::tls::pem::Source;
@@ -134,12 +136,13 @@ fn lists_of(source: &Source, what: &str) -> Result<Vec<RevocationList>> {
 pub(super) struct RevocationList {
     der: Vec<u8>,
     issuer: IssuerId,
+    pub(super) issuer_name: String,
     /// When it was issued, and when the next is due, in seconds since 1970.
-    begin: i64,
-    end: i64,
+    pub(super) begin: i64,
+    pub(super) end: i64,
     serials: HashSet<Vec<u8>>,
     /// False if it has only changes or only some reasons, is for other issuers too, or has an unknown critical extension.
-    is_understood: bool,
+    pub(super) is_understood: bool,
     is_for_cas: bool,
     is_for_others: bool,
     /// If set, it is only for certificates that name one of these addresses.
@@ -171,6 +174,7 @@ impl RevocationList {
         Some(RevocationList {
             der: der.to_vec(),
             issuer: IssuerId::new(list.issuer(), extension!(list, AuthorityKeyIdentifier)),
+            issuer_name: name_in(list.issuer()),
             begin: list.last_update().timestamp(),
             end: list.next_update().map_or(i64::MAX, |time| time.timestamp()),
             serials: entries().map(|entry| entry.raw_serial().to_vec()).collect(),
@@ -182,6 +186,13 @@ impl RevocationList {
             is_for_others: !scope.is_some_and(|scope| scope.only_contains_ca_certs),
             addresses: scope.and_then(|scope| Some(addresses(scope.distribution_point.as_ref()?))),
         })
+    }
+
+    /// For a list in the CA file, which is trusted as the rest of that is, whatever its dates and its signature.
+    pub(super) fn names(&self, certificate: &X509Certificate<'_>) -> bool {
+        self.is_understood
+            && self.serials.contains(certificate.raw_serial())
+            && self.issuer.agrees_with(&IssuerId::of(certificate))
     }
 
     fn covers(&self, certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {

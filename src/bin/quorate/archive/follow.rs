@@ -11,14 +11,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate::ErrorKind;
+use quorate::dqlite::copies::archive::Trailer;
 use quorate::dqlite::copies::feed::{Batch, Feed};
-use quorate::dqlite::node::copy::are_of_two_histories;
+use quorate::dqlite::node::copy::{are_of_two_histories, network_address};
 use quorate::dqlite::node::serve_metrics;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::layout::Timeline;
 use super::merge::Period;
 use super::metrics::Metrics;
+use super::overlap::REMOTE_AHEAD;
 use super::rclone::Remote;
 use super::recorder::{Base, Recorder};
 use super::source::Source;
@@ -48,7 +50,6 @@ const READS_PER_STEP: u32 = 16;
 const MISSED: &str = "commits were missed, since the leader had dropped them from its log";
 const OTHER_HISTORY: &str = "the source has another history: it is a new cluster, was recovered or replaced by a copy, or has got its first address";
 const NO_TIME: &str = "a leader of an earlier version has made commits, which have no time";
-const REMOTE_AHEAD: &str = "the remote has files that the archiver's folder lacks";
 
 /// Why the log is not read further.
 enum Halt {
@@ -64,8 +65,9 @@ struct Archiver {
     uploader: Option<Arc<Uploader>>,
     archive: PathBuf,
     retention: Option<Duration>,
-    /// The number of the last timeline.
+    /// The number of the last timeline, and the end of the last one that has ended.
     number: u64,
+    end: Option<Time>,
     metrics: Arc<Mutex<Metrics>>,
     is_signalled: Arc<AtomicBool>,
     upkeep: Upkeep,
@@ -79,12 +81,13 @@ struct Archiver {
 /// The timeline that is written, or why the next one begins.
 type State = Result<Recorder, String>;
 
+/// `remote` comes with the least time between two uploads of commits.
 pub(crate) fn run(
     place: Place,
     archive: &Path,
     retention: Option<Duration>,
     monitor: Option<&str>,
-    remote: Option<Remote>,
+    remote: Option<(Remote, Duration)>,
 ) -> Result<(), Stop> {
     let _lock = folder::lock(archive, LOCK)?;
     let last = Timeline::all(archive)?.pop();
@@ -95,23 +98,28 @@ pub(crate) fn run(
         )));
     }
     let number = last.as_ref().map_or(0, |last| last.number);
-    let mut state = last.map_or(Err(String::new()), |last| Recorder::resume(&last));
+    let end = last.as_ref().and_then(Timeline::end);
+    let resume = |last| Recorder::resume(&last, retention.unwrap_or_default());
+    let mut state = last.map_or(Err(String::new()), resume);
     let recorder = state.as_ref().ok();
     let metrics = Arc::new(Mutex::new(Metrics {
         complete_at: recorder
             .and_then(|recorder| recorder.sealed_until().instant())
             .unwrap_or_else(Instant::now),
         base: recorder.and_then(|recorder| Some(recorder.base?.0.to)),
-        gaps: number.saturating_sub(1),
+        gaps: number.checked_sub(1),
     }));
     let is_signalled = Arc::default();
     for signal in [SIGTERM, SIGINT] {
         signal_hook::flag::register(signal, Arc::clone(&is_signalled))
             .map_err(Stop::cannot(ErrorKind::Node, "wait for signals"))?;
     }
-    let uploader = remote
-        .map(|remote| Uploader::start(remote, archive, Period::of(retention), number == 0))
-        .transpose()?;
+    let start = |(remote, interval)| {
+        let address = place.config.directory().map(network_address).transpose()?;
+        let is_private = address == Some(None);
+        Uploader::start(remote, archive, Period::of(retention), interval, is_private)
+    };
+    let uploader = remote.map(start).transpose()?;
     let shown = (Arc::clone(&metrics), uploader.clone());
     let _server = monitor
         .map(|address| serve_metrics(address, move || shown.0.lock().text(shown.1.as_deref())))
@@ -125,6 +133,7 @@ pub(crate) fn run(
         archive: archive.to_owned(),
         retention,
         number,
+        end,
         metrics,
         is_signalled,
         upkeep: Upkeep::new(archive, retention, uploader.clone()),
@@ -245,35 +254,53 @@ impl Archiver {
                 },
                 Err(_) if self.must_stop() => return Ok(Halt::Signal),
                 Err(cause) => {
-                    let taken = self.uploader.as_ref().map_or(0, |one| one.taken_number());
-                    if taken > self.number {
-                        (self.number, *cause) = (taken, REMOTE_AHEAD.into());
-                    }
-                    let batch = feed.read(0, 0, true)?;
-                    let mut recorder =
-                        Recorder::begin(&self.archive, self.number + 1, &batch, cause.clone());
+                    let mut recorder = self.begin_timeline(&feed.read(0, 0, true)?, cause);
                     base = Some(recorder.begin_base()?);
-                    if self.number > 0 {
-                        let (number, time) = (self.number + 1, recorder.sealed_until());
-                        tell(&format!(
-                            "quorate: warning: timeline {number} begins at {time}, after a gap: {cause}"
-                        ));
-                    }
-                    self.metrics.lock().gaps = self.number;
-                    self.number += 1;
+                    self.announce(&recorder);
                     *state = Ok(recorder);
                 }
             }
         }
     }
 
-    fn end_timeline(&self, recorder: &mut Recorder, cause: &str) -> Result<String, Stop> {
+    fn begin_timeline(&self, batch: &Batch<'_>, cause: &str) -> Recorder {
+        let others = self.uploader.as_ref().map(|one| one.others());
+        let others = others.unwrap_or_default();
+        let number = self.number.max(others.highest_number());
+        let origin = Trailer {
+            cause: match cause {
+                "" if number > 0 => REMOTE_AHEAD.into(),
+                cause => cause.into(),
+            },
+            follows: Some(self.end.max(others.end()).map_or(0, |end| end.0)),
+            retention: Some(self.retention.unwrap_or_default()),
+            ..Trailer::default()
+        };
+        Recorder::begin(&self.archive, number + 1, batch, origin)
+    }
+
+    /// Counts a timeline that has begun.
+    fn announce(&mut self, recorder: &Recorder) {
+        let number =
+            Timeline::number_of(&recorder.timeline).expect("BUG: a timeline has no number");
+        let (time, cause) = (recorder.sealed_until(), recorder.cause());
+        let has_peer = |one: &Arc<Uploader>| one.has_peer(recorder.leader_term(), time);
+        if self.number == 0 && self.uploader.as_ref().is_some_and(has_peer) {
+            tell(&format!(
+                "timeline {number} begins at {time}, beside that of another archiver of this cluster"
+            ));
+        } else if number > 1 {
+            tell(&format!(
+                "quorate: warning: timeline {number} begins at {time}, after a gap: {cause}"
+            ));
+        }
+        (self.number, self.metrics.lock().gaps) = (number, Some(number - 1));
+    }
+
+    fn end_timeline(&mut self, recorder: &mut Recorder, cause: &str) -> Result<String, Stop> {
         recorder.pause()?;
-        tell(&format!(
-            "timeline {} ends at {}",
-            self.number,
-            recorder.sealed_until()
-        ));
+        let end = *self.end.insert(recorder.sealed_until());
+        tell(&format!("timeline {} ends at {end}", self.number));
         Ok(cause.into())
     }
 
@@ -290,7 +317,7 @@ impl Archiver {
             signalled = signalled.or(self.must_stop().then_some(asked));
             let pins = base.is_none() && signalled.is_none() && self.is_base_due(recorder);
             let batch = feed.read(last.index, offset, pins)?;
-            let is_behind = |one: &Arc<Uploader>| !one.accepts(&recorder.timeline);
+            let is_behind = |one: &Arc<Uploader>| one.has_other_files_for(&recorder.timeline);
             let is_behind = signalled.is_none() && self.uploader.as_ref().is_some_and(is_behind);
             if let Some(cause) = break_in(&batch).or(is_behind.then_some(REMOTE_AHEAD)) {
                 // Else an archiver that cannot keep up would never have anything to restore.

@@ -1,4 +1,4 @@
-//! What an archiver knows of the files on its remote. A timeline has its path in the local archive, even if it is not there.
+//! What an archiver knows of its own files on its remote. A timeline has its path in the local archive, even if it is not there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -8,10 +8,9 @@ use super::chain::holder;
 use super::layout::{Kind, Listing, Name, Timeline};
 use super::merge::{Period, with_parts};
 use super::retention::Retention;
-use super::time::Time;
 
 /// The most files that one process deletes.
-const BATCH: usize = 2000;
+pub(super) const BATCH: usize = 2000;
 
 #[derive(Clone, Copy)]
 struct Stored {
@@ -23,27 +22,32 @@ struct Stored {
 #[derive(Default, Clone)]
 pub(super) struct Inventory {
     timelines: BTreeMap<PathBuf, BTreeMap<Name, Stored>>,
-    /// The timelines that go on differently on the remote, as after a rollback of the archiver's disk. Nothing is added to them.
-    pub(super) forked: BTreeSet<PathBuf>,
+}
+
+/// Returns the last local timeline that goes on differently on the remote, as in a copy of the archiver's folder or after a rollback of
+/// its disk. The local ones were listed after the remote.
+pub(super) fn last_fork<'a>(listing: &Listing, local: &'a [Timeline]) -> Option<&'a Path> {
+    let is_forked = |ours: &&Timeline| {
+        let is_foreign = |name: &Name| match holder(&ours.files, name.number) {
+            Some(own) => !own.agrees_with(name),
+            None => (ours.files.last()).is_some_and(|last| last.number < name.number),
+        };
+        let theirs = ours
+            .path
+            .file_name()
+            .and_then(|name| listing.get(name.to_str()?));
+        theirs.is_some_and(|files| files.keys().any(is_foreign))
+    };
+    Some(&local.iter().rfind(is_forked)?.path)
 }
 
 impl Inventory {
-    /// Judges a listing of the remote by the local timelines, which were listed after it.
+    /// Judges a listing of the archiver's timelines on the remote by the local ones.
     pub(super) fn of(listing: Listing, archive: &Path, local: &[Timeline]) -> Inventory {
         let mut inventory = Inventory::default();
         for (folder, files) in listing {
             let path = archive.join(folder);
             let ours = local.iter().find(|one| one.path == path);
-            let is_foreign = |ours: &Timeline, name: &Name| match holder(&ours.files, name.number) {
-                Some(own) => !own.agrees_with(name),
-                None => ours
-                    .files
-                    .last()
-                    .is_some_and(|last| last.number < name.number),
-            };
-            if ours.is_some_and(|ours| files.keys().any(|name| is_foreign(ours, name))) {
-                inventory.forked.insert(path.clone());
-            }
             let commits = files.keys().filter(|name| name.kind == Kind::Commits);
             let continued: BTreeSet<_> = commits.map(Name::after).collect();
             let judge = |(name, size): (Name, u64)| {
@@ -61,8 +65,8 @@ impl Inventory {
     }
 
     /// Keeps what was known of files that have not changed, and those that were uploaded since the listing has begun.
-    pub(super) fn inherit(&mut self, earlier: Inventory, listed: Instant) {
-        self.forked.extend(earlier.forked);
+    /// Forgets the timelines up to `fork`.
+    pub(super) fn inherit(&mut self, earlier: Inventory, listed: Instant, fork: Option<&Path>) {
         for (path, files) in earlier.timelines {
             let ours = self.timelines.entry(path).or_default();
             for (name, known) in files
@@ -78,7 +82,7 @@ impl Inventory {
                 }
             }
         }
-        self.timelines.retain(|_, files| !files.is_empty());
+        (self.timelines).retain(|path, files| !files.is_empty() && Some(&**path) > fork);
     }
 
     pub(super) fn add(&mut self, timeline: &Path, name: Name, size: u64) {
@@ -97,31 +101,15 @@ impl Inventory {
         self.timelines.get(timeline)?.get(name)?.whole_since
     }
 
-    /// Returns the highest number of a timeline that is not among the local ones, or 0. A remote belongs to the archive that has
-    /// come to it last, so this fails with the timeline of a later one. `is_new` if the archiver has begun with an empty folder.
-    pub(super) fn taken_number(&self, local: &[Timeline], is_new: bool) -> Result<u64, &Path> {
-        let is_own = |path: &&PathBuf| local.iter().any(|own| own.path == **path);
-        let Some(other) = self.timelines.keys().rfind(|path| !is_own(path)) else {
-            return Ok(0);
-        };
-        let start = |path: &Path| Time::of_compact(path.to_string_lossy().rsplit('-').next()?);
-        let is_later = match self.timelines.keys().rfind(is_own) {
-            Some(own) => other > own,
-            None => {
-                !is_new
-                    && local
-                        .first()
-                        .is_some_and(|own| start(other) > start(&own.path))
-            }
-        };
-        match is_later {
-            true => Err(other),
-            false => Ok(Timeline::number_of(other).unwrap_or(0)),
-        }
+    pub(super) fn is_empty(&self) -> bool {
+        self.timelines.is_empty()
     }
 
-    pub(super) fn has(&self, timeline: &Path) -> bool {
-        self.timelines.contains_key(timeline)
+    /// Reports whether a whole base backup is older than the retention, so that no moment within it needs an earlier timeline.
+    pub(super) fn spans(&self, retention: Retention) -> bool {
+        self.timelines.values().flatten().any(|(name, file)| {
+            name.kind == Kind::Base && file.whole_since.is_some() && retention.is_old(name.to)
+        })
     }
 
     fn timeline(&self, path: &Path) -> Timeline {
@@ -196,7 +184,7 @@ impl Inventory {
                 name.kind == Kind::Base && file.whole_since.is_some()
             };
             let (base, _) = files.iter().rfind(is_base)?;
-            (!self.forked.contains(path)).then(|| (path.clone(), *base))
+            Some((path.clone(), *base))
         })
     }
 

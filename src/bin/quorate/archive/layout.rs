@@ -1,6 +1,6 @@
 //! The folders and files of an archive. Their names alone tell which files a moment needs.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use quorate::dqlite::copies::archive::{Reader, Trailer};
 use super::chain;
 use super::store::Download;
 use super::time::Time;
-use crate::backup::place::cannot;
+use crate::backup::place::{cannot, refused};
 use crate::common::Stop;
 
 /// The files of commits in one folder.
@@ -136,6 +136,8 @@ pub(super) fn lines(names: &[Name]) -> String {
 pub(crate) struct Timeline {
     pub(crate) number: u64,
     pub(crate) path: PathBuf,
+    /// When it was begun, as its name says.
+    pub(super) start: Time,
     /// In their order, and without overlaps.
     pub(crate) files: Vec<Name>,
     /// Its other files, such as the parts of a merged one.
@@ -144,6 +146,7 @@ pub(crate) struct Timeline {
     pub(super) faulty: RefCell<Vec<Name>>,
     /// `Some` if it is read from a remote. Its path is then only for messages.
     pub(super) download: Option<Download>,
+    pub(super) trailer: OnceCell<Option<Trailer>>,
 }
 
 impl Timeline {
@@ -151,8 +154,11 @@ impl Timeline {
         all.sort_unstable();
         let files = chain::choose(&all);
         all.retain(|name| files.binary_search(name).is_err());
+        let (number, start) = Timeline::parse_name(&path).unwrap_or((0, Time(0)));
         Timeline {
-            number: Timeline::number_of(&path).unwrap_or(0),
+            number,
+            start,
+            trailer: OnceCell::new(),
             path,
             files,
             spare: all,
@@ -188,12 +194,20 @@ impl Timeline {
     }
 
     pub(super) fn number_of(path: &Path) -> Option<u64> {
+        Some(Timeline::parse_name(path)?.0)
+    }
+
+    fn parse_name(path: &Path) -> Option<(u64, Time)> {
         let (number, start) = path
             .file_name()?
             .to_str()?
             .strip_prefix("timeline-")?
             .split_once('-')?;
-        Time::of_compact(start).and(number.parse::<u32>().ok().map(u64::from))
+        Some((number.parse::<u32>().ok()?.into(), Time::of_compact(start)?))
+    }
+
+    pub(super) fn end(&self) -> Option<Time> {
+        self.files.last().map(|name| name.to)
     }
 
     /// Returns the timelines of an archive in their order, or the one that `folder` is.
@@ -241,6 +255,21 @@ impl Timeline {
         if let Some(download) = &self.download {
             let _ = download.fetch(names);
         }
+    }
+
+    /// Returns a file that the remote has failed to give, and why.
+    pub(super) fn failed_download(&self) -> Option<(Name, String)> {
+        self.download.as_ref()?.failure()
+    }
+
+    /// Returns the error for that, which advises no other moment.
+    pub(super) fn unreachable(&self) -> Option<Stop> {
+        let (name, error) = self.failed_download()?;
+        Some(refused(format!(
+            "nothing is restored: the remote is unreachable, or does not send {}; repeat the command once rclone can copy that \
+             file: {error}",
+            name.path(&self.path).display(),
+        )))
     }
 
     /// Opens a file, and checks all of it. The error names it.
@@ -291,7 +320,7 @@ impl Timeline {
     }
 
     /// Returns the trailer of one of the last files.
-    pub(super) fn last_trailer(&self) -> Option<Trailer> {
+    pub(super) fn last_trailer(&self) -> Option<&Trailer> {
         // A base backup would take long to check.
         let commits = self
             .files
@@ -299,7 +328,8 @@ impl Timeline {
             .rev()
             .filter(|name| name.kind == Kind::Commits);
         let mut files = commits.take(3).chain(self.files.last());
-        files.find_map(|name| Some(self.open(name).ok()?.trailer))
+        let find = || files.find_map(|name| Some(self.open(name).ok()?.trailer));
+        self.trailer.get_or_init(find).as_ref()
     }
 
     pub(crate) fn has_id(&self, id: u64) -> bool {
@@ -311,7 +341,7 @@ impl Timeline {
     pub(crate) fn cause(&self) -> String {
         let cause = self
             .last_trailer()
-            .map(|trailer| trailer.cause)
+            .map(|trailer| trailer.cause.clone())
             .filter(|cause| !cause.is_empty());
         cause.unwrap_or_else(|| "the cause is not recorded".into())
     }

@@ -1,11 +1,13 @@
 //! `quorate restore --list`: the periods that an archive covers, and its commits around a time.
 
+use std::collections::HashSet;
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
 use quorate::ErrorKind;
 
 use super::layout::{Kind, Name, Timeline};
+use super::overlap::{cluster_of, differ, overlap, succeeds};
 use super::plan::CommitId;
 use super::store::Store;
 use super::time::Time;
@@ -40,7 +42,14 @@ pub(crate) fn run(
     let mut output = BufWriter::new(io::stdout().lock());
     let mut list = || {
         for (place, timeline) in timelines.iter().enumerate() {
-            if place > 0 {
+            let beside: Vec<_> = (timelines[..place].iter())
+                .filter(|other| overlap(timeline, other))
+                .collect();
+            if let Some(other) = beside.iter().find(|other| differ(timeline, other)) {
+                let [one, other] = [timeline, other]
+                    .map(|one| escape(&format!("{} has {}", one.path.display(), cluster_of(one))));
+                writeln!(output, "two histories overlap: {other}; {one}")?;
+            } else if place > 0 && beside.is_empty() {
                 writeln!(output, "gap: {}", escape(&timeline.cause()))?;
             }
             periods(&mut output, timeline)?;
@@ -100,10 +109,10 @@ fn periods(output: &mut impl Write, timeline: &Timeline) -> io::Result<()> {
 }
 
 fn last_commit(timelines: &[Timeline]) -> Option<Time> {
-    timelines
-        .iter()
-        .rev()
-        .find_map(|timeline| timeline.last_trailer()?.last.commit_time().map(Time))
+    let of = |timeline: &Timeline| timeline.last_trailer()?.last.commit_time().map(Time);
+    let (last, time) = (timelines.iter().rev()).find_map(|one| Some((one, of(one)?)))?;
+    let longer = (timelines.iter()).filter(|one| one.end() > Some(time) && !succeeds(last, one));
+    longer.filter_map(of).chain([time]).max()
 }
 
 fn files_within(timeline: &Timeline, (from, to): (Time, Time)) -> Vec<Name> {
@@ -123,15 +132,20 @@ fn commits(
         "\ncommits from {from} to {to}:\n{:<14} {:<27} {:>12}  database",
         "commit", "time", "bytes"
     )?;
-    let mut is_whole = true;
+    // The commits that are listed, if several archivers may have them.
+    let (mut is_whole, mut listed) = (true, HashSet::new());
     for timeline in timelines {
+        let has_copy = timelines.iter().any(|other| overlap(timeline, other));
         for name in &files_within(timeline, (from, to)) {
             let mut written = Ok(());
             let read = timeline.open(name).and_then(|file| {
                 let read = file.replay(None, &mut |index, commit| {
                     let (time, database) =
                         (Time(commit.time), String::from_utf8_lossy(&commit.name));
-                    if (from..=to).contains(&time) && only.is_none_or(|only| only == database) {
+                    if (from..=to).contains(&time)
+                        && only.is_none_or(|only| only == database)
+                        && (!has_copy || listed.insert((index, commit.time)))
+                    {
                         let note = if commit.is_deletion { " (deleted)" } else { "" };
                         let id = CommitId(timeline.number, index);
                         written = writeln!(

@@ -192,6 +192,7 @@ mod tests {
         }
         let head = Head {
             timeline: "".into(),
+            term: 0,
             last: files[0],
             base: None,
             next_base: None,

@@ -6,6 +6,7 @@ use std::io;
 use quorate::dqlite::copies::Commit;
 
 use super::layout::{Kind, Name, Timeline};
+use super::overlap::{self, are_copies, check_alone};
 use super::recorder::IDLE_INTERVAL;
 use super::time::Time;
 use crate::backup::place::refused;
@@ -74,97 +75,160 @@ struct Point {
     time: Time,
 }
 
+/// What is wrong with a file, and its place.
+struct Fault(String, Place);
+
 pub(super) struct Archive<'a>(pub(super) &'a [Timeline]);
 
 impl<'a> Archive<'a> {
     pub(super) fn plan(&self, moment: Moment) -> Result<Plan<'a>, Stop> {
-        let Point { place, index, time } = match moment {
+        // Each is the same moment, in the timeline of another archiver.
+        let points = match moment {
             Moment::Last => self.last()?,
             Moment::At(time) => self.at(time)?,
             Moment::Before(commit) => self.before(commit)?,
             Moment::Same(entry) => self.same(entry)?,
         };
-        let timeline = &self.0[place.0];
-        let route = Route::to(timeline, place.1 + 1);
-        if let Some(fault) = route.fault {
-            return Err(self.unreachable(&fault, (place.0, place.1 + 1)));
+        let mut first = None;
+        for Point { place, index, time } in points {
+            let timeline = &self.0[place.0];
+            let route = Route::to(timeline, place.1 + 1);
+            if let Some(fault) = route.fault {
+                first.get_or_insert(Fault(fault, (place.0, place.1 + 1)));
+                continue;
+            }
+            if let Some(Fault(fault, _)) = first {
+                tell(&format!(
+                    "quorate: warning: {fault}; another timeline is used"
+                ));
+            }
+            for fault in route.bypassed {
+                tell(&format!(
+                    "quorate: warning: {fault}; an earlier base backup is used"
+                ));
+            }
+            return Ok(Plan {
+                timeline,
+                files: route.files,
+                index,
+                time,
+            });
         }
-        for fault in route.bypassed {
-            tell(&format!(
-                "quorate: warning: {fault}; an earlier base backup is used"
-            ));
-        }
-        Ok(Plan {
-            timeline,
-            files: route.files,
-            index,
-            time,
-        })
+        Err(self.unreachable(first.expect("BUG: a moment has no point")))
     }
 
-    fn last(&self) -> Result<Point, Stop> {
-        let (timeline, earlier) = self
+    fn last(&self) -> Result<Vec<Point>, Stop> {
+        let (last, earlier) = self
             .0
             .split_last()
             .ok_or_else(|| refused("the archive is empty"))?;
-        let Some(name) = timeline.files.last() else {
-            let fault = format!("the files of {} are missing", timeline.path.display());
-            return Err(self.unreachable(&fault, (earlier.len(), 0)));
+        if last.files.is_empty() {
+            let fault = format!("the files of {} are missing", last.path.display());
+            return Err(self.unreachable(Fault(fault, (earlier.len(), 0))));
+        }
+        let end_of = |(line, timeline): (usize, &Timeline)| {
+            let (file, name) = timeline.files.iter().enumerate().next_back()?;
+            Some(Point {
+                place: (line, file),
+                index: name.index,
+                time: name.to,
+            })
         };
-        if let Some(other) = earlier
-            .iter()
-            .rfind(|one| one.files.last().is_some_and(|end| end.to > name.to))
-        {
-            let (last, other) = (timeline.path.display(), other.path.display());
+        let mut ends: Vec<_> = self.0.iter().enumerate().filter_map(end_of).collect();
+        ends.sort_unstable_by_key(|end| std::cmp::Reverse((end.time, end.place)));
+        let line = ends[0].place.0;
+        let latest = &self.0[line];
+        // Before 0.6, a higher number was always given to a later timeline.
+        let has_order = || (latest.last_trailer()).is_some_and(|trailer| trailer.follows.is_some());
+        let is_later = |other: &&Timeline| {
+            overlap::succeeds(other, latest) || !overlap::overlap(other, latest) && !has_order()
+        };
+        if let Some(other) = self.0[line + 1..].iter().rfind(is_later) {
+            let (other, latest) = (other.path.display(), latest.path.display());
             return Err(refused(format!(
-                "the last timeline, {last}, ends before {other}: give one of these folders"
+                "the last timeline, {other}, ends before {latest}: give one of these folders"
             )));
         }
-        if let Some(end) = earlier.iter().rev().find_map(|one| one.files.last()) {
-            let (number, cause) = (timeline.number, timeline.cause());
+        check_alone(self.0, latest, None)?;
+        let (mut ends, before): (Vec<_>, Vec<_>) = (ends.into_iter())
+            .partition(|end| end.place.0 == line || overlap::overlap(&self.0[end.place.0], latest));
+        if let Some(before) = before.first().filter(|_| ends.len() == 1) {
+            let (number, cause) = (latest.number, latest.cause());
             tell(&format!(
                 "timeline {number} follows a gap after {}: {cause}",
-                end.to
+                before.time
             ));
         }
-        Ok(Point {
-            place: (earlier.len(), timeline.files.len() - 1),
-            index: name.index,
-            time: name.to,
-        })
+        // An archiver that has just begun uploads its commits ahead of its base backup.
+        let has_base =
+            |end: &Point| (self.0[end.place.0].files.iter()).any(|name| name.kind == Kind::Base);
+        if let Some(usable @ 1..) = ends.iter().position(has_base) {
+            if ends[usable].index < ends[0].index {
+                tell(&format!(
+                    "quorate: warning: {} has commits until {}, but no base backup",
+                    latest.path.display(),
+                    ends[0].time
+                ));
+            }
+            ends.drain(..usable);
+        }
+        let index = ends[0].index;
+        ends.retain(|end| end.index >= index);
+        Ok(ends)
     }
 
-    fn at(&self, time: Time) -> Result<Point, Stop> {
-        let mut found: Option<Point> = None;
-        for (line, timeline) in self.0.iter().enumerate() {
-            for (file, name) in timeline.files.iter().enumerate() {
-                let (place, previous) = ((line, file), timeline.files[..file].last());
-                if let Some(previous) = previous.filter(|one| !name.follows(one) && one.to < time)
-                    && (time < name.from || time == name.from && name.kind == Kind::Commits)
-                {
-                    return Err(self.unreachable(&timeline.hole(previous, name), place));
-                }
-                let is_earlier_end = name.kind == Kind::Commits
-                    && time == name.from
-                    && previous.is_some_and(|one| one.to == time);
-                if time < name.from || time > name.to || is_earlier_end {
-                    continue;
-                }
-                let later = match time == name.to {
-                    true => None,
-                    false => self.find(place, |_, commit| Time(commit.time) > time)?,
-                };
-                let index = later.map_or(name.index, |(index, _)| index.saturating_sub(1));
-                if found.is_some_and(|other| other.place.0 != line || other.index != index) {
-                    return Err(refused(format!(
-                        "{time} is ambiguous, since the leader's clock has shown it twice: find the commit with --list, and \
-                         give it with --before"
-                    )));
-                }
-                found = Some(Point { place, index, time });
+    fn at(&self, time: Time) -> Result<Vec<Point>, Stop> {
+        let (mut found, mut fault) = (Vec::new(), None);
+        for line in (0..self.0.len()).rev() {
+            match self.within(line, time) {
+                Ok(points) => found.extend(points),
+                Err(one) => fault = Some(one),
             }
         }
-        found.ok_or_else(|| self.not_covered(time))
+        let Some(first) = found.first().map(|point| &self.0[point.place.0]) else {
+            return Err(fault.map_or_else(|| self.not_covered(time), |one| self.unreachable(one)));
+        };
+        check_alone(self.0, first, Some(time))?;
+        let is_other = |line: usize| !are_copies(first, &self.0[line]);
+        if let Some(fault) = fault.filter(|Fault(_, place)| is_other(place.0)) {
+            return Err(self.unreachable(fault));
+        }
+        let is_twice =
+            |pair: &[Point]| pair[0].place.0 == pair[1].place.0 || is_other(pair[1].place.0);
+        match found.windows(2).any(is_twice) {
+            true => Err(refused(format!(
+                "{time} is ambiguous, since the leader's clock has shown it twice: find the commit with --list, and \
+                 give it with --before"
+            ))),
+            false => Ok(found),
+        }
+    }
+
+    /// Returns each state that a timeline had at this time.
+    fn within(&self, line: usize, time: Time) -> Result<Vec<Point>, Fault> {
+        let (timeline, mut found) = (&self.0[line], Vec::<Point>::new());
+        for (file, name) in timeline.files.iter().enumerate() {
+            let (place, previous) = ((line, file), timeline.files[..file].last());
+            if let Some(previous) = previous.filter(|one| !name.follows(one) && one.to < time)
+                && (time < name.from || time == name.from && name.kind == Kind::Commits)
+            {
+                return Err(Fault(timeline.hole(previous, name), place));
+            }
+            let is_earlier_end = name.kind == Kind::Commits
+                && time == name.from
+                && previous.is_some_and(|one| one.to == time);
+            if time < name.from || time > name.to || is_earlier_end {
+                continue;
+            }
+            let later = match time == name.to {
+                true => None,
+                false => self.find(place, |_, commit| Time(commit.time) > time)?,
+            };
+            let index = later.map_or(name.index, |(index, _)| index.saturating_sub(1));
+            found.pop_if(|other| other.index == index);
+            found.push(Point { place, index, time });
+        }
+        Ok(found)
     }
 
     fn same(
@@ -174,7 +238,7 @@ impl<'a> Archive<'a> {
             index,
             time,
         }: Entry,
-    ) -> Result<Point, Stop> {
+    ) -> Result<Vec<Point>, Stop> {
         let Some(line) = self.0.iter().rposition(|one| one.has_id(timeline)) else {
             return self.at(time);
         };
@@ -184,46 +248,56 @@ impl<'a> Archive<'a> {
         let file = files.iter().position(|name| name.index >= index);
         let file = file.filter(|file| is_within(&files[*file]));
         let place = (line, file.ok_or_else(|| self.not_covered(time))?);
-        Ok(Point { place, index, time })
+        Ok(vec![Point { place, index, time }])
     }
 
-    fn before(&self, commit: CommitId) -> Result<Point, Stop> {
-        let unknown = || refused(format!("the archive has no commit {commit}; {SEE_LIST}"));
-        let mut timelines = self
-            .0
-            .iter()
-            .enumerate()
-            .filter(|(_, one)| one.number == commit.0);
-        let (line, timeline) = timelines.next().ok_or_else(unknown)?;
-        if timelines.next().is_some() {
+    fn before(&self, commit: CommitId) -> Result<Vec<Point>, Stop> {
+        let numbered = (0..self.0.len()).filter(|line| self.0[*line].number == commit.0);
+        let (mut found, mut fault) = (Vec::<Point>::new(), None);
+        for line in numbered {
+            match self.just_before(line, commit.1) {
+                Ok(point) => found.extend(point),
+                Err(one) => fault = Some(one),
+            }
+        }
+        let Some(first) = found.first() else {
+            let unknown = || refused(format!("the archive has no commit {commit}; {SEE_LIST}"));
+            return Err(fault.map_or_else(unknown, |one| self.unreachable(one)));
+        };
+        let is_other =
+            |Fault(_, place): Fault| !are_copies(&self.0[first.place.0], &self.0[place.0]);
+        // No two commits have the same index and time.
+        if fault.is_some_and(is_other) || found.iter().any(|one| one.time != first.time) {
             return Err(refused(format!(
                 "several timelines have the number {}: give the folder of one",
                 commit.0
             )));
         }
-        let file = timeline
-            .files
-            .iter()
-            .position(|name| name.index >= commit.1)
-            .ok_or_else(unknown)?;
+        Ok(found)
+    }
+
+    /// Returns the moment before the commit with this index, if the timeline has that.
+    fn just_before(&self, line: usize, commit: u64) -> Result<Option<Point>, Fault> {
+        let timeline = &self.0[line];
+        let Some(file) = timeline.files.iter().position(|name| name.index >= commit) else {
+            return Ok(None);
+        };
         let (place, name) = ((line, file), &timeline.files[file]);
         if let Some(previous) = timeline.files[..file]
             .last()
             .filter(|one| !name.follows(one))
         {
-            return Err(self.unreachable(&timeline.hole(previous, name), place));
+            return Err(Fault(timeline.hole(previous, name), place));
         }
         if name.kind == Kind::Base {
-            return Err(unknown());
+            return Ok(None);
         }
-        let (index, time) = self
-            .find(place, |index, _| index == commit.1)?
-            .ok_or_else(unknown)?;
-        Ok(Point {
+        let point = |(index, time): (u64, u64)| Point {
             place,
             index: index.saturating_sub(1),
             time: Time(time.saturating_sub(1)),
-        })
+        };
+        Ok(self.find(place, |index, _| index == commit)?.map(point))
     }
 
     /// Returns the index and the time of the first commit of a file that is wanted.
@@ -231,7 +305,7 @@ impl<'a> Archive<'a> {
         &self,
         place: Place,
         is_wanted: impl Fn(u64, &Commit) -> bool,
-    ) -> Result<Option<(u64, u64)>, Stop> {
+    ) -> Result<Option<(u64, u64)>, Fault> {
         let (timeline, mut found) = (&self.0[place.0], None);
         let name = &timeline.files[place.1];
         let mut visit = |index, commit: &Commit| {
@@ -243,27 +317,37 @@ impl<'a> Archive<'a> {
             file.replay(None, &mut visit)
                 .map_err(|error| timeline.fault(name, &error))
         });
-        read.map(|()| found)
-            .map_err(|fault| self.unreachable(&fault, place))
+        read.map(|()| found).map_err(|fault| Fault(fault, place))
     }
 
-    /// Returns the error for a fault, with the last moment that the files before `end` restore.
-    fn unreachable(&self, fault: &str, end: Place) -> Stop {
-        let earlier = self.0[..end.0]
-            .iter()
-            .rev()
-            .map(|timeline| (timeline, timeline.files.len()));
-        let mut parts = [(&self.0[end.0], end.1)].into_iter().chain(earlier);
-        refused(
-            match parts.find_map(|(timeline, count)| Route::to(timeline, count).files.pop()) {
-                Some(Name { to, .. }) => format!(
-                    "nothing is restored: {fault}; the last moment that can be reached before it is --at {to}"
+    /// Returns the error for a fault, with the last moment that the files before it restore. A remote that fails proves no fault.
+    fn unreachable(&self, Fault(fault, end): Fault) -> Stop {
+        let failed = || self.0.iter().find_map(Timeline::unreachable);
+        if let Some(stop) = failed() {
+            return stop;
+        }
+        let reach = |(timeline, count)| Some(Route::to(timeline, count).files.pop()?.to);
+        let own = &self.0[end.0];
+        let limit = own.files[..end.1].last().map(|name| name.to);
+        let copies = self.0.iter().filter(|other| are_copies(own, other));
+        let of_copies = copies.filter_map(|other| {
+            let is_before = |name: &&Name| Some(name.to) <= limit;
+            reach((other, other.files.iter().take_while(is_before).count()))
+        });
+        let earlier = self.0[..end.0].iter().rev();
+        let mut earlier = earlier.map(|timeline| (timeline, timeline.files.len()));
+        let last = reach((own, end.1)).max(of_copies.max());
+        let last = last.or_else(|| earlier.find_map(reach));
+        failed().unwrap_or_else(|| {
+            refused(match last {
+                Some(time) => format!(
+                    "nothing is restored: {fault}; the last moment that can be reached before it is --at {time}"
                 ),
                 None => format!(
                     "nothing is restored: {fault}; no moment before it can be reached; {SEE_LIST}"
                 ),
-            },
-        )
+            })
+        })
     }
 
     fn not_covered(&self, time: Time) -> Stop {

@@ -5,23 +5,37 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
 use parking_lot::Mutex;
 use quorate::{Error, ErrorKind};
 
-use crate::common::Stop;
+use crate::common::{Stop, tell};
 
 /// rclone's exit status if a folder does not exist.
 const NO_FOLDER: i32 = 3;
 /// Settings that the environment may change. rclone's own would hide a failure for many minutes.
-const DEFAULTS: [(&str, &str); 5] = [
+const DEFAULTS: [(&str, &str); 4] = [
     ("RETRIES", "1"),
-    ("LOW_LEVEL_RETRIES", "2"),
     ("CONTIMEOUT", "10s"),
     ("TIMEOUT", "30s"),
     ("ASK_PASSWORD", "false"),
 ];
+/// How often rclone repeats a request, which is also how often it resumes a download. The second is its own default.
+const REQUESTS: (&str, &str) = ("2", "10");
+/// For how long a restore tries a remote that fails, and its first and its longest pause.
+const PATIENCE: Duration = Duration::from_secs(45);
+const PAUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+/// What rclone says of a file of a `crypt` remote that is damaged (backend/crypt/cipher.go).
+const DAMAGE: [&str; 4] = [
+    "failed to authenticate decrypted block",
+    "too short to be encrypted",
+    "truncated block header",
+    "not an encrypted file",
+];
+/// Words of errors that may pass. Before a remote has answered, any other is taken for a wrong setting, which is reported at once.
+const PASSING: &str = "408 429 500 502 503 504 slowdown unavailable timeout reset eof";
 /// The beginnings of settings that would leave files out, or change what rclone prints.
 const IGNORED: &str = "DRY_RUN INTERACTIVE IGNORE_EXISTING UPDATE EXCLUDE INCLUDE FILTER FILES_FROM MIN_AGE MAX_AGE MIN_SIZE \
     MAX_SIZE MAX_DEPTH COMPARE_DEST PROGRESS STATS VERBOSE QUIET DUMP LOG_ SYSLOG USE_JSON_LOG";
@@ -31,6 +45,8 @@ pub(crate) struct Remote {
     text: String,
     /// Whether the last listing has found its folder.
     exists: AtomicBool,
+    /// Since when a restore has got nothing but errors.
+    failing: Mutex<Option<Instant>>,
     /// The processes that run, or `None` after [`cancel`](Remote::cancel).
     running: Mutex<Option<Vec<Child>>>,
 }
@@ -41,6 +57,7 @@ impl Remote {
         let remote = Remote {
             text: text.to_owned(),
             exists: AtomicBool::new(false),
+            failing: Mutex::default(),
             running: Mutex::new(Some(Vec::new())),
         };
         match remote.run("version", &[], "") {
@@ -82,6 +99,7 @@ impl Remote {
     pub(super) fn list(&self, folder: &Path, depth: u8) -> Result<Vec<(u64, String)>, Error> {
         let command = format!("lsf --recursive --files-only --format=sp --max-depth={depth}");
         let lines = self.run(&command, &[self.at(folder).as_ref()], "")?;
+        let lines = String::from_utf8_lossy(&lines);
         let file = |line: &str| {
             let (size, path) = line.split_once(';')?;
             Some((size.parse().ok()?, path.to_owned()))
@@ -96,12 +114,64 @@ impl Remote {
             .map(drop)
     }
 
+    /// Returns the bytes of a file from `offset` on.
+    pub(super) fn read(&self, path: &Path, offset: u64) -> Result<Vec<u8>, Error> {
+        let command = format!("cat --offset={offset}");
+        self.run(&command, &[self.at(path).as_ref()], "")
+    }
+
     /// Copies the files of a folder that `lines` names. One that is missing is no error.
     pub(super) fn fetch(&self, folder: &Path, lines: &str, to: &Path) -> Result<(), Error> {
-        let command = "copy --files-from-raw=- --no-traverse --retries=2 --transfers=16";
+        let command = "copy --files-from-raw=- --no-traverse --transfers=16";
         let to = Path::new(".").join(to);
         self.run(command, &[self.at(folder).as_ref(), to.as_ref()], lines)
             .map(drop)
+    }
+
+    /// Reports whether an error proves that the content of a file is wrong.
+    pub(super) fn is_damage(error: &Error) -> bool {
+        DAMAGE.iter().any(|words| error.message().contains(words))
+    }
+
+    /// Repeats an operation of a restore, until the remote has failed for [`PATIENCE`] without a [success](Remote::note_success).
+    pub(super) fn persist<T>(
+        &self,
+        mut operation: impl FnMut() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut pause = PAUSE.0;
+        loop {
+            let began = Instant::now();
+            let error = match operation() {
+                Err(error) if self.may_pass(&error) => error,
+                done => return done.inspect(|_| self.note_success()),
+            };
+            let is_first = self.failing.lock().is_none();
+            let since = *self.failing.lock().get_or_insert(began);
+            if since.elapsed() >= PATIENCE && !is_first {
+                return Err(error);
+            }
+            if pause == PAUSE.0 {
+                tell(&format!(
+                    "{self} fails, and is tried again: {}",
+                    error.message()
+                ));
+            }
+            thread::sleep(pause);
+            pause = PAUSE.1.min(2 * pause);
+        }
+    }
+
+    pub(super) fn note_success(&self) {
+        *self.failing.lock() = None;
+    }
+
+    fn may_pass(&self, error: &Error) -> bool {
+        let text = error.message().to_lowercase();
+        let mut words = text.split(|c: char| !c.is_alphanumeric());
+        let has_answered = self.exists.load(Ordering::Relaxed);
+        self.running.lock().is_some()
+            && !Remote::is_damage(error)
+            && (has_answered || words.any(|word| PASSING.split(' ').any(|one| one == word)))
     }
 
     pub(super) fn delete(&self, folder: &Path, lines: &str) -> Result<(), Error> {
@@ -118,13 +188,19 @@ impl Remote {
         }
     }
 
-    fn run(&self, words: &str, places: &[&OsStr], input: &str) -> Result<String, Error> {
+    fn run(&self, words: &str, places: &[&OsStr], input: &str) -> Result<Vec<u8>, Error> {
         let mut command = Command::new("rclone");
         command.args(words.split(' ')).arg("--").args(places);
         // Else each upload tries to create the bucket, to which a key may have no right.
         let exists = self.exists.load(Ordering::Relaxed);
+        let has_given_up = (self.failing.lock()).is_some_and(|since| since.elapsed() >= PATIENCE);
+        let requests = match words.starts_with("copy ") && !has_given_up {
+            true => REQUESTS.1,
+            false => REQUESTS.0,
+        };
         for (name, value) in DEFAULTS
             .into_iter()
+            .chain([("LOW_LEVEL_RETRIES", requests)])
             .chain(exists.then_some(("S3_NO_CHECK_BUCKET", "true")))
         {
             let name = format!("RCLONE_{name}");
@@ -165,7 +241,7 @@ impl Remote {
         &self,
         mut command: Command,
         input: &str,
-    ) -> io::Result<(Option<i32>, String, String)> {
+    ) -> io::Result<(Option<i32>, Vec<u8>, String)> {
         let cancelled = || io::Error::from(io::ErrorKind::Interrupted);
         let ((output, output_end), (errors, errors_end)) = (io::pipe()?, io::pipe()?);
         command
@@ -183,8 +259,7 @@ impl Remote {
         drop(command);
         let read = |mut pipe: io::PipeReader| {
             let mut bytes = Vec::new();
-            pipe.read_to_end(&mut bytes)?;
-            io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
+            pipe.read_to_end(&mut bytes).map(|_| bytes)
         };
         let errors = thread::Builder::new().spawn(move || read(errors));
         // rclone reads the whole list before it prints anything, unless it fails, which its status tells.
@@ -196,7 +271,11 @@ impl Remote {
         });
         let status = child.ok_or_else(cancelled)?.wait()?;
         let errors = errors?.join().expect("BUG: a reader has panicked");
-        Ok((status.code(), output?, errors?))
+        Ok((
+            status.code(),
+            output?,
+            String::from_utf8_lossy(&errors?).into_owned(),
+        ))
     }
 
     /// Returns the part that may be shown, and the rest. With a wrong quote, a secret is a part of the path, so that is hidden too.

@@ -21,6 +21,8 @@ const JUMP: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(super) struct Head {
     pub(super) timeline: PathBuf,
+    /// That of the leader, which tells the cluster.
+    pub(super) term: u64,
     pub(super) last: Name,
     pub(super) base: Option<Name>,
     /// The number of the last base backup that was begun.
@@ -117,8 +119,14 @@ impl Recorder {
         }
     }
 
-    /// Begins a timeline at the last entry of the leader. Its first file must be a base backup.
-    pub(super) fn begin(archive: &Path, number: u64, batch: &Batch<'_>, cause: String) -> Recorder {
+    /// Begins a timeline at the last entry of the leader. Its first file must be a base backup. `origin` has the fields that the
+    /// leader does not tell.
+    pub(super) fn begin(
+        archive: &Path,
+        number: u64,
+        batch: &Batch<'_>,
+        origin: Trailer,
+    ) -> Recorder {
         let time = Time(batch.horizon);
         let name = Name {
             number: 0,
@@ -131,14 +139,14 @@ impl Recorder {
         let trailer = Trailer {
             // Every reader of JSON keeps 53 bits.
             timeline: fastrand::u64(..1 << 53),
-            cause,
             base: name.to_string(),
             last: batch.after,
             leader_term: batch.term,
-            ..Trailer::default()
+            ..origin
         };
         Recorder::after(
-            archive.join(Timeline::name(number, time)),
+            // The leader gives no two archivers the same time, so their folders on a remote differ.
+            archive.join(Timeline::name(number, Time(batch.now))),
             End {
                 name,
                 trailer,
@@ -148,12 +156,15 @@ impl Recorder {
     }
 
     /// Continues a timeline, or says why that cannot be done.
-    pub(super) fn resume(timeline: &Timeline) -> Result<Recorder, String> {
+    pub(super) fn resume(timeline: &Timeline, retention: Duration) -> Result<Recorder, String> {
         let name = *timeline
             .files
             .last()
             .ok_or("the timeline before has no files")?;
-        let trailer = timeline.open(&name)?.trailer;
+        let trailer = Trailer {
+            retention: Some(retention),
+            ..timeline.open(&name)?.trailer
+        };
         let mut recorder = Recorder::after(
             timeline.path.clone(),
             End {
@@ -180,6 +191,10 @@ impl Recorder {
         self.open.trailer.leader_term
     }
 
+    pub(super) fn cause(&self) -> &str {
+        &self.open.trailer.cause
+    }
+
     /// Returns the end of what is on disk.
     pub(super) fn sealed_until(&self) -> Time {
         self.sealed.name.to
@@ -188,6 +203,7 @@ impl Recorder {
     pub(super) fn head(&self) -> Head {
         Head {
             timeline: self.timeline.clone(),
+            term: self.leader_term(),
             last: self.sealed.name,
             base: self.base.map(|(name, _)| name),
             next_base: self.next_base,

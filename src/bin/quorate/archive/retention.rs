@@ -20,13 +20,17 @@ pub(super) struct Retention {
 }
 
 impl Retention {
+    pub(super) fn is_old(self, time: Time) -> bool {
+        time < self.now.minus(self.age)
+    }
+
     /// Returns for each timeline how many of its first files are old: by the clocks, or by the time for which the files after
     /// them were recorded, which holds whatever a clock has shown.
     fn count_old(self, timelines: &[Timeline]) -> Vec<usize> {
         let (mut counts, mut recorded, mut later) = (Vec::new(), Duration::ZERO, Vec::new());
         for files in timelines.iter().rev().map(|timeline| &timeline.files) {
             if let Some((first, last)) = files.first().zip(files.last()) {
-                // Two archivers have recorded the same time.
+                // Two timelines have recorded the same time.
                 if later
                     .iter()
                     .any(|(from, to)| first.from < *to && *from < last.to)
@@ -43,12 +47,11 @@ impl Retention {
                 is_young
             };
             let young = files.iter().rev().take_while(is_young).count();
-            let start = self.now.minus(self.age);
             let old = files.len() - young;
             counts.push(
                 old + files[old..]
                     .iter()
-                    .take_while(|name| name.to < start)
+                    .take_while(|name| self.is_old(name.to))
                     .count(),
             );
         }

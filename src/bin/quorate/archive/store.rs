@@ -1,6 +1,7 @@
 //! The archive that a restore reads: a folder, or a remote, of which each file is fetched when it is opened.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,20 +23,52 @@ pub(super) struct Download {
     remote: Arc<Remote>,
     from: PathBuf,
     to: PathBuf,
+    /// The files that the remote has failed to give, with the error.
+    failed: RefCell<BTreeMap<Name, String>>,
 }
 
 impl Download {
     /// Returns the local folder of the timeline.
     pub(super) fn fetch(&self, names: &[Name]) -> io::Result<&Path> {
         let mut names = names.to_vec();
-        names.retain(|name| !name.path(&self.to).exists());
-        if !names.is_empty() {
-            let fetched = self
-                .remote
-                .fetch(&self.from, &layout::lines(&names), &self.to);
-            fetched.map_err(|error| io::Error::other(error.message()))?;
+        let mut lacks_any = || {
+            let before = names.len();
+            names.retain(|name| !name.path(&self.to).exists());
+            (!names.is_empty()).then(|| (layout::lines(&names), names.len() < before))
+        };
+        let mut is_repeated = false;
+        let fetched = match lacks_any() {
+            None => Ok(()),
+            Some(_) => self.remote.persist(|| {
+                let Some((lines, has_advanced)) = lacks_any() else {
+                    return Ok(());
+                };
+                if std::mem::replace(&mut is_repeated, true) && has_advanced {
+                    self.remote.note_success();
+                }
+                self.remote.fetch(&self.from, &lines, &self.to)
+            }),
+        };
+        match fetched {
+            Ok(()) => Ok(&self.to),
+            Err(error) if Remote::is_damage(&error) => {
+                Err(io::Error::new(io::ErrorKind::InvalidData, error.message()))
+            }
+            Err(error) => {
+                let failed = names.iter().map(|name| (*name, error.message().to_owned()));
+                self.failed.borrow_mut().extend(failed);
+                Err(io::Error::other(error.message()))
+            }
         }
-        Ok(&self.to)
+    }
+
+    /// Returns a file that is still lacking, with its error.
+    pub(super) fn failure(&self) -> Option<(Name, String)> {
+        let failed = self.failed.borrow();
+        let (name, error) = failed
+            .iter()
+            .find(|(name, _)| !name.path(&self.to).exists())?;
+        Some((*name, error.clone()))
     }
 }
 
@@ -89,7 +122,7 @@ impl Store {
         let Some(remote) = &self.remote else {
             return Timeline::all(&self.folder);
         };
-        let files = remote.list(Path::new(""), 3);
+        let files = remote.persist(|| remote.list(Path::new(""), 3));
         let files = files
             .map_err(|error| error.context(format_args!("cannot list the remote {remote}")))?;
         let own = Timeline::number_of(Path::new(remote.folder())).map(|_| remote.folder());
@@ -102,6 +135,7 @@ impl Store {
                     remote: Arc::clone(remote),
                     from,
                     to: self.folder.join(&folder),
+                    failed: RefCell::default(),
                 }),
                 ..Timeline::new(folder.into(), files.into_keys().collect())
             }
@@ -145,7 +179,7 @@ impl Store {
                 {
                     let path = name.path(&timeline.path);
                     tell(&format!(
-                        "{} is missing or damaged; other files have its commits",
+                        "{} cannot be used; other files have its commits",
                         path.display()
                     ));
                     all = others;
@@ -153,8 +187,11 @@ impl Store {
             }
             timeline.files = Timeline::new(PathBuf::new(), all).files;
         }
-        self.timelines = timelines;
-        self.avoided.len() > known
+        let is_found = self.avoided.len() > known;
+        if is_found {
+            self.timelines = timelines;
+        }
+        is_found
     }
 
     /// Fails if the archive is so long that a time without a year has two meanings in it.

@@ -3,7 +3,12 @@
 //! The first uploads new commits, one file at a time and in order, so the remote never has a hole at its end. If several files
 //! wait, it merges them, and so keeps up at any latency. The second does all else. It deletes a file only for what the remote
 //! itself has in its place, and never because the local archive lacks it.
+//!
+//! Any number of archivers may share a remote, each with its own timelines. The first archiver of a cluster that is new there waits
+//! until the others have been silent for a while. That only spares a restore the question which cluster is meant: nothing is lost
+//! if it errs.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,20 +18,24 @@ use parking_lot::{Condvar, Mutex};
 use quorate::ErrorKind;
 
 use super::draft::Temporary;
-use super::inventory::Inventory;
+use super::inventory::{self, BATCH, Inventory};
 use super::layout::{self, Kind, Name, Timeline};
 use super::merge::{self, Period};
+use super::others::{Cluster, Others};
 use super::rclone::Remote;
-use super::recorder::Head;
+use super::recorder::{Head, IDLE_INTERVAL};
 use super::retention::Retention;
+use super::time::Time;
 use crate::backup::folder::create_durably;
-use crate::backup::place::{cannot, refused};
+use crate::backup::place::{cannot, read_only_advice, refused};
 use crate::common::{Stop, tell};
 
 /// The folder of the archive with the files that are on their way.
 const OUTBOX: &str = ".quorate-archive.outbox";
 /// The first pause after an error, and the longest.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+/// How often a thread without work looks whether some has become due.
+const TICK: Duration = Duration::from_millis(500);
 /// How often an error that lasts is reported.
 const REMINDER: Duration = Duration::from_secs(60);
 /// The time between two checks that the remote still has its base backup.
@@ -34,14 +43,23 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How long the first listing is waited for at the start, and the last uploads at the end.
 const FIRST_LISTING: Duration = Duration::from_secs(5);
 const LAST_UPLOADS: Duration = Duration::from_secs(10);
+/// The time in which an idle archiver adds a file to its remote, besides its interval.
+const SIGN_OF_LIFE: Duration = IDLE_INTERVAL.saturating_add(Duration::from_secs(2));
 
 #[derive(Default)]
 struct State {
     head: Option<Head>,
     retention: Option<Retention>,
     inventory: Inventory,
-    /// The highest number of a timeline that only the remote has. Nothing is uploaded while this is `None`.
-    taken: Option<u64>,
+    /// The timelines that the archive has had while this process runs.
+    local: BTreeSet<PathBuf>,
+    /// The last of them that goes on differently on the remote. It and those before it count as another archiver's.
+    fork: Option<PathBuf>,
+    /// `None` until the remote has been listed.
+    others: Option<Others>,
+    /// When commits are uploaded next, unless that is at once.
+    next_round: Option<Instant>,
+    is_stopping: bool,
     is_listing_due: bool,
     /// The last head that the remote was seen to reach.
     reached: Option<Head>,
@@ -51,10 +69,8 @@ struct State {
 }
 
 impl State {
-    /// Reports whether files of this timeline may be uploaded. No number gets a second one.
-    fn accepts(&self, timeline: &Path) -> bool {
-        let has_number = self.inventory.has(timeline) || Timeline::number_of(timeline) > self.taken;
-        has_number && !self.inventory.forked.contains(timeline)
+    fn is_own(&self, timeline: &Path) -> bool {
+        Some(timeline) > self.fork.as_deref()
     }
 
     fn restores(&self, head: &Head) -> bool {
@@ -75,8 +91,10 @@ pub(super) struct Uploader {
     remote: Remote,
     archive: PathBuf,
     period: Period,
-    /// Whether the archive was empty at the start.
-    is_new: bool,
+    /// The least time between two uploads of commits.
+    pub(super) interval: Duration,
+    /// Whether the source is an embedded database without an address.
+    is_private: bool,
     /// The path of a file that only the archive itself has.
     marker: String,
     state: Mutex<State>,
@@ -97,7 +115,8 @@ impl Uploader {
         remote: Remote,
         archive: &Path,
         period: Period,
-        is_new: bool,
+        interval: Duration,
+        is_private: bool,
     ) -> Result<Arc<Uploader>, Stop> {
         let outbox = archive.join(OUTBOX);
         create_durably(&outbox)?;
@@ -105,13 +124,18 @@ impl Uploader {
         left.flatten().for_each(|file| drop(Temporary(file.path())));
         let marker = format!("{OUTBOX}/.{:016x}", fastrand::u64(..));
         fs::write(archive.join(&marker), "").map_err(cannot("write to", &outbox))?;
+        let state = State {
+            local: (Timeline::all(archive)?.into_iter().map(|one| one.path)).collect(),
+            ..State::default()
+        };
         let uploader = Arc::new(Uploader {
-            is_new,
+            interval,
+            is_private,
             marker,
             remote,
             archive: archive.to_owned(),
             period,
-            state: Mutex::default(),
+            state: Mutex::new(state),
             changed: Condvar::new(),
         });
         let (first, second, mut backlog) = (Arc::clone(&uploader), Arc::clone(&uploader), None);
@@ -136,20 +160,63 @@ impl Uploader {
 
     /// Spares a new archive a timeline whose number the remote has already.
     pub(super) fn await_listing(&self) {
-        self.wait(FIRST_LISTING, |state| state.taken.is_some());
+        self.wait(FIRST_LISTING, |state| state.others.is_some());
     }
 
-    pub(super) fn taken_number(&self) -> u64 {
-        self.state.lock().taken.unwrap_or(0)
+    pub(super) fn others(&self) -> Others {
+        self.state.lock().others.clone().unwrap_or_default()
     }
 
-    pub(super) fn accepts(&self, timeline: &Path) -> bool {
-        self.state.lock().accepts(timeline)
+    /// Reports whether another archiver of the cluster with this term was uploading just before `time`.
+    pub(super) fn has_peer(&self, term: u64, time: Time) -> bool {
+        self.others().end_of(self.cluster(term)) >= Some(time.minus(self.watch()))
+    }
+
+    fn cluster(&self, term: u64) -> Cluster {
+        (!self.is_private).then_some(term)
+    }
+
+    pub(super) fn has_other_files_for(&self, timeline: &Path) -> bool {
+        !self.state.lock().is_own(timeline)
+    }
+
+    /// Returns for how long an archiver like this one is silent at most, while it lives.
+    fn watch(&self) -> Duration {
+        SIGN_OF_LIFE + self.interval
+    }
+
+    /// Returns the folder in which another cluster was seen to write. It counts as living for much longer than it takes to restart.
+    fn rival<'a>(&self, state: &'a State) -> Option<&'a str> {
+        let time = self.period.overlap().max(2 * self.watch());
+        (state.others.as_ref()?).rival(self.cluster(state.head.as_ref()?.term), time)
+    }
+
+    pub(super) fn has_rival(&self) -> bool {
+        self.rival(&self.state.lock()).is_some()
+    }
+
+    /// Reports whether anything may be uploaded: the cluster is on the remote already, or no other one writes there.
+    fn is_welcome(&self, state: &State) -> bool {
+        let Some((others, head)) = state.others.as_ref().zip(state.head.as_ref()) else {
+            return false;
+        };
+        !state.inventory.is_empty()
+            || others.end_of(self.cluster(head.term)).is_some()
+            || others.are_silent_for(self.watch()) && self.rival(state).is_none()
+    }
+
+    /// Reports whether the next listing is awaited to find that out.
+    fn is_watching(&self, state: &State) -> bool {
+        state.others.is_some() && !self.is_welcome(state) && self.rival(state).is_none()
     }
 
     pub(super) fn advance(&self, head: Head) {
         let files = (head.last, head.base);
-        let before = self.state.lock().head.replace(head);
+        let before = {
+            let mut state = self.state.lock();
+            state.local.insert(head.timeline.clone());
+            state.head.replace(head)
+        };
         if before
             .as_ref()
             .is_none_or(|before| (before.last, before.base) != files)
@@ -176,14 +243,22 @@ impl Uploader {
 
     /// Waits a little for the last commits, and ends all uploads.
     pub(super) fn finish(&self) {
-        let is_current = self.wait(LAST_UPLOADS, |state| {
+        let is_current = |state: &State| {
             let end = state
                 .inventory
                 .end()
                 .map(|(timeline, end)| (timeline, end.number));
             let head = state.head.clone().filter(|head| head.base.is_some());
             head.is_none_or(|head| end == Some((head.timeline, head.last.number)))
+        };
+        self.change(|state| state.is_stopping = true);
+        self.wait(SIGN_OF_LIFE + FIRST_LISTING, |state| {
+            is_current(state) || !self.is_watching(state)
         });
+        self.wait(LAST_UPLOADS, |state| {
+            is_current(state) || !self.is_welcome(state) && state.others.is_some()
+        });
+        let is_current = is_current(&self.state.lock());
         self.change(|state| state.has_ended = true);
         self.remote.cancel();
         if !is_current {
@@ -210,14 +285,15 @@ impl Uploader {
             }
             match done {
                 Ok(true) => pause = PAUSE.0,
-                Ok(false) => drop(self.wait(PAUSE.1, |state| state.events != events)),
+                Ok(false) => drop(self.wait(TICK, |state| state.events != events)),
                 Err(stop) => {
                     if let Stop::Failure(error) = stop
                         && reported.is_none_or(|since| since.elapsed() >= REMINDER)
                     {
                         let (remote, fault) = (&self.remote, error.message());
                         tell(&format!(
-                            "quorate: warning: cannot update the remote {remote}: {fault}"
+                            "quorate: warning: cannot update the remote {remote}: {fault}{}",
+                            read_only_advice(fault)
                         ));
                         reported = Some(Instant::now());
                     }
@@ -231,11 +307,13 @@ impl Uploader {
     /// Continues what the remote restores. If that cannot be done, continues the last base backup, which is on its way.
     fn send_commits(&self) -> Result<bool, Stop> {
         let state = self.state.lock();
-        let Some(head) = state.head.clone().filter(|_| state.taken.is_some()) else {
+        let began = Instant::now();
+        let is_due = state.is_stopping || state.next_round <= Some(began);
+        let Some(head) = (state.head.clone()).filter(|_| is_due && self.is_welcome(&state)) else {
             return Ok(false);
         };
         let inventory = &state.inventory;
-        let base = head.base.filter(|_| state.accepts(&head.timeline));
+        let base = head.base.filter(|_| state.is_own(&head.timeline));
         let other = base.map(|base| (head.timeline.clone(), inventory.reach(&head.timeline, base)));
         let mut ends: Vec<_> = inventory.end().into_iter().chain(other).collect();
         drop(state);
@@ -262,7 +340,13 @@ impl Uploader {
             };
             outcome = self.send(&timeline, files);
             match &outcome {
-                Ok(true) => self.state.lock().note_progress(Some(head)),
+                Ok(true) => {
+                    let mut state = self.state.lock();
+                    if state.restores(&head) {
+                        state.next_round = Some(began + self.interval);
+                    }
+                    state.note_progress(Some(head));
+                }
                 Ok(false) => continue,
                 // The local file is damaged.
                 Err(Stop::Failure(error)) if error.kind() == ErrorKind::Misuse => continue,
@@ -318,16 +402,28 @@ impl Uploader {
 
     /// Does the most urgent work of the second thread. What fails is tried again after the next listing.
     fn tend(&self, backlog: &mut Option<Backlog>) -> Result<bool, Stop> {
-        let is_due = std::mem::take(&mut self.state.lock().is_listing_due);
-        backlog.take_if(|backlog| is_due || backlog.listed.elapsed() >= self.period.overlap());
+        let (is_due, is_watching) = {
+            let mut state = self.state.lock();
+            (
+                std::mem::take(&mut state.is_listing_due),
+                self.is_watching(&state),
+            )
+        };
+        let age = match is_watching {
+            true => self.watch(),
+            false => self.period.overlap(),
+        };
+        backlog.take_if(|backlog| is_due && !is_watching || backlog.listed.elapsed() >= age);
         let backlog = match backlog {
             Some(backlog) => backlog,
             None => backlog.insert(self.list()?),
         };
+        if !self.is_welcome(&self.state.lock()) {
+            return Ok(false);
+        }
         let send = |(path, name): (PathBuf, Name)| {
-            Ok::<_, Stop>(
-                self.accepts(&path) && self.send(&Timeline::new(path, Vec::new()), &[name])?,
-            )
+            let is_own = self.state.lock().is_own(&path);
+            Ok::<_, Stop>(is_own && self.send(&Timeline::new(path, Vec::new()), &[name])?)
         };
         let (head, base) = {
             let state = self.state.lock();
@@ -337,8 +433,8 @@ impl Uploader {
         let mut had_work = last_base.map_or(Ok(false), send)?;
         // The files before it may have been left to the first thread, which now goes on after it.
         self.state.lock().is_listing_due |= had_work;
-        if let Some((timeline, base)) = base.filter(|_| backlog.checked.elapsed() >= CHECK_INTERVAL)
-        {
+        let is_check_due = backlog.checked.elapsed() >= CHECK_INTERVAL.max(self.interval);
+        if let Some((timeline, base)) = base.filter(|_| is_check_due) {
             let files = self.remote.list(folder_of(&timeline), 1)?;
             backlog.checked = Instant::now();
             if files.iter().all(|(_, name)| *name != base.to_string()) {
@@ -369,33 +465,78 @@ impl Uploader {
         let listed = Instant::now();
         let files = self.remote.list(Path::new(""), 3)?;
         // Later, somebody may have copied the archive there.
-        if self.state.lock().taken.is_none() && files.iter().any(|(_, path)| *path == self.marker) {
+        if self.state.lock().others.is_none() && files.iter().any(|(_, path)| *path == self.marker)
+        {
             return Err(refused("it is the archive's own folder"));
         }
         let listing = layout::listing(files, "");
-        let local = Timeline::all(&self.archive)?;
-        let mut inventory = Inventory::of(listing, &self.archive, &local);
-        let taken = inventory.taken_number(&local, self.is_new);
-        let taken = taken.map_err(|other| {
-            self.change(|state| (state.taken, state.inventory) = Default::default());
-            refused(format!(
-                "another archiver has taken it over with {}; if this one is wanted, stop the other, and start this one with an \
-                 empty folder or another remote",
-                folder_of(other).display()
-            ))
-        })?;
-        self.change(|state| {
-            inventory.inherit(std::mem::take(&mut state.inventory), listed);
-            state.inventory = inventory.clone();
-            state.taken = Some(taken);
+        let mut local = Timeline::all(&self.archive)?;
+        let fork = inventory::last_fork(&listing, &local).map(Path::to_owned);
+        let mut state = self.state.lock();
+        (state.local).extend(local.iter().map(|one| one.path.clone()));
+        state.fork = state.fork.take().max(fork);
+        local.retain(|one| state.is_own(&one.path));
+        let (own, others) = listing.into_iter().partition(|(folder, _)| {
+            let path = self.archive.join(folder);
+            state.local.contains(&path) && state.is_own(&path)
         });
-        let retention = self.state.lock().retention;
+        let mut others = Others::of(others, listed, state.others.as_ref());
+        let (retention, had_rival) = (state.retention, self.rival(&state).is_some());
+        drop(state);
+        let ended = Instant::now();
+        let mut inventory = Inventory::of(own, &self.archive, &local);
+        if let Err(error) = others.identify(&self.remote, retention) {
+            let (remote, fault) = (&self.remote, error.message());
+            tell(&format!(
+                "quorate: warning: cannot read the files of another archiver in {remote}: {fault}"
+            ));
+        }
+        self.change(|state| {
+            let earlier = std::mem::take(&mut state.inventory);
+            inventory.inherit(earlier, listed, state.fork.as_deref());
+            state.inventory = inventory.clone();
+            state.others = Some(others.clone());
+        });
+        if !had_rival {
+            self.report_rival();
+        }
+        let mut deletions = inventory.needless(retention, self.period);
+        let spanned = retention.filter(|retention| inventory.spans(*retention));
+        for (folder, names) in spanned
+            .into_iter()
+            .flat_map(|one| others.expired(one, self.watch()))
+        {
+            let batches = names.chunks(BATCH).rev();
+            deletions.extend(batches.map(|names| (self.archive.join(&folder), names.to_vec())));
+        }
         Ok(Backlog {
-            listed,
+            listed: ended,
             checked: listed,
             uploads: inventory.lacking(&local),
-            deletions: inventory.needless(retention, self.period),
+            deletions,
         })
+    }
+
+    fn report_rival(&self) {
+        let state = self.state.lock();
+        let Some(folder) = self.rival(&state) else {
+            return;
+        };
+        let cure = match self.is_welcome(&state) {
+            true => {
+                "a restore from it will ask which is meant: give each cluster a remote of its own"
+            }
+            false => {
+                "nothing is uploaded: give this one another remote or, if it replaces that cluster, stop that archiver and \
+                 restart this one"
+            }
+        };
+        let remote = &self.remote;
+        let warning = format!(
+            "quorate: warning: the archiver of another cluster writes to {folder} in {remote}, so {cure}"
+        );
+        drop(state);
+        tell(&warning);
     }
 }
 

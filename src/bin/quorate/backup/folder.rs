@@ -15,6 +15,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::manifest::{self, Manifest, file_name};
 use super::place::{cannot, refused};
+use super::source::{Lineage, Source};
 use crate::common::{Stop, tell};
 
 const LOCK: &str = ".quorate-backup.lock";
@@ -111,12 +112,13 @@ impl Folder {
     }
 
     /// Deletes the backups of `source` but the last `count`. Leaves one that has other files than its own.
-    pub(crate) fn keep_last(&self, count: usize, source: &str) -> Result<(), Stop> {
-        let (mut kept, mut others) = (0, 0);
+    pub(super) fn keep_last(&self, count: usize, source: Source) -> Result<(), Stop> {
+        let (mut kept, mut others, mut lineage) = (0, 0, Lineage::of(source.clone()));
         for (_, path) in backups(&self.path)? {
             let is_folder = fs::symlink_metadata(&path).is_ok_and(|one| one.is_dir());
             let manifest = Manifest::read(&path).ok().flatten();
-            let Some(manifest) = manifest.filter(|one| is_folder && one.source == source) else {
+            let Some(manifest) = manifest.filter(|one| is_folder && lineage.admits(&one.source))
+            else {
                 others += 1;
                 continue;
             };
@@ -142,7 +144,8 @@ impl Folder {
         if others > 0 {
             let path = self.path.display();
             tell(&format!(
-                "quorate: warning: {others} of the backups in {path} are from a source other than {source}, and are kept"
+                "quorate: warning: {others} of the backups in {path} are from a source other than {source}, and are kept; \
+                 move or delete them, unless another source uses this folder"
             ));
         }
         Ok(())

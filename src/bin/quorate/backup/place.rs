@@ -140,5 +140,23 @@ pub(crate) fn refused(message: impl Into<String>) -> Stop {
 }
 
 pub(crate) fn cannot(what: &str, path: &Path) -> impl FnOnce(io::Error) -> Stop + use<> {
-    Stop::cannot(ErrorKind::Store, format!("{what} {}", path.display()))
+    let what = format!("{what} {}", path.display());
+    move |error| {
+        let error = match read_only_advice(&error.to_string()) {
+            "" => error,
+            advice => io::Error::new(error.kind(), format!("{error}{advice}")),
+        };
+        Stop::cannot(ErrorKind::Store, what)(error)
+    }
+}
+
+/// Returns what to add to a message, if systemd may have caused it. That gives each service INVOCATION_ID (systemd.exec(5)).
+pub(crate) fn read_only_advice(message: &str) -> &'static str {
+    let is_read_only = message.to_lowercase().contains("read-only file system");
+    match is_read_only && std::env::var_os("INVOCATION_ID").is_some() {
+        true => {
+            "; if only this service sees it so, add the folder to its ReadWritePaths= with systemctl edit"
+        }
+        false => "",
+    }
 }

@@ -12,6 +12,7 @@ use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
 use super::place::{Place, dqlite_config, refused, two_arguments};
+use super::source::{Lineage, Source};
 use super::unfinished::{Origin, Unfinished};
 use super::{folder, progress};
 use crate::archive::plan::{CommitId, Moment};
@@ -399,7 +400,8 @@ impl Backup {
         let last = read(path)?.ok_or_else(|| refused(lacks))?;
         // An older one that is damaged does not matter.
         let mut older = paths.filter_map(|path| read(path).ok().flatten());
-        if let Some(other) = older.find(|other| other.manifest.source != last.manifest.source) {
+        let mut lineage = Lineage::of(Source::parse(&last.manifest.source));
+        if let Some(other) = older.find(|other| !lineage.admits(&other.manifest.source)) {
             let [last, other] = [last, other].map(|one| {
                 format!(
                     "{} is the latest backup of {}",

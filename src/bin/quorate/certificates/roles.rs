@@ -5,8 +5,10 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
+use std::time::SystemTime;
 
 use base64::Engine;
+use quorate::tls_contents::{self, Kind, ca_of, is_made_by_us, is_role_issuer, name_in};
 use quorate::tls_role::{REVOKED, Role};
 use quorate::{Error, ErrorKind};
 use rcgen::{
@@ -18,9 +20,10 @@ use rustls::pki_types::pem::PemObject;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
-use super::{check_absent, create, describe};
+use super::{DAY, check_absent, create, describe};
 use crate::arguments::bad_value;
-use crate::common::{Stop, say};
+use crate::common::{Stop, say, tell};
+use crate::sql::output::text::escape;
 
 const ISSUER_KEY: &str = "roles.key";
 /// RFC 5280's limit for a common name.
@@ -53,7 +56,7 @@ fn append(ca: &Path, section: &str) -> Result<(), Stop> {
     let ca = ca.display();
     appended.map_err(Stop::cannot(ErrorKind::Store, format!("write {ca}")))?;
     say(&format!(
-        "{ca} has changed: copy it to each node, which reloads it"
+        "{ca} has changed: copy it to each node, which reloads it; quorate check then names any node that lacks it"
     ))
 }
 
@@ -88,16 +91,24 @@ fn issuer(directory: &Path) -> Result<Issuer<'static, KeyPair>, Stop> {
     let key = KeyPair::from_pem(&read(&path)?).map_err(cannot())?;
     let public = key.subject_public_key_info();
     // It does not expire, and its name follows from its key.
-    let mut params = CertificateParams::default();
+    // It names the cluster of its CA, which shows when it is left over after a renewal.
+    let trusted: Vec<_> = (trusted.iter().flat_map(|der| parse_x509_certificate(der))).collect();
+    let mut cluster = name_of_nodes(directory)?;
+    cluster.retain(|name| (trusted.iter()).any(|(_, one)| name_in(one.subject()) == ca_of(name)));
+    let mut params = CertificateParams::new(cluster).map_err(cannot())?;
+    params.not_before = (SystemTime::now() - DAY).into();
     let mark = u32::from_be_bytes(public.last_chunk().copied().unwrap_or_default());
     let name = format!("quorate-{mark:08x} roles");
-    params.distinguished_name.push(DnType::CommonName, name);
+    params.distinguished_name.push(DnType::CommonName, &name);
     // It has no basic constraints: earlier releases give all rights to whoever has the key of a trusted certificate with CA:TRUE.
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(Role::identifier())];
-    let mut trusted = trusted.iter().flat_map(|der| parse_x509_certificate(der));
-    if !trusted.any(|(_, one)| one.public_key().raw == public) {
-        append(&ca, &params.self_signed(&key).map_err(cannot())?.pem())?;
+    if !trusted
+        .iter()
+        .any(|(_, one)| one.public_key().raw == public)
+    {
+        let section = params.self_signed(&key).map_err(cannot())?.pem();
+        append(&ca, &format!("# {name}\n{section}"))?;
     }
     Ok(Issuer::new(params, key))
 }
@@ -138,22 +149,63 @@ pub(super) fn issue(directory: &Path, name: &str, role: &Role, days: u16) -> Res
 }
 
 pub(super) fn revoke(directory: &Path, file: &Path) -> Result<(), Stop> {
-    let (ca, der) = (directory.join("ca.crt"), certificates(file)?.remove(0));
+    let (ca, all) = (directory.join("ca.crt"), certificates(file)?);
     certificates(&ca)?;
-    let serves = parse_x509_certificate(&der).is_ok_and(|(_, one)| {
+    let mut issuers = tls_contents::read(&ca)?;
+    issuers.retain(|entry| matches!(entry.kind, Kind::Trusted | Kind::RoleIssuer));
+    let refuse = |reason: &str| Err(bad_value("--revoke", &file.to_string_lossy(), reason));
+    let mut sections = Vec::new();
+    // The CAs of a chain follow its client.
+    let parsed = all.iter().flat_map(|der| parse_x509_certificate(der));
+    for (_, (_, one)) in parsed
+        .enumerate()
+        .filter(|(place, (_, one))| *place == 0 || !one.is_ca() && !is_role_issuer(one))
+    {
+        let (name, issuer) = (name_in(one.subject()), name_in(one.issuer()));
         let usage = one.extended_key_usage().ok().flatten();
-        one.is_ca() || usage.is_some_and(|usage| usage.value.server_auth)
-    });
-    if serves {
-        let reason = "it is for nodes or a CA, and the cluster would stop; replace the CA instead";
-        return Err(bad_value("--revoke", &file.to_string_lossy(), reason));
+        if one.is_ca() || usage.is_some_and(|usage| usage.value.server_auth) {
+            return refuse(
+                "it is for nodes or a CA, and the cluster would stop; replace the CA instead",
+            );
+        }
+        if is_role_issuer(&one) {
+            return refuse(
+                "it is an issuer, whose certificates would stay valid; remove it from ca.crt instead",
+            );
+        }
+        if issuers.iter().all(|entry| entry.name != issuer) {
+            let text = format!("{} lacks its issuer, {}", ca.display(), escape(&issuer));
+            if is_made_by_us(&issuer) {
+                return refuse(&format!(
+                    "{text}; give the directory with the ca.crt that the nodes have"
+                ));
+            }
+            tell(&format!(
+                "quorate: warning: {text}; make sure that this is the CA file of its cluster"
+            ));
+        }
+        // A line of PEM has 64 characters.
+        let line = |bytes| base64::engine::general_purpose::STANDARD.encode(bytes) + "\n";
+        let lines: String = one.as_raw().chunks(48).map(line).collect();
+        // Dashes could begin a section.
+        let label = escape(&name).replace("--", "- -");
+        sections.push((
+            label,
+            format!("-----BEGIN {REVOKED}-----\n{lines}-----END {REVOKED}-----\n"),
+        ));
     }
-    // A line of PEM has 64 characters.
-    let line = |bytes| base64::engine::general_purpose::STANDARD.encode(bytes) + "\n";
-    let lines: String = der.chunks(48).map(line).collect();
-    let section = format!("-----BEGIN {REVOKED}-----\n{lines}-----END {REVOKED}-----\n");
-    match read(&ca)?.contains(&section) {
-        true => say(&format!("{} has revoked it already", ca.display())),
-        false => append(&ca, &section),
+    let text = read(&ca)?;
+    let new = sections
+        .iter()
+        .filter(|(_, section)| !text.contains(section));
+    match &*new
+        .map(|(name, section)| format!("# {name}\n{section}"))
+        .collect::<String>()
+    {
+        "" => say(&format!(
+            "{} has revoked it already; quorate check names any node that lacks this file",
+            ca.display()
+        )),
+        sections => append(&ca, sections),
     }
 }

@@ -1,8 +1,9 @@
-//! Checks of a dqlite cluster: its members, what its leader tells, its copies, its locks, its ports and its directories.
+//! Checks of a dqlite cluster: its members, what its leader tells, its settings, its copies, its locks, its ports and its directories.
 
 mod copies;
 mod members;
 mod nodes;
+mod settings;
 mod writes;
 
 use std::collections::HashMap;
@@ -82,6 +83,7 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
     let answering = nodes.iter().filter(|node| node.view.is_ok());
     let answering: Vec<_> = answering.map(|node| &*node.address).collect();
     report_old_versions(&client, &answering, time_limit, report);
+    settings::check(&client, config, &answering, time_limit, report);
     directory::check_running(&local, &answering, is_same, report);
     match certificate::with_tls(config, &answering, time_limit) {
         Some(config) if !answering.is_empty() => {
@@ -113,10 +115,12 @@ fn check_mapped(
     }
     if report_leader(config, leader, report) {
         copies::check(client, config, address, &[], options, report);
+        copies::report_room(client, address, &[], time_limit, report);
         report_roles(client, address, time_limit, report);
         writes::check(client, config, address, options, report);
     }
     report_old_versions(client, &[address], time_limit, report);
+    settings::check(client, config, &[address], time_limit, report);
     match certificate::with_tls(config, &[address], time_limit) {
         Some(config) => certificate::check(&config, &[address], time_limit, report),
         None => report_open_ports(&[address], report),

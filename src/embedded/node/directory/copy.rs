@@ -62,6 +62,11 @@ pub fn are_of_two_histories((one, other): (u64, u64)) -> bool {
     one != 0 && other != 0 && terms::are_foreign(one, other)
 }
 
+/// Returns the history of a node with this term, which is the ID of its cluster, if it has one.
+pub fn history_of(term: u64) -> Option<terms::History> {
+    terms::History::of(term)
+}
+
 /// What was copied.
 #[derive(Debug)]
 pub struct Copied {

@@ -49,6 +49,7 @@ impl NodeBuilder {
             address: self.address.clone(),
             directory: directory.path().to_owned(),
             tls: self.tls.clone(),
+            quota: self.parsed_quota()?,
         };
         let monitor = Starting::new(subject, self.monitor.as_deref())?;
         let own = NodeInfo::voter(self.id, &self.address);
@@ -77,6 +78,7 @@ impl NodeBuilder {
             &directory,
             library.patches.has_limits(),
         )?;
+        monitor.note_acceptor(transport.acceptor());
         tls_record::keep(
             directory.path(),
             &self.tls,

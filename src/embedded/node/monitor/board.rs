@@ -1,16 +1,18 @@
 //! Where the loop of a node leaves its reports for other threads.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::config::Quota;
+use crate::dqlite::facts::Facts;
 use crate::embedded::node::monitor::health::{Progress, Status};
 use crate::embedded::node::monitor::journal::is_slow;
 use crate::embedded::node::patches::watch::{Flush, Report, Standing, Watcher};
 use crate::lock::Mutex;
-use crate::net::tls::TlsConfig;
+use crate::net::tls::{TlsAcceptor, TlsConfig};
 
 /// The most news that wait for a logger.
 const BACKLOG: usize = 256;
@@ -27,6 +29,7 @@ pub(crate) struct Subject {
     pub(crate) address: String,
     pub(crate) directory: PathBuf,
     pub(crate) tls: TlsConfig,
+    pub(crate) quota: Option<Quota>,
 }
 
 pub(super) enum News {
@@ -76,6 +79,7 @@ struct Memory {
 pub(super) struct Board {
     pub(super) subject: Subject,
     pub(super) started: SystemTime,
+    pub(super) acceptor: OnceLock<Option<Arc<TlsAcceptor>>>,
     pub(super) commits: Histogram,
     pub(super) flushes: Histogram,
     /// Only the loop locks it.
@@ -91,6 +95,7 @@ impl Board {
         let board = Board {
             subject,
             started: SystemTime::now(),
+            acceptor: OnceLock::new(),
             commits: Histogram::default(),
             flushes: Histogram::default(),
             memory: Mutex::default(),
@@ -144,6 +149,19 @@ impl Watcher for Board {
         // If a reader has the lock just now, the next report takes the place of this one.
         if let Some(mut place) = self.status.try_lock() {
             *place = Some(status);
+        }
+    }
+
+    fn facts(&self) -> Facts {
+        let acceptor = self.acceptor.get().and_then(Option::as_deref);
+        Facts {
+            release: env!("CARGO_PKG_VERSION").into(),
+            quota: match self.subject.quota {
+                None => "none".into(),
+                Some(Quota::Automatic) => "auto".into(),
+                Some(Quota::Bytes(bytes)) => bytes.to_string(),
+            },
+            trust: acceptor.map(TlsAcceptor::known_trust),
         }
     }
 

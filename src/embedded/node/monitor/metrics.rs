@@ -13,7 +13,9 @@ use rustls::pki_types::pem::PemObject;
 use crate::embedded::node::monitor::board::{BOUNDS, Board, Histogram};
 use crate::embedded::node::monitor::health::{self, Status};
 use crate::embedded::node::patches::watch::{Memory, Report};
-use crate::net::tls::TlsConfig;
+use crate::embedded::node::storage::terms::History;
+use crate::net::tls::contents::digest_of;
+use crate::net::tls::{TlsAcceptor, TlsConfig};
 use crate::node_store::NodeRole;
 
 /// Writing to a string never fails, so the results are dropped.
@@ -100,7 +102,30 @@ pub(super) fn text(board: &Board, status: Option<&Status>, now: Instant) -> Stri
         "The time until a write of the log, the term or the vote is on the disk.",
     );
     resources(&mut text, board);
+    if let Some(Some(acceptor)) = board.acceptor.get() {
+        trust(&mut text, acceptor);
+    }
     text.0
+}
+
+fn trust(text: &mut Text, acceptor: &TlsAcceptor) {
+    let (name, trust) = ("quorate_tls_trust_info", acceptor.trust());
+    text.family(
+        name,
+        "gauge",
+        "Has the digest of the CA file that the node goes by.",
+    );
+    text.sample(name, &[("digest", &digest_of(&trust.entries))], 1);
+    text.one(
+        "quorate_tls_trust_faults",
+        trust.entries.iter().filter(|one| one.fault.is_some()).count(),
+        "The revocation lists in that file that are not honoured, and the issuers that are left over.",
+    );
+    text.one(
+        "quorate_tls_reload_failed",
+        u8::from(trust.failure.is_some()),
+        "Whether the node cannot use its changed TLS files.",
+    );
 }
 
 fn raft(text: &mut Text, status: &Status, is_spare: bool) {
@@ -109,6 +134,19 @@ fn raft(text: &mut Text, status: &Status, is_spare: bool) {
         true => Some(NodeRole::Spare),
         false => standing.role(),
     };
+    if own.is_some_and(|role| role != NodeRole::Spare) {
+        let history = History::of(standing.term).map_or(0, History::number);
+        text.family(
+            "quorate_cluster_info",
+            "gauge",
+            "Has the ID of the node's cluster.",
+        );
+        text.sample(
+            "quorate_cluster_info",
+            &[("history", &history.to_string())],
+            1,
+        );
+    }
     let name = "quorate_raft_role";
     text.family(name, "gauge", "1 for the role that the node has.");
     for (label, role) in [
@@ -238,6 +276,10 @@ fn work(text: &mut Text, report: &Report) {
     if let Some(limit) = report.data_limit {
         let help = "The quota for all databases, or else the size for which the memory or the disk is safe.";
         text.one("quorate_data_limit_bytes", limit, help);
+    }
+    if let Some(is_full) = report.is_full {
+        let help = "Whether the node leads, and its quota refuses writes.";
+        text.one("quorate_quota_exhausted", u8::from(is_full), help);
     }
     if let Some(account) = &report.memory {
         memory(text, account);

@@ -22,6 +22,7 @@ use crate::embedded::node::patches::watch::Watcher;
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
+use crate::net::tls::TlsAcceptor;
 
 pub(crate) use crate::embedded::node::monitor::board::Subject;
 pub(crate) use crate::embedded::node::monitor::spare::confirm_spare;
@@ -87,6 +88,10 @@ impl Starting {
             news,
             server,
         })
+    }
+
+    pub(crate) fn note_acceptor(&self, acceptor: Option<Arc<TlsAcceptor>>) {
+        self.board.acceptor.get_or_init(|| acceptor);
     }
 
     pub(crate) fn watcher(&self) -> Arc<dyn Watcher> {

@@ -78,6 +78,7 @@ pub(crate) struct Functions {
     /// Nor these two.
     set_quota: Option<unsafe extern "C" fn(*mut c_void, u64)>,
     has_account: bool,
+    describe: Option<unsafe extern "C" fn(*mut c_void, watch::Describe)>,
     use_disk: Option<unsafe extern "C" fn(*mut c_void, u64, u64) -> bool>,
     set_kept_log: Option<unsafe extern "C" fn(*mut c_void, usize)>,
     withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
@@ -121,6 +122,7 @@ impl Functions {
                     .map(|found| *found),
                 set_quota: (library.get(b"quorate_engine_set_quota\0").ok()).map(|found| *found),
                 has_account: library.get::<*const ()>(b"quorate_engine_claim\0").is_ok(),
+                describe: (library.get(b"quorate_engine_describe\0").ok()).map(|found| *found),
                 use_disk: (library.get(b"quorate_engine_use_disk\0").ok()).map(|found| *found),
                 set_kept_log: (library.get(b"quorate_engine_set_kept_log\0").ok())
                     .map(|found| *found),
@@ -204,6 +206,10 @@ impl Node {
             let calls = watch::calls(self.functions.has_limits(), self.functions.has_account);
             // SAFETY: guaranteed by the caller.
             unsafe { set(self.patches.as_ptr(), calls, watcher, wants_totals) };
+        }
+        if let Some(set) = self.functions.describe {
+            // SAFETY: as above. It gets the same watcher.
+            unsafe { set(self.patches.as_ptr(), watch::describe) };
         }
     }
 

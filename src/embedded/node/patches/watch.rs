@@ -1,16 +1,19 @@
 //! What `engine/src/watch.c` reports of a node.
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, c_char};
+use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::dqlite::facts::Facts;
 use crate::node_store::NodeRole;
 
 /// Receives the reports of a node. It is called on the node's loop, so it must not wait for anything.
 pub(crate) trait Watcher: Send + Sync {
     /// Called at the start, with each heartbeat, and when the node's standing has changed.
     fn observe(&self, report: Report);
+    /// A client asks for them.
+    fn facts(&self) -> Facts;
     /// An entry of this leader, with one commit or several, was committed and applied.
     fn note_commit(&self, took: Duration);
     /// A write has reached the disk.
@@ -84,6 +87,8 @@ pub(crate) struct Report {
     /// The quota in bytes, or else the size for which the memory or the disk is safe.
     pub(crate) data_limit: Option<u64>,
     pub(crate) memory: Option<Memory>,
+    /// Whether the node leads, and the quota refuses writes.
+    pub(crate) is_full: Option<bool>,
 }
 
 /// The `enum figure` of the engine, in bytes. They are 0 unless the totals were asked for.
@@ -174,7 +179,8 @@ pub(super) struct Calls {
     note_flush: unsafe extern "C" fn(Context, u64, u64),
 }
 
-/// An engine with limits has the limit of the data behind each observation, and one with an account also its [`Memory`].
+/// An engine with limits has the limit of the data behind each observation, and one with an account also its [`Memory`], and
+/// whether the quota refuses writes.
 pub(super) fn calls(has_limits: bool, has_account: bool) -> &'static Calls {
     const fn of<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>() -> Calls {
         Calls {
@@ -214,6 +220,11 @@ unsafe extern "C" fn observe<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>(
     // SAFETY: as above, behind that field.
     let memory =
         HAS_ACCOUNT.then(|| unsafe { seen.add(1).cast::<u64>().add(1).cast::<Memory>().read() });
+    // SAFETY: as above, behind those figures.
+    let is_full = HAS_ACCOUNT.then(|| unsafe {
+        let memory = seen.add(1).cast::<u64>().add(1).cast::<Memory>();
+        memory.add(1).cast::<u64>().read() != 0
+    });
     // SAFETY: guaranteed by the caller.
     let (watcher, seen) = unsafe { (&*watcher, &*seen) };
     // SAFETY: as above. The engine has an array also for no members.
@@ -252,7 +263,21 @@ unsafe extern "C" fn observe<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>(
         commits: seen.commits,
         data_limit,
         memory,
+        is_full,
     });
+}
+
+type Put = unsafe extern "C" fn(*mut c_void, *const u8, usize) -> c_int;
+pub(super) type Describe = unsafe extern "C" fn(Context, Put, *mut c_void) -> c_int;
+
+/// # Safety
+///
+/// `watcher` must be valid, and `put` must append bytes to `answer`.
+pub(super) unsafe extern "C" fn describe(watcher: Context, put: Put, answer: *mut c_void) -> c_int {
+    // SAFETY: guaranteed by the caller.
+    let text = unsafe { &*watcher }.facts().encode() + "\0";
+    // SAFETY: as above.
+    unsafe { put(answer, text.as_ptr(), text.len()) }
 }
 
 /// # Safety

@@ -28,6 +28,11 @@ impl History {
         (term / SPAN >= FIRST_TIME).then_some(History(term / SPAN))
     }
 
+    /// Returns the number with which it is shown.
+    pub fn number(self) -> u64 {
+        self.0
+    }
+
     /// Reports whether this history began with a recovery, and so continues the data of an earlier history.
     pub fn is_recovered(self) -> bool {
         self.0 % 2 == Beginning::Recovery as u64

@@ -74,7 +74,7 @@ impl Transport {
         let Bindable::Tcp(address) = &transport.outer else {
             return refused("a node with tls listens on host:port, not on an abstract socket");
         };
-        let acceptor = TlsAcceptor::new(tls)?;
+        let acceptor = Arc::new(TlsAcceptor::new(tls)?);
         let dialer = Dialer::new(Some(tls.build()?), None, CONNECT_TIMEOUT);
         let listener = TcpListener::bind(address).map_err(|error| {
             Error::new(ErrorKind::Node, format!("cannot bind {address}: {error}"))
@@ -133,6 +133,10 @@ impl Transport {
                 directory.path().display()
             ),
         }
+    }
+
+    pub(super) fn acceptor(&self) -> Option<Arc<TlsAcceptor>> {
+        self.entrances.iter().find_map(|one| one.acceptor.clone())
     }
 
     /// Returns the address that libdqlite listens on.

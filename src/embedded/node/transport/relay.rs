@@ -52,7 +52,7 @@ const MAX_ROUNDS: usize = 16;
 pub(crate) struct Entrance {
     pub(crate) listener: OwnedFd,
     /// `None` for other processes of the machine.
-    pub(crate) acceptor: Option<TlsAcceptor>,
+    pub(crate) acceptor: Option<Arc<TlsAcceptor>>,
     /// Whether processes of other users are turned away, as the mode of a file would do.
     pub(crate) checks_user: bool,
     /// Whether the node is told of each certificate. If not, one with a role is refused.
@@ -309,7 +309,7 @@ fn run(shared: &Shared, poller: Poller, entrances: &[Entrance], node: &Bindable)
         log::warn!(target: "quorate", "cannot accept a client of the node: {error}");
         Some(Instant::now() + ACCEPT_PAUSE)
     };
-    let acceptor = entrances.iter().find_map(|one| one.acceptor.as_ref());
+    let acceptor = entrances.iter().find_map(|one| one.acceptor.as_deref());
     let mut trust = acceptor.map(TrustWatch::new);
     loop {
         paused_until = paused_until.filter(|end| Instant::now() < *end);

@@ -16,6 +16,9 @@ use crate::common::{RESTORE_DATABASE, Stop, with_time_limit};
 /// The least time for which a node may send nothing. One that sends its copy to another client does nothing else.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// As for the node's own warning, and the alert.
+const NEAR_PERCENT: u64 = 80;
+
 const ADVICE: &str = "check its log messages and its free disk space, and check that it is a member and can reach the \
     leader; if a restart does not help, let it join again from an empty directory";
 
@@ -92,7 +95,7 @@ pub(super) fn check(
     }
 }
 
-/// Warns of each member that cannot hold the data.
+/// Reports a quota that is reached or near, and each member that cannot hold the data.
 pub(super) fn report_room(
     client: &ClusterClient,
     leader: &str,
@@ -113,6 +116,21 @@ pub(super) fn report_room(
             );
         }
     };
+    if let Some(quota) = limits.quota {
+        let (size, most) = (limits.size.div_ceil(1 << 20), quota.div_ceil(1 << 20));
+        let text = format!("the databases have {size} MiB of the quota of {most} MiB");
+        let advice = "delete rows and run VACUUM, or give the nodes a larger --quota, with the memory or the disk for it";
+        if limits.is_full {
+            report.problem(
+                "quota",
+                "cluster",
+                format!("{text}, and writes are refused"),
+                advice,
+            );
+        } else if limits.size / NEAR_PERCENT >= quota / 100 {
+            report.warning("quota", "cluster", text, advice);
+        }
+    }
     for (id, limit) in limits
         .nodes
         .into_iter()

@@ -81,7 +81,7 @@ pub(super) fn check(
             "write",
             leader,
             format!("it is the leader, but cannot write: {}", error.message()),
-            "check the free disk space on the voters",
+            "check the quota, and the free disk space on the voters",
         ),
         _ => {}
     }

@@ -1,0 +1,69 @@
+"""`--keep` and the choice of the latest backup go by the cluster, whatever its addresses have become."""
+
+import re
+import shutil
+
+import pytest
+from archives import TABLE, Nodes, Refused, insert, numbers, run
+
+
+def back_up(folder, *addresses, options=(), is_old=False):
+    made = run("backup", f"dqlite://{','.join(addresses)}", folder, "--keep", "2", *options).strip()
+    if is_old:
+        manifest = folder / made / "SHA256SUMS"
+        text, count = re.subn(r"source: cluster \d+ at ", "source: ", manifest.read_text())
+        manifest.write_text(text)
+        assert count == 1
+
+
+def count(folder):
+    return len(list(folder.glob("backup-*")))
+
+
+# Releases before 0.6 record no cluster, so only an address that both lists have tells.
+@pytest.mark.parametrize(
+    ("lists", "old", "is_one"),
+    [("0 0 01 01", 0, True), ("0 0 1 2", 0, True), ("0 0 01 01", 2, True), ("0 01 1 2", 2, True), ("0 0 1 1", 2, False)],
+)
+def test_a_list_of_nodes_may_change(tmp_path, lists, old, is_one):
+    folder = tmp_path / "backups"
+    with Nodes(tmp_path / "nodes", 3) as nodes:
+        run("sql", nodes.url(), TABLE)
+        for night, chosen in enumerate(lists.split()):
+            insert(nodes.url(), night)
+            back_up(folder, *(nodes.address(int(index)) for index in chosen), is_old=night < old)
+    assert count(folder) == (2 if is_one else 4)
+    if is_one:
+        assert numbers(folder) == [0, 1, 2, 3]
+
+
+@pytest.mark.parametrize("other", ["cluster", "databases", "directory"])
+def test_another_source_is_neither_expired_nor_chosen(node, tmp_path, other):
+    folder, first, second, options = (tmp_path / "backups", node.address(0), node.address(0), ())
+    with Nodes(tmp_path / "other") as nodes:
+        run("sql", nodes.url(), TABLE)
+        if other == "cluster":
+            second = nodes.address(0)
+        elif other == "databases":
+            options = "--database", "app"
+        else:
+            first, second = (f"{tmp_path}/{name}/app" for name in ("original", "copy"))
+            run("sql", f"dqlite://{first}?node_linger=0", TABLE)
+            shutil.copytree(tmp_path / "original", tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
+        back_up(folder, first)
+        for _ in range(3):
+            back_up(folder, second, options=options)
+    assert count(folder) == 3
+    with pytest.raises(Refused, match="several sources"):
+        numbers(folder)
+
+
+def test_a_new_cluster_at_the_same_address_goes_on(node, tmp_path):
+    for night in range(3):
+        run("sql", node.url(), "DELETE FROM t")
+        insert(node.url(), night)
+        back_up(tmp_path / "backups", node.address(0))
+        node.kill(0)
+        run("recover", node.folder(0), "--yes")
+        node.restart(0)
+    assert (count(tmp_path / "backups"), numbers(tmp_path / "backups")) == (2, [2])

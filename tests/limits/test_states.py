@@ -1,0 +1,84 @@
+"""States of a cluster that only its nodes know of: `check` names each with its cure, and a metric shows it."""
+
+import logging
+import os
+import re
+from contextlib import ExitStack
+
+import pytest
+import quorate
+from dqlite_testing import Node
+from support import PATIENCE, Nodes, cli, findings, get, host, metric, until
+
+
+def fill(db):
+    db.execute("CREATE TABLE t (b)")
+    for size in (100_000, 4000):
+        with pytest.raises(quorate.Error, match="quota"):
+            for _ in range(100):
+                db.execute("INSERT INTO t VALUES (zeroblob(?))", [size])
+
+
+@pytest.mark.parametrize("options", [(), ("--write",)])
+def test_a_quota_that_refuses_writes(tmp_path, options):
+    with Nodes(tmp_path, ["2MiB"]) as nodes, quorate.connect(nodes.url("shop"), autocommit=True) as db:
+        assert findings(nodes.url("shop"), *options) == {}
+        with pytest.raises(quorate.Error, match="quota"):
+            db.execute("CREATE TABLE large AS SELECT zeroblob(3000000)")
+        assert findings(nodes.url("shop"), *options) == {}
+        fill(db)
+        for _ in range(2):
+            ((key, text),) = findings(nodes.url("shop"), *options).items()
+            assert key == ("problem", "quota", "cluster") and "writes are refused" in text and "VACUUM" in text
+        until("the metric", lambda: metric(nodes.host_of(0), "quorate_quota_exhausted") == 1)
+        db.execute("DELETE FROM t")
+        assert list(findings(nodes.url("shop"), *options)) == [("warning", "quota", "cluster")]
+        until("the metric", lambda: metric(nodes.host_of(0), "quorate_quota_exhausted") == 0)
+        db.execute("VACUUM")
+        assert findings(nodes.url("shop"), *options) == {}
+
+
+def test_quotas_that_differ(tmp_path):
+    with Nodes(tmp_path, ["auto", "auto", None]) as nodes:
+        ((key, text),) = findings(nodes.url("shop")).items()
+        assert key == ("warning", "quota", "cluster") and f"none at {nodes.address(2)}" in text and "same --quota" in text
+
+
+@pytest.mark.long
+@pytest.mark.skipif("QUORATE_OLD_BUILD" not in os.environ, reason="it names a folder of tests/released/build.sh")
+def test_releases_that_differ(tmp_path):
+    build = os.environ["QUORATE_OLD_BUILD"]
+    as_old = ["env", f"QUORATE_LIBDQLITE={build}/engine/libdqlite.so.0", "sh", "-c", f'exec {build}/quorate "$@"']
+    with Nodes(tmp_path, [None] * 3, [[], [], as_old]) as nodes:
+        ((key, text),) = findings(nodes.url("shop")).items()
+        assert key == ("warning", "versions", "cluster") and f"another dqlite at {nodes.address(2)}" in text
+
+
+@pytest.fixture
+def two_clusters(tmp_path):
+    hosts = [host(), host()]
+    with ExitStack() as stack:
+        # The ID of a cluster is the millisecond of its founding.
+        for at in hosts:
+            node = Node(f"{at}:9001", tmp_path / at, tmp_path / f"{at}.log", node_id=1, arguments=["--monitor", f"{at}:9101"])
+            stack.enter_context(node).wait_until_ready(PATIENCE)
+            assert findings(f"dqlite://{node.address}/shop") == {}
+        yield hosts
+
+
+def warnings_of(url):
+    log = []
+    with quorate.Pool(url, log=lambda level, text: level >= logging.WARNING and log.append(text)) as pool:
+        pool.query_row("SELECT 1")
+        until("a warning", lambda: log)
+    return log
+
+
+def test_two_clusters_behind_one_list(two_clusters):
+    addresses = [f"{at}:9001" for at in two_clusters]
+    for order in (1, -1):
+        (warning,) = warnings_of(url := f"dqlite://{','.join(addresses[::order])}/shop")
+        assert "lead to two clusters" in warning and all(address in warning for address in addresses)
+    until("the warning of the shell", lambda: "lead to two clusters" in cli("sql", url, "SELECT 1"))
+    assert "two-clusters" in [code for _, code, _ in findings(url)]
+    assert len({re.search(r"quorate_cluster_info\{.*", get(at, "/metrics"))[0] for at in two_clusters}) == 2
