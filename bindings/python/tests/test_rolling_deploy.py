@@ -162,7 +162,8 @@ def test_the_node_stays_while_it_is_needed(old, tmp_path):
                 assert name != "result" or len(cursor.fetchall()) == 3000
                 db.execute(later)
             wait_for(lambda: log.hosts() == 2)
-        assert len(log.warnings()) == 1
+        (warning,) = log.warnings()
+        assert "by itself" in warning and "stop all" not in warning
 
     needs = [("transaction", "BEGIN", "COMMIT"), ("table", "CREATE TEMP TABLE mine (n)", "SELECT n FROM mine")]
     needs += [("result", rows, "SELECT 1"), ("worker", "SELECT 1", "SELECT 1"), ("version", "PRAGMA data_version", "SELECT 1")]
@@ -181,7 +182,7 @@ def test_a_node_that_cannot_be_replaced_gets_one_warning(old, url, option, cause
                 pool.exec("DELETE FROM t")
         assert is_reported(url)
     (warning,) = log.warnings()
-    assert cause in warning
+    assert cause in warning and "stop all programs" in warning
 
 
 SITE = """

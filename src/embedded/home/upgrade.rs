@@ -27,11 +27,15 @@ const TICK: Duration = Duration::from_secs(2);
 const ATTEMPT: Duration = Duration::from_secs(1);
 /// Each attempt that fails doubles the ticks until the next one, up to this number.
 const MOST_TICKS: u64 = 128;
+/// Up to this number, the wait for the next attempt is no cause for a warning.
+const PATIENT_TICKS: u64 = 4;
 /// What is allowed for the stop and the start of a node: this, and a second for so many megabytes.
 const RESTART: (Duration, u64) = (Duration::from_secs(1), 50);
 /// How long the old node may stay without a warning.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(2);
+const RESTART_ALL: &str =
+    "To replace it, stop all programs that use the directory, and start them again";
 
 #[derive(Default)]
 pub(super) struct Upgrade {
@@ -98,15 +102,15 @@ impl Home {
         };
         (upgrade.seats, upgrade.config) = (None, None);
         if !std::mem::replace(&mut upgrade.has_warned, true) {
-            self.warn(config, obstacle);
+            self.warn(config, obstacle, RESTART_ALL);
         }
         Ok(())
     }
 
-    fn warn(&self, config: &Config, obstacle: &str) {
+    fn warn(&self, config: &Config, obstacle: &str, cure: &str) {
         config.logger.warn_anyway(&format!(
             "the node of {} is of an older release of quorate, whose faults it still has, and reads may not be local. It is not \
-             replaced while {obstacle}. To replace it, stop all programs that use the directory, and start them again",
+             replaced while {obstacle}. {cure}",
             self.path.display()
         ));
     }
@@ -142,7 +146,12 @@ impl Home {
             } else if !is_ready || seats.has_hurried() {
                 "a connection keeps a transaction, a result, functions or a temporary table, or has read total_changes() or \
                  data_version, or calls have short timeouts"
-            } else if is_due && users_of(state.upgrade.host).iter().all(is_other_ready) {
+            } else if users_of(state.upgrade.host).iter().all(is_other_ready)
+                && (is_due || ticks <= PATIENT_TICKS)
+            {
+                if !is_due {
+                    continue;
+                }
                 self.leave_and_return(&mut state, seats, marks);
                 drop(state);
                 self.free_dead_pages();
@@ -160,7 +169,11 @@ impl Home {
             }
             drop(state);
             if let Some(config) = config {
-                self.warn(&config, obstacle);
+                let cure = match can_start && may_wait {
+                    true => "It is replaced by itself once that ends",
+                    false => RESTART_ALL,
+                };
+                self.warn(&config, obstacle, cure);
             }
         }
     }
