@@ -25,9 +25,9 @@ gzip -9n "$root/usr/share/man/man1/quorate.1"
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
 install -D -m 644 -t "$root/usr/lib/systemd/system" scripts/debian/*.service scripts/debian/*.timer
 install -D -m 644 -t "$root/usr/share/quorate" scripts/prometheus/alerts.yml
-install -D -m 644 scripts/debian/default "$root/etc/default/quorate"
+# postinst copies it. As a file of the package, it would make dpkg stop and ask whenever it changes.
+install -m 644 scripts/debian/default "$root/usr/share/quorate/default"
 install -m 755 scripts/debian/postinst scripts/debian/prerm scripts/debian/postrm "$root/DEBIAN"
-echo /etc/default/quorate >"$root/DEBIAN/conffiles"
 
 {
     echo 'Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/'

@@ -123,19 +123,22 @@ test-power-quick: faults-judge
 test-archive: engine
 test-archive: CAMPAIGN ?= --seed $(SEED)
 test-archive-quick: CAMPAIGN = --rounds 1 --restores 10
+test-archive-quick: SHARING = --runs 1
 test-archive test-archive-quick:
 	@scripts/install-deps.sh python
 	@scripts/install-deps.sh archive
 	$(DEBUG_BUILD)
 	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive
 	python3 tests/archive/campaign.py $(CAMPAIGN)
+	python3 tests/archive/sharing.py --seed $(SEED) $(SHARING)
 
 .PHONY: test-archive-brief test-offsite
 test-archive-brief:
 	@scripts/install-deps.sh python
 	@scripts/install-deps.sh archive
 	$(DEBUG_BUILD)
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind'
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind \
+		or any_machine or keeps_off and False-False or is_resumed or list_of_nodes'
 
 test-offsite: engine
 	@scripts/install-deps.sh offsite
@@ -231,6 +234,8 @@ test-released: engine
 	tests/released/run.sh $(or $(RELEASE),last) $(LANGUAGES)
 
 test-released-quick:
+	@scripts/install-deps.sh deb
+	python3 tests/released/packages.py
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
 	tests/released/run.sh --quick last c python
@@ -246,6 +251,9 @@ test-upgrades: engine
 		old=$$(tests/released/build.sh $$release '$(RELEASE_BUILDS)') && $(UPGRADE) "$$old" || status=1; \
 		QUORATE_OLD_BUILD=$$old $(PYTHON) -m pytest -q bindings/python/tests/test_rolling_deploy.py || status=1; \
 	done && exit $$status
+	@scripts/install-deps.sh archive
+	export QUORATE_OLD_BUILD=$$(tests/released/build.sh c5710b4d '$(RELEASE_BUILDS)') && \
+		$(PYTHON) -m pytest -q tests/archive -k remote_of_a_release && $(PYTHON) -m pytest -q tests/limits --long -k releases_that_differ
 
 # tests/released/judge/README.md
 .PHONY: test-judge test-judge-quick
