@@ -251,9 +251,6 @@ test-upgrades: engine
 		old=$$(tests/released/build.sh $$release '$(RELEASE_BUILDS)') && $(UPGRADE) "$$old" || status=1; \
 		QUORATE_OLD_BUILD=$$old $(PYTHON) -m pytest -q bindings/python/tests/test_rolling_deploy.py || status=1; \
 	done && exit $$status
-	@scripts/install-deps.sh archive
-	export QUORATE_OLD_BUILD=$$(tests/released/build.sh c5710b4d '$(RELEASE_BUILDS)') && \
-		$(PYTHON) -m pytest -q tests/archive -k remote_of_a_release && $(PYTHON) -m pytest -q tests/limits --long -k releases_that_differ
 
 # tests/released/judge/README.md
 .PHONY: test-judge test-judge-quick

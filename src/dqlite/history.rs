@@ -39,6 +39,7 @@ pub(super) struct Allegiance {
 #[derive(Default)]
 struct State {
     own: Option<Sighting>,
+    known_since: Option<Moment>,
     /// The latest other history whose leader was refused since the last decision.
     stranger: Option<Sighting>,
     /// Set while the pool's cluster is gone.
@@ -64,10 +65,13 @@ impl Allegiance {
         self.state.lock().own.is_some()
     }
 
-    /// Returns the address that has led to the pool's cluster, if a leader with this term is of another.
-    pub(super) fn rival_of(&self, term: u64) -> Option<String> {
-        let own = self.state.lock().own.clone()?;
-        are_foreign(own.term, term).then_some(own.through)
+    /// Returns the address that has led to the pool's cluster, if that has first answered within this time, and a leader with this term
+    /// is of another. Later, the pool's cluster may be gone.
+    pub(super) fn rival_of(&self, term: u64, within: Duration) -> Option<String> {
+        let state = self.state.lock();
+        let (own, since) = state.own.clone().zip(state.known_since)?;
+        (are_foreign(own.term, term) && Moment::recent().since(since) <= within)
+            .then_some(own.through)
     }
 
     /// Fails unless the pool may use the `leader` with this term, to which the address `through` has led.
@@ -81,6 +85,7 @@ impl Allegiance {
             _ => None,
         };
         let state = &mut *self.state.lock();
+        state.known_since.get_or_insert_with(Moment::recent);
         state.own = of_node.or(state.own.take());
         let own = state.own.get_or_insert_with(|| seen.clone());
         if !are_foreign(own.term, term) {

@@ -443,7 +443,11 @@ impl Prober {
         {
             let ask = |node: &str| self.identify(node, self.attempt_timeout, call);
             let checked = self.allegiance.check(address, term, through, &ask);
-            if let Some(own) = checked.as_ref().err().and(self.allegiance.rival_of(term)) {
+            let rival = checked
+                .as_ref()
+                .err()
+                .and_then(|_| self.allegiance.rival_of(term, self.attempt_timeout));
+            if let Some(own) = rival.filter(|own| own != through) {
                 self.logger.warn_once(
                     ("two clusters", term),
                     format_args!(

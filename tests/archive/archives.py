@@ -134,6 +134,17 @@ def serving(directory: Path, address: str) -> Iterator[str]:
         yield f"dqlite://{address}/app"
 
 
+@contextmanager
+def moved_copy(nodes: Nodes, directory: Path) -> Iterator[str]:
+    """Run a copy of the only node, which has its cluster's ID, at another address. Yield that."""
+    nodes.kill(0)
+    shutil.copytree(nodes.folder(0), directory, ignore=shutil.ignore_patterns("*.sock"))
+    nodes.restart(0)
+    with Node(f"{HOST}:{next(PORTS)}", directory, directory.with_suffix(".log"), node_id=1, arguments=["--moved"]) as node:
+        node.wait_until_ready(DEADLINE)
+        yield node.address
+
+
 class Archiver:
     """`quorate backup --follow`. Its block begins when it has a base backup, and ends with a clean stop."""
 

@@ -71,7 +71,8 @@ def test_a_long_outage_advises_no_earlier_moment(server):
     assert "--at" not in str(refusal.value)
 
 
-def test_damage_behind_encryption_is_damage(node, archive, tmp_path, monkeypatch):
+@pytest.mark.parametrize("size", [None, 100, 100_000])
+def test_damage_behind_encryption_is_damage(node, archive, tmp_path, monkeypatch, size):
     obscured = subprocess.check_output(["rclone", "obscure", "word"], text=True).strip()
     settings = {"TYPE": "crypt", "REMOTE": str(tmp_path / "box"), "PASSWORD": obscured, "FILENAME_ENCRYPTION": "off"}
     for name, value in settings.items():
@@ -83,7 +84,7 @@ def test_damage_behind_encryption_is_damage(node, archive, tmp_path, monkeypatch
     largest = max((tmp_path / "box").glob("*/commits-*/*"), key=os.path.getsize)
     with largest.open("r+b") as file:
         file.seek(100)
-        file.write(bytes(8))
+        file.truncate(size) if size else file.write(bytes(8))
     with pytest.raises(Refused, match="is damaged") as refusal:
         numbers("box:")
     assert "tried again" not in str(refusal.value)

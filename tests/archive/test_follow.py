@@ -30,7 +30,7 @@ def test_an_embedded_database_is_archived_between_its_programs(tmp_path, archive
 def test_the_directory_of_a_server_is_left_to_that_server(node, archive):
     with Archiver(node.directory / "0", archive) as archiver:
         described = re.findall(r"quorate_archive_(\w+)", (ROOT / "docs/disaster-recovery.md").read_text())
-        assert set(archiver.metrics()) == set(described) - {"remote_lag_seconds"}
+        assert set(archiver.metrics()) == set(described) - {"remote_lag_seconds", "remote_shared", "upload_interval_seconds"}
         node.kill(0)
         wait_for("a lag", lambda: archiver.metrics()["lag_seconds"] > 1 or None)
         node.restart(0)

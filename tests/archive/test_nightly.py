@@ -2,16 +2,17 @@
 
 import re
 import shutil
+from contextlib import ExitStack
 
 import pytest
-from archives import TABLE, Nodes, Refused, insert, numbers, run
+from archives import HOST, TABLE, Nodes, Refused, insert, moved_copy, numbers, run
 
 
 def back_up(folder, *addresses, options=(), is_old=False):
     made = run("backup", f"dqlite://{','.join(addresses)}", folder, "--keep", "2", *options).strip()
     if is_old:
         manifest = folder / made / "SHA256SUMS"
-        text, count = re.subn(r"source: cluster \d+ at ", "source: ", manifest.read_text())
+        text, count = re.subn(r"source: cluster \d+ of \S+ at ", "source: ", manifest.read_text())
         manifest.write_text(text)
         assert count == 1
 
@@ -37,20 +38,24 @@ def test_a_list_of_nodes_may_change(tmp_path, lists, old, is_one):
         assert numbers(folder) == [0, 1, 2, 3]
 
 
-@pytest.mark.parametrize("other", ["cluster", "databases", "directory"])
+@pytest.mark.parametrize("other", ["cluster", "databases", "directory", "moved copy", "stale address"])
 def test_another_source_is_neither_expired_nor_chosen(node, tmp_path, other):
     folder, first, second, options = (tmp_path / "backups", node.address(0), node.address(0), ())
-    with Nodes(tmp_path / "other") as nodes:
+    with Nodes(tmp_path / "other") as nodes, ExitStack() as stack:
         run("sql", nodes.url(), TABLE)
         if other == "cluster":
             second = nodes.address(0)
         elif other == "databases":
             options = "--database", "app"
+        elif other == "stale address":
+            first, second = (f"{one},{HOST}:1" for one in (first, nodes.address(0)))
+        elif other == "moved copy":
+            second = stack.enter_context(moved_copy(node, tmp_path / "copy"))
         else:
             first, second = (f"{tmp_path}/{name}/app" for name in ("original", "copy"))
             run("sql", f"dqlite://{first}?node_linger=0", TABLE)
             shutil.copytree(tmp_path / "original", tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
-        back_up(folder, first)
+        back_up(folder, first, is_old=other == "stale address")
         for _ in range(3):
             back_up(folder, second, options=options)
     assert count(folder) == 3
@@ -67,3 +72,17 @@ def test_a_new_cluster_at_the_same_address_goes_on(node, tmp_path):
         run("recover", node.folder(0), "--yes")
         node.restart(0)
     assert (count(tmp_path / "backups"), numbers(tmp_path / "backups")) == (2, [2])
+
+
+def test_a_list_that_has_led_to_two_clusters_does_not_join_them(node, tmp_path):
+    with Nodes(tmp_path / "other") as other:
+        run("sql", other.url(), TABLE)
+        folder, both = tmp_path / "backups", (node.address(0), other.address(0))
+        back_up(folder, node.address(0))
+        other.kill(0)
+        back_up(folder, *both)
+        other.restart(0)
+        node.kill(0)
+        for addresses in [both] + [both[1:]] * 3:
+            back_up(folder, *addresses)
+    assert [path.name[:13] for path in sorted(folder.glob("backup-*"))] == [f"backup-00000{n}" for n in (1, 2, 5, 6)]

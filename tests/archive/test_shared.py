@@ -10,8 +10,9 @@ import time
 from contextlib import ExitStack
 
 import pytest
-from archives import DEADLINE, HOST, PORTS, PROGRAM, TABLE, Archiver, Node, Refused, files, insert, now, numbers, run, wait_for
+from archives import PROGRAM, TABLE, Archiver, Refused, end_of, files, insert, moved_copy, now, numbers, run, wait_for
 from buckets import Bucket
+from releases import build_of
 
 
 def choices(remote, *options):
@@ -90,6 +91,62 @@ def test_a_rehearsal_keeps_off_the_remote_of_a_living_cluster(node, archive, buc
     assert (numbers(bucket.remote, "--at", first), numbers(bucket.remote)) == ([1], [1, 2, 3])
 
 
+def test_a_rehearsal_with_the_folder_of_a_silent_archiver_deletes_nothing(node, archive, bucket, tmp_path):
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--retention", "1h"):
+        insert(node.url(), 1)
+    old, spare = files(bucket.path), rehearsal(archive, tmp_path)
+    other = Archiver(spare, shutil.copytree(archive, tmp_path / "copy"), "--remote", bucket.remote, "--retention", "2s")
+    for _ in range(2):
+        with other:
+            other.upload()
+            base = max(files(bucket.path, "base"))
+            wait_for("an expiry", lambda base=base: not base.exists() or None)
+    assert "waits for" in other.log.read_text() and all(path.exists() for path in old)
+
+
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_planned_move_may_overlap(node, archive, bucket, tmp_path, writes):
+    with Archiver(node.url(), archive, "--remote", bucket.remote) as old:
+        insert(node.url(), 1)
+        old.upload()
+        with Archiver(new := rehearsal(bucket.remote, tmp_path), tmp_path / "new", "--remote", bucket.remote) as successor:
+            moment = insert(new, 2)
+            if writes:
+                insert(node.url(), 3)
+            successor.await_log("nothing is uploaded")
+            old.end()
+            successor.upload()
+    if writes:
+        assert [numbers(folder) for folder in choices(bucket.remote)] == [[1, 3], [1, 2]]
+    else:
+        assert numbers(bucket.remote) == numbers(bucket.remote, "--at", moment) == [1, 2]
+
+
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_lost_site_comes_back_for_a_while(node, archive, bucket, tmp_path, writes):
+    lost = Archiver(node.url(), archive, "--remote", bucket.remote)
+    lost.start()
+    insert(node.url(), 1)
+    lost.upload()
+    lost.end(signal.SIGKILL)
+    with Archiver(new := rehearsal(bucket.remote, tmp_path), tmp_path / "new", "--remote", bucket.remote) as successor:
+        moment = insert(new, 2)
+        successor.upload()
+        timeline = min(bucket.path.iterdir())
+        lost.start()
+        if writes:
+            insert(node.url(), 3)
+        wait_for("a file of the lost site", lambda: end_of(files(timeline)[-1]) > moment or None)
+        lost.upload()
+        lost.end(signal.SIGKILL)
+        assert len(choices(bucket.remote)) == 2
+        time.sleep(13)
+    if writes:
+        assert len(choices(bucket.remote)) == 2
+    else:
+        assert numbers(bucket.remote) == numbers(bucket.remote, "--at", moment) == [1, 2]
+
+
 @pytest.mark.parametrize("survivor", ["production", "rehearsal"])
 def test_after_an_outage_both_go_on_and_a_restore_asks(node, archive, bucket, tmp_path, survivor):
     link = Bucket(tmp_path, "link")
@@ -123,12 +180,7 @@ def test_after_an_outage_both_go_on_and_a_restore_asks(node, archive, bucket, tm
 @pytest.mark.parametrize("writer", ["original", "copy"])
 def test_a_copy_of_a_directory_has_the_same_id_and_is_told_apart(node, bucket, tmp_path, writer):
     insert(node.url(), 1)
-    node.kill(0)
-    shutil.copytree(node.folder(0), tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
-    node.restart(0)
-    address = f"{HOST}:{next(PORTS)}"
-    with Node(address, tmp_path / "copy", tmp_path / "copy.log", node_id=1, arguments=["--moved"]) as copy:
-        copy.wait_until_ready(DEADLINE)
+    with moved_copy(node, tmp_path / "copy") as address:
         urls = {"original": node.url(), "copy": f"dqlite://{address}/app"}
         one, two = (Archiver(url, tmp_path / f"{name}-archive", "--remote", bucket.remote) for name, url in urls.items())
         with one, two:
@@ -152,6 +204,30 @@ def test_a_successor_goes_on_and_expires_the_lost_site_by_both_retentions(node, 
     assert numbers(bucket.remote) == [1, 2]
 
 
+def test_a_long_interval_is_not_taken_for_the_end_of_a_cluster(node, archive, bucket, tmp_path):
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--upload-interval", "10m") as production:
+        insert(node.url(), 1)
+        production.upload()
+        link = Bucket(tmp_path, "link")
+        other = Archiver(rehearsal(bucket.remote, tmp_path), tmp_path / "other", "--remote", bucket.remote)
+        other.command[:0] = link.entrance()
+        with other:
+            wait_for("a fourth listing", lambda: link.calls().count("lsf") > 3 or None)
+    assert "copyto" not in link.calls() and "waits for" in other.log.read_text()
+
+
+def test_a_later_timeline_of_a_cluster_keeps_its_earlier_ones(node, archive, bucket, tmp_path):
+    for number, retention in enumerate(("4s", "1h")):
+        with Archiver(node.url(), tmp_path / retention, "--remote", bucket.remote, "--retention", retention):
+            insert(node.url(), number)
+    old = files(bucket.path)
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--retention", "4s") as archiver:
+        # The others count as living for 12 s.
+        time.sleep(20)
+        assert "deleted" in archiver.log.read_text()
+    assert all(path.exists() for path in old)
+
+
 def test_a_successor_that_is_stopped_at_once_still_uploads(node, archive, bucket, tmp_path):
     with Archiver(node.url(), archive, "--remote", bucket.remote):
         insert(node.url(), 1)
@@ -160,10 +236,9 @@ def test_a_successor_that_is_stopped_at_once_still_uploads(node, archive, bucket
     assert numbers(bucket.remote) == [1, 2]
 
 
-@pytest.mark.skipif("QUORATE_OLD_BUILD" not in os.environ, reason="it names a folder of tests/released/build.sh")
 @pytest.mark.parametrize("keeps_folder", [True, False])
 def test_the_remote_of_a_release_is_continued(node, archive, bucket, keeps_folder):
-    program = f"{os.environ['QUORATE_OLD_BUILD']}/quorate"
+    program = str(build_of("c5710b4d") / "quorate")
     old = Archiver(node.url(), archive, "--remote", bucket.remote)
     old.command[old.command.index(PROGRAM)] = program
     with old:

@@ -1,13 +1,14 @@
 """States of a cluster that only its nodes know of: `check` names each with its cure, and a metric shows it."""
 
 import logging
-import os
 import re
+import subprocess
 from contextlib import ExitStack
 
 import pytest
 import quorate
-from dqlite_testing import Node
+from dqlite_testing import Node, default_program
+from releases import build_of
 from support import PATIENCE, Nodes, cli, findings, get, host, metric, until
 
 
@@ -31,10 +32,12 @@ def test_a_quota_that_refuses_writes(tmp_path, options):
             ((key, text),) = findings(nodes.url("shop"), *options).items()
             assert key == ("problem", "quota", "cluster") and "writes are refused" in text and "VACUUM" in text
         until("the metric", lambda: metric(nodes.host_of(0), "quorate_quota_exhausted") == 1)
-        db.execute("DELETE FROM t")
+        db.execute("DELETE FROM t WHERE rowid = 1")
+        assert list(findings(nodes.url("shop"), *options)) == [("problem", "quota", "cluster")]
+        db.executescript("DELETE FROM t WHERE rowid = 2; VACUUM")
         assert list(findings(nodes.url("shop"), *options)) == [("warning", "quota", "cluster")]
         until("the metric", lambda: metric(nodes.host_of(0), "quorate_quota_exhausted") == 0)
-        db.execute("VACUUM")
+        db.executescript("DELETE FROM t; VACUUM")
         assert findings(nodes.url("shop"), *options) == {}
 
 
@@ -45,9 +48,8 @@ def test_quotas_that_differ(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.skipif("QUORATE_OLD_BUILD" not in os.environ, reason="it names a folder of tests/released/build.sh")
 def test_releases_that_differ(tmp_path):
-    build = os.environ["QUORATE_OLD_BUILD"]
+    build = build_of("c5710b4d")
     as_old = ["env", f"QUORATE_LIBDQLITE={build}/engine/libdqlite.so.0", "sh", "-c", f'exec {build}/quorate "$@"']
     with Nodes(tmp_path, [None] * 3, [[], [], as_old]) as nodes:
         ((key, text),) = findings(nodes.url("shop")).items()
@@ -82,3 +84,21 @@ def test_two_clusters_behind_one_list(two_clusters):
     until("the warning of the shell", lambda: "lead to two clusters" in cli("sql", url, "SELECT 1"))
     assert "two-clusters" in [code for _, code, _ in findings(url)]
     assert len({re.search(r"quorate_cluster_info\{.*", get(at, "/metrics"))[0] for at in two_clusters}) == 2
+
+
+def test_a_wrong_port_and_a_missing_file(tmp_path):
+    with Nodes(tmp_path, [None]) as nodes:
+        monitor = f"{nodes.host_of(0)}:9101"
+        found = findings(f"dqlite://{monitor}/shop", "--timeout", "10s")
+        assert "correct the port" in found["problem", "protocol", monitor]
+        (text,) = findings(f"dqlite://{nodes.address(0)}/shop?sslmode=verify-ca&sslrootcert={tmp_path}/none").values()
+        assert "/none" in text and "correct the connection string" in text
+
+
+@pytest.mark.long
+def test_a_port_without_tls(tmp_path):
+    script = """ip link set lo up; ip address add 192.0.2.1 dev lo
+        "$0" node --die-with-parent --address 192.0.2.1:9001 --dir data >log 2>&1 &
+        "$0" sql dqlite://192.0.2.1:9001/shop "SELECT 1" && "$0" check dqlite://192.0.2.1:9001/shop; exit"""
+    report = subprocess.check_output(["unshare", "--net", "sh", "-ec", script, default_program()], cwd=tmp_path, text=True)
+    assert re.search(r"warning ports .*anybody on the network.* quorate certificates", " ".join(report.split()))

@@ -1,5 +1,6 @@
 """A revoked key is out, or somebody is told: by the node, by `check`, by the metrics and by `certificates`."""
 
+import base64
 import os
 import re
 import shutil
@@ -116,12 +117,21 @@ def test_an_issuer_that_outlives_its_ca_is_named(tmp_path, tls, order, new_has_r
     with Machines(tmp_path, new, 1) as nodes:
         ca, text = nodes.copies[0] / "ca.crt", (new.folder / "ca.crt").read_text()
         ca.write_text("".join([old_ca + end + old_issuer, text][::order]))
-        assert findings(nodes.as_()) == {}
+        ((key, told),) = findings(nodes.as_()).items()
+        assert key[:2] == ("warning", "trust") and "also trusts the CA" in told and "overwrite" in told
+        assert findings(nodes.as_(tls=Certificates(nodes.copies[0]))) == {}
         ca.write_text("".join([old_issuer, text][::order]))
         ((key, told),) = findings(nodes.as_()).items()
         assert key[:2] == ("warning", "trust") and f"remove certificate number {1 if order == 1 else 2 + new_has_roles}" in told
         assert "left over" in nodes.processes[0].output() and "left over" in cli("certificates", ca, "--list")
         assert metric(nodes.host_of(0), "quorate_tls_trust_faults") == 1
+
+
+def test_only_the_node_that_has_missed_the_end_of_a_renewal_is_named(tmp_path, tls):
+    with Machines(tmp_path, Certificates(tmp_path / "new"), 3) as nodes:
+        with (nodes.copies[1] / "ca.crt").open("a") as ca:
+            ca.write((tls.folder / "ca.crt").read_text())
+        assert list(findings(nodes.as_())) == [("warning", "trust", nodes.address(1))]
 
 
 def test_an_issuer_whose_key_was_replaced_is_named(tls):
@@ -207,6 +217,13 @@ def test_a_standard_list_refuses_what_openssl_refuses(company):
     assert len(outcomes) == 3 and "not honoured" not in company.node.output()
 
 
+def test_the_list_of_an_earlier_ca_with_the_same_name_spares_the_new_one(company, tmp_path):
+    earlier = Company(tmp_path / "earlier")
+    give(company, (earlier.folder / "ca.crt").read_text() + earlier.list_of("ca", ["direct"]))
+    shutil.copy(company.folder / "ca.crt", earlier.folder)
+    assert is_admitted(company.url("direct")) and not is_admitted(company.url("direct").replace("/company/", "/earlier/"))
+
+
 def test_an_expired_list_stops_nobody_else_and_ends_open_connections(company):
     with quorate.connect(company.url("direct")) as db:
         db.execute("CREATE TABLE t (n)")
@@ -217,10 +234,13 @@ def test_an_expired_list_stops_nobody_else_and_ends_open_connections(company):
     assert is_admitted(company.url("below")) and not is_admitted(company.url("direct"))
 
 
-@pytest.mark.parametrize("fault", ["unknown extension", "broken", "amid a line"])
+@pytest.mark.parametrize("fault", ["unknown extension", "broken", "amid a line", "DER"])
 def test_a_list_that_is_not_honoured_is_named(company, fault):
     lists = company.list_of("ca", ["direct"], "-crlexts odd" * (fault == "unknown extension"))
     give(company, {"broken": lists.replace("\nMI", "\nAA", 1), "amid a line": f"list: {lists}"}.get(fault, lists))
+    if fault == "DER":
+        der = base64.b64decode("".join(lists.splitlines()[1:-1]))
+        (company.files.folder / "ca.crt").write_bytes((company.folder / "ca.crt").read_bytes() + der)
     ((key, text),) = findings(company.url("below")).items()
     assert key[:2] == ("warning", "trust") and "is not honoured" in text and "is not honoured" in company.node.output()
 
@@ -228,7 +248,8 @@ def test_a_list_that_is_not_honoured_is_named(company, fault):
 def test_check_misses_no_list_that_only_its_own_file_has(company):
     old = company.list_of("ca", [], "-crl_lastupdate 20200101000000Z")
     new, plain = (company.list_of("ca", ["direct"]), (company.folder / "ca.crt").read_text())
-    for of_node, own, lacks in (("", new, True), (old, new, True), (new, old, False), (new, new, False)):
+    earlier = company.list_of("ca", ["direct"], "-crl_lastupdate 20210101000000Z")
+    for of_node, own, lacks in (("", new, 1), (old, new, 1), (new, old, 0), (new, new, 0), (earlier, new, 0), ("", old, 0)):
         (company.files.folder / "ca.crt").write_text(plain + of_node)
         (company.folder / "ca.crt").write_text(plain + own)
         assert list(findings(company.url("below"))) == [("problem", "revocation", company.address)] * lacks

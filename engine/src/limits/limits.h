@@ -212,14 +212,14 @@ struct quota {
 	/* The term in which `size` was counted, or 0 if a commit has made it too large. */
 	uint64_t counted_term;
 	atomic_bool is_enforced;
-	/* Whether this leader has nearly reached the limit, and `has_refused`. As of the last tick. */
+	/* Whether this leader has nearly reached the limit, and has lately refused a commit. As of the last tick. */
 	bool is_full;
 	/* For the rest, and for the counted pages of each database. */
 	pthread_mutex_t lock;
 	/* That of the voters; the databases with their commits that are under way; and what deletions have added beyond the limit. */
 	uint64_t limit, size, borrowed;
-	/* Whether no commit has deleted anything or changed a size since one was refused. */
-	bool has_refused;
+	/* Until when the last refusal counts. */
+	uint64_t full_until;
 };
 
 /* quota.c, for the loop. The third is for before a writer begins, and the last returns bits of a follower's `features`. */

@@ -29,7 +29,9 @@
 #define NOTE_PAGES 256
 #define WARNING_PERCENT 80
 /* Below this, a commit that is refused is too large by itself. */
-#define FULL_PERCENT 90
+#define FULL_PERCENT 98
+/* Milliseconds for which a refusal is reported. */
+#define FULL_TIME 300000
 /* Milliseconds. The limit of a container can change. */
 #define LOOK_PAUSE 10000
 #define WARNING_PAUSE 3600000
@@ -150,8 +152,8 @@ static void count(struct patches *patches)
 	quota->is_enforced = is_enforced;
 	quota->limit = limit;
 	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
-	quota->has_refused &= is_enforced && raft->state == RAFT_LEADER;
-	quota->is_full = quota->has_refused && quota->size / FULL_PERCENT >= limit / 100;
+	quota->is_full = is_enforced && raft->state == RAFT_LEADER && quorate_now() < quota->full_until &&
+			 quota->size / FULL_PERCENT >= limit / 100;
 	pthread_mutex_unlock(&quota->lock);
 }
 
@@ -268,7 +270,7 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	bool fits =
 		excess == 0 || is_note ||
 		(is_load ? fits_as_load(limit, size, pages * page_size) : allowance > 0 && fits_allowance(quota, allowance, size, excess));
-	quota->has_refused = !fits || (quota->has_refused && pages == before && !client->transaction.deletes);
+	quota->full_until = fits ? quota->full_until : quorate_now() + FULL_TIME;
 	if (fits) {
 		quota->borrowed += is_load ? 0 : excess;
 		quota->size = size;

@@ -25,7 +25,7 @@ use crate::common::{Stop, say, tell};
 use folder::Folder;
 use manifest::{Entry, Manifest, file_name};
 use place::Place;
-use source::Source;
+use source::{Cluster, Source};
 
 const DESCRIPTION: &str = "\
 Copies all databases of SOURCE to a new folder in DIR, as SQLite files, and
@@ -220,8 +220,8 @@ fn check_apart(data: &Path, backups: &Path) -> Result<(), Stop> {
     }
 }
 
-/// The names of the databases, and the ID of their cluster if its leader has told one.
-type Copied = (Vec<String>, Option<u64>);
+/// The names of the databases, and their cluster if its leader has told an ID.
+type Copied = (Vec<String>, Option<Cluster>);
 
 /// Writes the databases to `folder`. All are `chosen` if none is.
 fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Copied, Stop> {
@@ -270,8 +270,10 @@ fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<
     let Some(name) = copied.first() else {
         return Ok((copied, None));
     };
-    let history = cluster.term(name)?.and_then(copy::history_of);
-    Ok((copied, history.map(|history| history.number())))
+    let known = cluster
+        .identity(name)?
+        .and_then(|(term, members)| Some(Cluster::new(copy::history_of(term)?.number(), &members)));
+    Ok((copied, known))
 }
 
 pub(crate) fn cluster(config: Config) -> Result<Copies, Stop> {

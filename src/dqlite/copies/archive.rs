@@ -49,6 +49,10 @@ pub struct Trailer {
     pub follows: Option<u64>,
     /// The retention of the archiver, which is zero if it deletes nothing. `None` before 0.6.
     pub retention: Option<Duration>,
+    /// The least time between two of its uploads.
+    pub interval: Duration,
+    /// Whether the archiver was stopped behind this file.
+    pub is_last: bool,
 }
 
 impl Trailer {
@@ -60,11 +64,15 @@ impl Trailer {
     }
 
     fn encode(&self) -> String {
+        let seconds = |time: Duration| {
+            time.as_secs()
+                .saturating_add((time.subsec_nanos() > 0).into())
+        };
         let fields = json!({
             "format": FORMAT, "name": self.name, "timeline": self.timeline, "cause": self.cause,
             "previous": self.previous, "base": self.base, "after": self.after, "index": self.last.index,
             "term": self.last.term, "time": self.last.time, "leader_term": self.leader_term,
-            "follows": self.follows, "retention": self.retention.map(|age| age.as_nanos().div_ceil(1_000_000_000) as u64),
+            "follows": self.follows, "retention": self.retention.map(seconds), "interval": seconds(self.interval), "stopped": self.is_last,
         });
         fields.to_string()
     }
@@ -88,6 +96,8 @@ impl Trailer {
             leader_term: number("leader_term")?,
             follows: number("follows"),
             retention: number("retention").map(Duration::from_secs),
+            interval: Duration::from_secs(number("interval").unwrap_or(0)),
+            is_last: fields["stopped"] == true,
         })
     }
 }

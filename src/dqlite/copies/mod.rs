@@ -44,6 +44,7 @@ use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::image::Image;
 use crate::dqlite::copies::link::Link;
 use crate::error::{Error, ErrorKind, Result};
+use crate::node_store::NodeInfo;
 
 /// How often a copy is begun, if its node is lost meanwhile.
 const ATTEMPTS: u32 = 3;
@@ -85,9 +86,18 @@ impl Copies {
         Ok(names)
     }
 
-    /// Returns the term of the leader, if it runs this project's libdqlite. The client must be allowed to open the database `name`.
-    pub fn term(&self, name: &str) -> Result<Option<u64>> {
-        Ok(engine::state(&mut self.open(name)?.0)?.map(|state| state.term))
+    /// Returns the term of the leader and its members, if it runs this project's libdqlite. The client must be allowed to open the
+    /// database `name`. An only member has the address at which it was reached, since one that was moved still lists its old one.
+    pub fn identity(&self, name: &str) -> Result<Option<(u64, Vec<NodeInfo>)>> {
+        let (mut leader, _) = self.open(name)?;
+        let Some(state) = engine::state(&mut leader)? else {
+            return Ok(None);
+        };
+        let mut members = leader.run(|channel, call| channel.nodes(call))?;
+        if let [only] = &mut members[..] {
+            only.address = leader.address.to_string();
+        }
+        Ok(Some((state.term, members)))
     }
 
     /// Returns what the leader knows of the room for the data, if it can tell.

@@ -51,7 +51,7 @@ pub(super) struct Trust {
     /// Those of the certificates that the CA file revokes. Anybody can give a certificate another valid signature, but no other key.
     pub(super) revoked_keys: Vec<Vec<u8>>,
     /// The lists in the CA file of a dqlite cluster.
-    pub(super) own_lists: Vec<RevocationList>,
+    own_lists: Vec<RevocationList>,
 }
 
 impl Trust {
@@ -84,8 +84,20 @@ impl Trust {
         all.any(|(.., der)| **der == *certificate.as_raw())
     }
 
-    fn lists(&self, certificate: &X509Certificate<'_>) -> bool {
-        self.own_lists.iter().any(|list| list.names(certificate))
+    pub(super) fn add_own_list(&mut self, list: RevocationList) {
+        let list = list.with_signer(self.certificates.iter().map(|(.., der)| &**der));
+        self.own_lists.push(list);
+    }
+
+    fn check_own_lists(&self, chain: &[X509Certificate<'_>]) -> Verdict {
+        let is_named = |(place, one)| {
+            let issuer = chain.get(place + 1).or(is_root(one).then_some(one));
+            self.own_lists.iter().any(|list| list.names(one, issuer))
+        };
+        match !self.own_lists.is_empty() && chain.iter().enumerate().any(is_named) {
+            true => Err(CertificateError::Revoked),
+            false => Ok(()),
+        }
     }
 
     /// Returns the verified chain, which begins with the peer's certificate. `sent` are the others that the peer has sent.
@@ -102,7 +114,6 @@ impl Trust {
             .revoked_keys
             .iter()
             .any(|key| key == own.public_key().raw)
-            || self.lists(&own)
         {
             return Err(CertificateError::Revoked);
         }
@@ -114,6 +125,7 @@ impl Trust {
         if !self.follows_libpq && own.is_ca() && self.contains(&own) && !is_for_roles {
             // The certificate that the nodes of a cluster share serves every purpose.
             fitness::check_extensions(&own)?;
+            self.check_own_lists(slice::from_ref(&own))?;
             return Ok(vec![own]);
         }
         let mut search = Search {
@@ -222,9 +234,7 @@ impl<'a> Search<'a> {
         fitness::check(chain, self.purpose, trust.follows_libpq, self.now)?;
         let is_validated = self.validate()?;
         constraints::check(chain, is_validated, trust.follows_libpq)?;
-        if chain.iter().any(|one| trust.lists(one)) {
-            return Err(CertificateError::Revoked);
-        }
+        trust.check_own_lists(chain)?;
         match &trust.lists {
             Some(lists) => revocation::check(chain, lists, self.now),
             None => Ok(()),

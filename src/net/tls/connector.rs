@@ -179,7 +179,9 @@ pub(super) fn given_roots(source: &Source, options: &TlsConfig) -> Result<Trust>
     if !options.follows_libpq {
         // A node warns of one that is broken.
         let lists = source.revocation_lists("ca")?;
-        trust.own_lists = (lists.iter().filter_map(|der| RevocationList::parse(der))).collect();
+        for list in lists.iter().filter_map(|der| RevocationList::parse(der)) {
+            trust.add_own_list(list);
+        }
     }
     Ok(trust)
 }

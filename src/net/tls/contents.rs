@@ -49,7 +49,7 @@ pub struct Entry {
     pub name: String,
     /// The common name of its issuer.
     pub issuer: String,
-    /// The first 16 digits of the SHA-256 of its content.
+    /// The first 16 digits of the SHA-256 of its content. For a list, that is what it revokes, and it has none if that is nothing.
     pub fingerprint: String,
     /// When it was issued and when it expires, in seconds since 1970.
     pub dates: (i64, i64),
@@ -78,7 +78,7 @@ impl Entry {
     fn of_list(der: &[u8]) -> Entry {
         let list = RevocationList::parse(der);
         let problem = match &list {
-            None => Some("it is broken"),
+            None => Some("it is broken, or not in PEM"),
             Some(list) if !list.is_understood => Some(
                 "it is a delta or indirect list, is for some reasons only, or has an unknown critical extension",
             ),
@@ -90,7 +90,15 @@ impl Entry {
             kind: Kind::List,
             name: name.into(),
             issuer: name.into(),
-            fingerprint: fingerprint(der),
+            fingerprint: match list
+                .as_ref()
+                .filter(|_| problem.is_none())
+                .map(RevocationList::content)
+            {
+                Some(serials) if serials.is_empty() => String::new(),
+                Some(serials) => fingerprint(&[name.as_bytes(), &serials].concat()),
+                None => fingerprint(der),
+            },
             dates: list.as_ref().map_or((0, 0), |list| (list.begin, list.end)),
             fault: problem
                 .map(|problem| (format!("is not honoured, since {problem}"), cure.into())),
@@ -173,7 +181,8 @@ pub(super) fn of(source: &Source) -> Result<Vec<Entry>> {
     }
     let lists = source.revocation_lists("ca")?;
     entries.extend(lists.iter().map(|der| Entry::of_list(der)));
-    if source.count("ca", "-BEGIN X509 CRL-")? > lists.len() {
+    // The second is the tag of an identifier in DER, and in no text.
+    if source.count("ca", "-BEGIN X509 CRL-")? > lists.len() || source.count("ca", "\u{6}")? > 0 {
         entries.push(Entry::of_list(&[]));
     }
     Ok(entries)

@@ -2,7 +2,7 @@
 //! current list of its issuer, the root too. For dqlite, a list in the CA file only refuses what it names, so that a cluster
 //! does not stop when one expires.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -21,7 +21,7 @@ use x509_parser::revocation_list::CertificateRevocationList;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::certificate::{
-    IssuerId, extension, is_root, is_self_issued, verify_signature,
+    IssuerId, extension, is_root, is_self_issued, parse, verify_signature,
 };
 use crate::net::tls::contents::name_in;
 use crate::net::tls::failure::{date, unfit};
@@ -137,6 +137,8 @@ pub(super) struct RevocationList {
     der: Vec<u8>,
     issuer: IssuerId,
     pub(super) issuer_name: String,
+    /// The key of its issuer, if that is known.
+    signer: Option<Vec<u8>>,
     /// When it was issued, and when the next is due, in seconds since 1970.
     pub(super) begin: i64,
     pub(super) end: i64,
@@ -175,6 +177,7 @@ impl RevocationList {
             der: der.to_vec(),
             issuer: IssuerId::new(list.issuer(), extension!(list, AuthorityKeyIdentifier)),
             issuer_name: name_in(list.issuer()),
+            signer: None,
             begin: list.last_update().timestamp(),
             end: list.next_update().map_or(i64::MAX, |time| time.timestamp()),
             serials: entries().map(|entry| entry.raw_serial().to_vec()).collect(),
@@ -188,11 +191,34 @@ impl RevocationList {
         })
     }
 
+    /// Notes which of the trusted certificates has signed it. A CA that is renewed may keep its name, and count from the start.
+    pub(super) fn with_signer<'a>(mut self, trusted: impl Iterator<Item = &'a [u8]>) -> Self {
+        let mut named = trusted
+            .filter_map(parse)
+            .filter(|one| self.issuer.fits(one));
+        let signer = named.find(|one| verify_signature(&self.der, one).is_ok());
+        self.signer = signer.map(|one| one.public_key().raw.to_vec());
+        self
+    }
+
     /// For a list in the CA file, which is trusted as the rest of that is, whatever its dates and its signature.
-    pub(super) fn names(&self, certificate: &X509Certificate<'_>) -> bool {
+    pub(super) fn names(
+        &self,
+        certificate: &X509Certificate<'_>,
+        issuer: Option<&X509Certificate<'_>>,
+    ) -> bool {
+        let keys = self.signer.as_ref().zip(issuer);
         self.is_understood
             && self.serials.contains(certificate.raw_serial())
             && self.issuer.agrees_with(&IssuerId::of(certificate))
+            && keys.is_none_or(|(signer, issuer)| signer == issuer.public_key().raw)
+    }
+
+    /// Returns the serial numbers in their order, each behind its length.
+    pub(super) fn content(&self) -> Vec<u8> {
+        let serials: BTreeSet<_> = self.serials.iter().collect();
+        let framed = |serial: &Vec<u8>| [&serial.len().to_le_bytes()[..2], serial].concat();
+        serials.into_iter().flat_map(framed).collect()
     }
 
     fn covers(&self, certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {

@@ -65,6 +65,8 @@ struct Archiver {
     uploader: Option<Arc<Uploader>>,
     archive: PathBuf,
     retention: Option<Duration>,
+    /// What each file tells other archivers of this one.
+    settings: Trailer,
     /// The number of the last timeline, and the end of the last one that has ended.
     number: u64,
     end: Option<Time>,
@@ -90,7 +92,10 @@ pub(crate) fn run(
     remote: Option<(Remote, Duration)>,
 ) -> Result<(), Stop> {
     let _lock = folder::lock(archive, LOCK)?;
-    let last = Timeline::all(archive)?.pop();
+    let mut timelines = Timeline::all(archive)?;
+    let is_break = |pair: &&[Timeline]| remote.is_some() && pair[1].cause() == OTHER_HISTORY;
+    let inherited = (timelines.windows(2).rfind(is_break)).map(|pair| pair[0].path.clone());
+    let last = timelines.pop();
     if last.as_ref().is_some_and(|last| last.path == archive) {
         return Err(Stop::Usage(format!(
             "{} is a timeline: give the folder around it",
@@ -99,7 +104,14 @@ pub(crate) fn run(
     }
     let number = last.as_ref().map_or(0, |last| last.number);
     let end = last.as_ref().and_then(Timeline::end);
-    let resume = |last| Recorder::resume(&last, retention.unwrap_or_default());
+    let settings = Trailer {
+        retention: Some(retention.unwrap_or_default()),
+        interval: remote
+            .as_ref()
+            .map_or(Duration::ZERO, |(_, interval)| *interval),
+        ..Trailer::default()
+    };
+    let resume = |last| Recorder::resume(&last, &settings);
     let mut state = last.map_or(Err(String::new()), resume);
     let recorder = state.as_ref().ok();
     let metrics = Arc::new(Mutex::new(Metrics {
@@ -120,6 +132,9 @@ pub(crate) fn run(
         Uploader::start(remote, archive, Period::of(retention), interval, is_private)
     };
     let uploader = remote.map(start).transpose()?;
+    if let Some((uploader, timeline)) = uploader.as_ref().zip(inherited) {
+        uploader.inherit(timeline);
+    }
     let shown = (Arc::clone(&metrics), uploader.clone());
     let _server = monitor
         .map(|address| serve_metrics(address, move || shown.0.lock().text(shown.1.as_deref())))
@@ -132,6 +147,7 @@ pub(crate) fn run(
         uploader: uploader.clone(),
         archive: archive.to_owned(),
         retention,
+        settings,
         number,
         end,
         metrics,
@@ -143,6 +159,12 @@ pub(crate) fn run(
     };
     let ended = archiver.run(&mut state);
     if let Some(uploader) = uploader {
+        if let Ok(recorder) = &mut state
+            && recorder.base.is_some()
+            && let Err(Stop::Failure(error)) = recorder.stop().map(|()| archiver.publish(recorder))
+        {
+            tell(&format!("quorate: warning: {}", error.message()));
+        }
         uploader.finish();
     }
     ended?;
@@ -273,8 +295,7 @@ impl Archiver {
                 cause => cause.into(),
             },
             follows: Some(self.end.max(others.end()).map_or(0, |end| end.0)),
-            retention: Some(self.retention.unwrap_or_default()),
-            ..Trailer::default()
+            ..self.settings.clone()
         };
         Recorder::begin(&self.archive, number + 1, batch, origin)
     }
@@ -299,6 +320,9 @@ impl Archiver {
 
     fn end_timeline(&mut self, recorder: &mut Recorder, cause: &str) -> Result<String, Stop> {
         recorder.pause()?;
+        if let Some(uploader) = self.uploader.as_ref().filter(|_| cause == OTHER_HISTORY) {
+            uploader.inherit(recorder.timeline.clone());
+        }
         let end = *self.end.insert(recorder.sealed_until());
         tell(&format!("timeline {} ends at {end}", self.number));
         Ok(cause.into())

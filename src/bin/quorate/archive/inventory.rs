@@ -101,8 +101,15 @@ impl Inventory {
         self.timelines.get(timeline)?.get(name)?.whole_since
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.timelines.is_empty()
+    /// Returns the part about the timelines behind this one.
+    pub(super) fn behind(&self, timeline: Option<&Path>) -> Inventory {
+        let mut later = self.clone();
+        later.timelines.retain(|path, _| Some(&**path) > timeline);
+        later
+    }
+
+    pub(super) fn has_any_behind(&self, timeline: Option<&Path>) -> bool {
+        self.timelines.keys().next_back().map(|path| &**path) > timeline
     }
 
     /// Reports whether a whole base backup is older than the retention, so that no moment within it needs an earlier timeline.

@@ -138,6 +138,8 @@ pub(crate) struct Timeline {
     pub(crate) path: PathBuf,
     /// When it was begun, as its name says.
     pub(super) start: Time,
+    /// When [another cluster has taken its place](super::overlap::note_successors), if it has files after that.
+    pub(super) succeeded: Option<Time>,
     /// In their order, and without overlaps.
     pub(crate) files: Vec<Name>,
     /// Its other files, such as the parts of a merged one.
@@ -158,6 +160,7 @@ impl Timeline {
         Timeline {
             number,
             start,
+            succeeded: None,
             trailer: OnceCell::new(),
             path,
             files,
@@ -207,7 +210,7 @@ impl Timeline {
     }
 
     pub(super) fn end(&self) -> Option<Time> {
-        self.files.last().map(|name| name.to)
+        self.succeeded.or(self.files.last().map(|name| name.to))
     }
 
     /// Returns the timelines of an archive in their order, or the one that `folder` is.
@@ -327,7 +330,8 @@ impl Timeline {
             .iter()
             .rev()
             .filter(|name| name.kind == Kind::Commits);
-        let mut files = commits.take(3).chain(self.files.last());
+        let base = self.files.iter().rfind(|name| name.kind == Kind::Base);
+        let mut files = commits.take(3).chain(base);
         let find = || files.find_map(|name| Some(self.open(name).ok()?.trailer));
         self.trailer.get_or_init(find).as_ref()
     }

@@ -5,6 +5,7 @@
 use quorate::dqlite::node::copy::{are_of_two_histories, history_of};
 
 use super::layout::{Kind, Name, Timeline};
+use super::others::SIGN_OF_LIFE;
 use super::time::Time;
 use crate::backup::place::refused;
 use crate::common::{Stop, tell};
@@ -37,12 +38,38 @@ pub(super) fn overlap(one: &Timeline, other: &Timeline) -> bool {
         && !succeeds(other, one)
 }
 
+/// Ends each timeline at the start of another cluster's that has outlived it, if it has no commit since, and either its archiver was
+/// stopped, as in a planned move, or it was down at that start, as a lost site that has come back for a while.
+pub(super) fn note_successors(all: &mut [Timeline]) {
+    let is_succeeded_by = |old: &Timeline, new: &Timeline| {
+        let (trailer, end) = (old.last_trailer()?, old.files.last()?);
+        let spans_start = |name: &Name| {
+            let is_long = name.parts == 1 && name.to.since(name.from) > SIGN_OF_LIFE;
+            is_long && (name.from..name.to).contains(&new.start)
+        };
+        let silence = SIGN_OF_LIFE.saturating_add(trailer.interval);
+        let was_lost = old.files.iter().any(spans_start) && new.end() > Some(end.to.plus(silence));
+        let is_idle = trailer.name == end.to_string() && Time(trailer.last.time) < new.start;
+        Some(is_idle && (trailer.is_last || was_lost) && differ(old, new))
+    };
+    let successor = |old: &Timeline| {
+        let later = (all.iter())
+            .filter(|new| new.start > old.start && new.end() > old.end() && overlap(old, new));
+        let successors = later.filter(|new| is_succeeded_by(old, new) == Some(true));
+        successors.map(|new| new.start).min()
+    };
+    let ends: Vec<_> = all.iter().map(successor).collect();
+    for (timeline, end) in all.iter_mut().zip(ends) {
+        timeline.succeeded = end;
+    }
+}
+
 /// Reports whether two timelines overlap, and have the same commits there.
 pub(super) fn are_copies(one: &Timeline, other: &Timeline) -> bool {
     overlap(one, other) && !differ(one, other)
 }
 
-fn are_of_two_clusters(one: &Timeline, other: &Timeline) -> bool {
+pub(super) fn are_of_two_clusters(one: &Timeline, other: &Timeline) -> bool {
     match one.last_trailer().zip(other.last_trailer()) {
         Some((one, other)) => are_of_two_histories((one.leader_term, other.leader_term)),
         // What is damaged is no rival of anything, but what cannot be downloaded may be.

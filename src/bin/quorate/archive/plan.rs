@@ -158,6 +158,15 @@ impl<'a> Archive<'a> {
                 "timeline {number} follows a gap after {}: {cause}",
                 before.time
             ));
+            if overlap::are_of_two_clusters(latest, &self.0[before.place.0]) {
+                let (cluster, path) = (
+                    overlap::cluster_of(latest),
+                    self.0[before.place.0].path.display(),
+                );
+                tell(&format!(
+                    "it has {cluster}; for the cluster before, give {path}"
+                ));
+            }
         }
         // An archiver that has just begun uploads its commits ahead of its base backup.
         let has_base =
@@ -207,6 +216,9 @@ impl<'a> Archive<'a> {
     /// Returns each state that a timeline had at this time.
     fn within(&self, line: usize, time: Time) -> Result<Vec<Point>, Fault> {
         let (timeline, mut found) = (&self.0[line], Vec::<Point>::new());
+        if timeline.succeeded.is_some_and(|end| end < time) {
+            return Ok(found);
+        }
         for (file, name) in timeline.files.iter().enumerate() {
             let (place, previous) = ((line, file), timeline.files[..file].last());
             if let Some(previous) = previous.filter(|one| !name.follows(one) && one.to < time)

@@ -128,6 +128,25 @@ impl Remote {
             .map(drop)
     }
 
+    /// Returns the error for a file of a `crypt` remote whose last block is cut. rclone reports that like a broken connection, so
+    /// this asks for that block alone, several times.
+    pub(super) fn find_cut(&self, error: &Error, path: &Path) -> Option<Error> {
+        const TRIES: usize = 3;
+        let is_early_end = |error: &Error| error.message().contains("unexpected EOF");
+        let is_encrypted = || {
+            let features = self.run("backend features", &[self.text.as_ref()], "");
+            features
+                .is_ok_and(|text| String::from_utf8_lossy(&text).contains("\"Encrypted drive '"))
+        };
+        let read_end = |_| self.run("cat --tail=1", &[self.at(path).as_ref()], "");
+        let is_cut = is_early_end(error)
+            && is_encrypted()
+            && (0..TRIES)
+                .map(read_end)
+                .all(|read| read.is_err_and(|error| is_early_end(&error)));
+        is_cut.then(|| Error::new(ErrorKind::Store, DAMAGE[0]))
+    }
+
     /// Reports whether an error proves that the content of a file is wrong.
     pub(super) fn is_damage(error: &Error) -> bool {
         DAMAGE.iter().any(|words| error.message().contains(words))

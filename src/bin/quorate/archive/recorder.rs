@@ -155,14 +155,16 @@ impl Recorder {
         )
     }
 
-    /// Continues a timeline, or says why that cannot be done.
-    pub(super) fn resume(timeline: &Timeline, retention: Duration) -> Result<Recorder, String> {
+    /// Continues a timeline with the retention and the interval of `settings`, or says why that cannot be done.
+    pub(super) fn resume(timeline: &Timeline, settings: &Trailer) -> Result<Recorder, String> {
         let name = *timeline
             .files
             .last()
             .ok_or("the timeline before has no files")?;
         let trailer = Trailer {
-            retention: Some(retention),
+            retention: settings.retention,
+            interval: settings.interval,
+            is_last: false,
             ..timeline.open(&name)?.trailer
         };
         let mut recorder = Recorder::after(
@@ -322,6 +324,12 @@ impl Recorder {
         if self.draft.is_some() {
             self.seal()?;
         }
+        self.seal()
+    }
+
+    /// Follows the last [`pause`](Self::pause), with a file that says so.
+    pub(super) fn stop(&mut self) -> Result<(), Stop> {
+        self.open.trailer.is_last = true;
         self.seal()
     }
 

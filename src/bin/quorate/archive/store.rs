@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::chain::holder;
 use super::layout::{self, Kind, Name, Timeline};
+use super::overlap::note_successors;
 use super::rclone::Remote;
 use super::scratch::Scratch;
 use super::time::Typed;
@@ -31,24 +32,28 @@ impl Download {
     /// Returns the local folder of the timeline.
     pub(super) fn fetch(&self, names: &[Name]) -> io::Result<&Path> {
         let mut names = names.to_vec();
-        let mut lacks_any = || {
+        let is_lacking = |name: &Name| !name.path(&self.to).exists();
+        names.retain(is_lacking);
+        if names.is_empty() {
+            return Ok(&self.to);
+        }
+        let fetched = self.remote.persist(|| {
+            let Err(error) = (self.remote).fetch(&self.from, &layout::lines(&names), &self.to)
+            else {
+                return Ok(());
+            };
             let before = names.len();
-            names.retain(|name| !name.path(&self.to).exists());
-            (!names.is_empty()).then(|| (layout::lines(&names), names.len() < before))
-        };
-        let mut is_repeated = false;
-        let fetched = match lacks_any() {
-            None => Ok(()),
-            Some(_) => self.remote.persist(|| {
-                let Some((lines, has_advanced)) = lacks_any() else {
-                    return Ok(());
-                };
-                if std::mem::replace(&mut is_repeated, true) && has_advanced {
-                    self.remote.note_success();
+            names.retain(is_lacking);
+            if names.len() < before {
+                self.remote.note_success();
+            }
+            match names.last() {
+                Some(last) => {
+                    Err((self.remote.find_cut(&error, &last.path(&self.from))).unwrap_or(error))
                 }
-                self.remote.fetch(&self.from, &lines, &self.to)
-            }),
-        };
+                None => Ok(()),
+            }
+        });
         match fetched {
             Ok(()) => Ok(&self.to),
             Err(error) if Remote::is_damage(&error) => {
@@ -110,6 +115,7 @@ impl Store {
             );
         }
         store.timelines = store.list()?;
+        note_successors(&mut store.timelines);
         match store.remote.as_ref().filter(|_| store.timelines.is_empty()) {
             Some(remote) => Err(refused(format!(
                 "there is no archive in the remote {remote}"
@@ -190,6 +196,7 @@ impl Store {
         let is_found = self.avoided.len() > known;
         if is_found {
             self.timelines = timelines;
+            note_successors(&mut self.timelines);
         }
         is_found
     }

@@ -3,10 +3,8 @@
 //! The first uploads new commits, one file at a time and in order, so the remote never has a hole at its end. If several files
 //! wait, it merges them, and so keeps up at any latency. The second does all else. It deletes a file only for what the remote
 //! itself has in its place, and never because the local archive lacks it.
-//!
-//! Any number of archivers may share a remote, each with its own timelines. The first archiver of a cluster that is new there waits
-//! until the others have been silent for a while. That only spares a restore the question which cluster is meant: nothing is lost
-//! if it errs.
+
+mod admission;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,16 +14,16 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use quorate::ErrorKind;
+use quorate::dqlite::node::copy::are_of_two_histories;
 
 use super::draft::Temporary;
 use super::inventory::{self, BATCH, Inventory};
 use super::layout::{self, Kind, Name, Timeline};
 use super::merge::{self, Period};
-use super::others::{Cluster, Others};
+use super::others::{Others, SIGN_OF_LIFE};
 use super::rclone::Remote;
-use super::recorder::{Head, IDLE_INTERVAL};
+use super::recorder::Head;
 use super::retention::Retention;
-use super::time::Time;
 use crate::backup::folder::create_durably;
 use crate::backup::place::{cannot, read_only_advice, refused};
 use crate::common::{Stop, tell};
@@ -43,8 +41,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How long the first listing is waited for at the start, and the last uploads at the end.
 const FIRST_LISTING: Duration = Duration::from_secs(5);
 const LAST_UPLOADS: Duration = Duration::from_secs(10);
-/// The time in which an idle archiver adds a file to its remote, besides its interval.
-const SIGN_OF_LIFE: Duration = IDLE_INTERVAL.saturating_add(Duration::from_secs(2));
 
 #[derive(Default)]
 struct State {
@@ -55,10 +51,16 @@ struct State {
     local: BTreeSet<PathBuf>,
     /// The last of them that goes on differently on the remote. It and those before it count as another archiver's.
     fork: Option<PathBuf>,
+    /// The last of them whose source had another history. The folder may be a copy of a living cluster's, so what it and those before
+    /// it lack is uploaded, but they are watched and expire as another archiver's. The second is the one that `others` goes by.
+    inherited: (Option<PathBuf>, Option<PathBuf>),
     /// `None` until the remote has been listed.
     others: Option<Others>,
+    /// If the source has become another cluster, by when its other archivers have noticed that too.
+    moved: Option<Instant>,
     /// When commits are uploaded next, unless that is at once.
     next_round: Option<Instant>,
+    has_waited: bool,
     is_stopping: bool,
     is_listing_due: bool,
     /// The last head that the remote was seen to reach.
@@ -71,6 +73,10 @@ struct State {
 impl State {
     fn is_own(&self, timeline: &Path) -> bool {
         Some(timeline) > self.fork.as_deref()
+    }
+
+    fn has_own(&self, timeline: &Path) -> bool {
+        self.local.contains(timeline) && self.is_own(timeline)
     }
 
     fn restores(&self, head: &Head) -> bool {
@@ -163,58 +169,15 @@ impl Uploader {
         self.wait(FIRST_LISTING, |state| state.others.is_some());
     }
 
-    pub(super) fn others(&self) -> Others {
-        self.state.lock().others.clone().unwrap_or_default()
-    }
-
-    /// Reports whether another archiver of the cluster with this term was uploading just before `time`.
-    pub(super) fn has_peer(&self, term: u64, time: Time) -> bool {
-        self.others().end_of(self.cluster(term)) >= Some(time.minus(self.watch()))
-    }
-
-    fn cluster(&self, term: u64) -> Cluster {
-        (!self.is_private).then_some(term)
-    }
-
-    pub(super) fn has_other_files_for(&self, timeline: &Path) -> bool {
-        !self.state.lock().is_own(timeline)
-    }
-
-    /// Returns for how long an archiver like this one is silent at most, while it lives.
-    fn watch(&self) -> Duration {
-        SIGN_OF_LIFE + self.interval
-    }
-
-    /// Returns the folder in which another cluster was seen to write. It counts as living for much longer than it takes to restart.
-    fn rival<'a>(&self, state: &'a State) -> Option<&'a str> {
-        let time = self.period.overlap().max(2 * self.watch());
-        (state.others.as_ref()?).rival(self.cluster(state.head.as_ref()?.term), time)
-    }
-
-    pub(super) fn has_rival(&self) -> bool {
-        self.rival(&self.state.lock()).is_some()
-    }
-
-    /// Reports whether anything may be uploaded: the cluster is on the remote already, or no other one writes there.
-    fn is_welcome(&self, state: &State) -> bool {
-        let Some((others, head)) = state.others.as_ref().zip(state.head.as_ref()) else {
-            return false;
-        };
-        !state.inventory.is_empty()
-            || others.end_of(self.cluster(head.term)).is_some()
-            || others.are_silent_for(self.watch()) && self.rival(state).is_none()
-    }
-
-    /// Reports whether the next listing is awaited to find that out.
-    fn is_watching(&self, state: &State) -> bool {
-        state.others.is_some() && !self.is_welcome(state) && self.rival(state).is_none()
-    }
-
     pub(super) fn advance(&self, head: Head) {
         let files = (head.last, head.base);
         let before = {
             let mut state = self.state.lock();
             state.local.insert(head.timeline.clone());
+            if (state.head.as_ref()).is_some_and(|old| are_of_two_histories((old.term, head.term)))
+            {
+                state.moved = Some(Instant::now() + SIGN_OF_LIFE + self.interval);
+            }
             state.head.replace(head)
         };
         if before
@@ -402,23 +365,25 @@ impl Uploader {
 
     /// Does the most urgent work of the second thread. What fails is tried again after the next listing.
     fn tend(&self, backlog: &mut Option<Backlog>) -> Result<bool, Stop> {
-        let (is_due, is_watching) = {
+        let (is_due, is_waiting) = {
             let mut state = self.state.lock();
+            backlog.take_if(|_| state.inherited.0 != state.inherited.1);
             (
                 std::mem::take(&mut state.is_listing_due),
-                self.is_watching(&state),
+                state.head.is_some() && !self.is_welcome(&state),
             )
         };
-        let age = match is_watching {
-            true => self.watch(),
+        let age = match is_waiting {
+            true => SIGN_OF_LIFE / 2,
             false => self.period.overlap(),
         };
-        backlog.take_if(|backlog| is_due && !is_watching || backlog.listed.elapsed() >= age);
+        backlog.take_if(|backlog| is_due && !is_waiting || backlog.listed.elapsed() >= age);
         let backlog = match backlog {
             Some(backlog) => backlog,
             None => backlog.insert(self.list()?),
         };
         if !self.is_welcome(&self.state.lock()) {
+            self.report_wait();
             return Ok(false);
         }
         let send = |(path, name): (PathBuf, Name)| {
@@ -476,16 +441,20 @@ impl Uploader {
         (state.local).extend(local.iter().map(|one| one.path.clone()));
         state.fork = state.fork.take().max(fork);
         local.retain(|one| state.is_own(&one.path));
-        let (own, others) = listing.into_iter().partition(|(folder, _)| {
-            let path = self.archive.join(folder);
-            state.local.contains(&path) && state.is_own(&path)
+        let (inherited, mut own, mut others) =
+            (state.inherited.0.clone(), listing.clone(), listing);
+        own.retain(|folder, _| state.has_own(&self.archive.join(folder)));
+        others.retain(|folder, _| {
+            !own.contains_key(folder) || Some(self.archive.join(folder)) <= inherited
         });
+        let cluster = state.head.as_ref().and_then(|head| self.cluster(head.term));
         let mut others = Others::of(others, listed, state.others.as_ref());
         let (retention, had_rival) = (state.retention, self.rival(&state).is_some());
         drop(state);
         let ended = Instant::now();
         let mut inventory = Inventory::of(own, &self.archive, &local);
-        if let Err(error) = others.identify(&self.remote, retention) {
+        let is_newcomer = !inventory.has_any_behind(inherited.as_deref());
+        if let Err(error) = others.identify(&self.remote, retention, is_newcomer) {
             let (remote, fault) = (&self.remote, error.message());
             tell(&format!(
                 "quorate: warning: cannot read the files of another archiver in {remote}: {fault}"
@@ -496,16 +465,17 @@ impl Uploader {
             inventory.inherit(earlier, listed, state.fork.as_deref());
             state.inventory = inventory.clone();
             state.others = Some(others.clone());
+            state.inherited.1.clone_from(&inherited);
         });
         if !had_rival {
             self.report_rival();
         }
-        let mut deletions = inventory.needless(retention, self.period);
-        let spanned = retention.filter(|retention| inventory.spans(*retention));
-        for (folder, names) in spanned
-            .into_iter()
-            .flat_map(|one| others.expired(one, self.watch()))
-        {
+        let current = inventory.behind(inherited.as_deref());
+        let mut deletions = current.needless(retention, self.period);
+        let spanned = retention.filter(|retention| current.spans(*retention));
+        for (folder, names) in spanned.map_or_else(Vec::new, |one| others.expired(one, cluster)) {
+            let (folder_name, remote) = (folder.display(), &self.remote);
+            tell(&format!("{folder_name} has expired in {remote}"));
             let batches = names.chunks(BATCH).rev();
             deletions.extend(batches.map(|names| (self.archive.join(&folder), names.to_vec())));
         }
@@ -515,28 +485,6 @@ impl Uploader {
             uploads: inventory.lacking(&local),
             deletions,
         })
-    }
-
-    fn report_rival(&self) {
-        let state = self.state.lock();
-        let Some(folder) = self.rival(&state) else {
-            return;
-        };
-        let cure = match self.is_welcome(&state) {
-            true => {
-                "a restore from it will ask which is meant: give each cluster a remote of its own"
-            }
-            false => {
-                "nothing is uploaded: give this one another remote or, if it replaces that cluster, stop that archiver and \
-                 restart this one"
-            }
-        };
-        let remote = &self.remote;
-        let warning = format!(
-            "quorate: warning: the archiver of another cluster writes to {folder} in {remote}, so {cure}"
-        );
-        drop(state);
-        tell(&warning);
     }
 }
 

@@ -2,19 +2,49 @@
 
 use std::fmt;
 
+use quorate::dqlite::store::NodeInfo;
+
 use crate::sql::output::text::escape;
 
-/// The source in a manifest: `cluster ID at PLACE (DATABASES)`, of which only the place is always there.
+/// A cluster's ID, and the id and the address of each member.
+#[derive(Clone, PartialEq)]
+pub(super) struct Cluster(u64, Vec<(u64, String)>);
+
+impl Cluster {
+    pub(super) fn new(id: u64, members: &[NodeInfo]) -> Cluster {
+        let member = |node: &NodeInfo| (node.id, escape(&node.address).replace([' ', ','], "_"));
+        Cluster(id, members.iter().map(member).collect())
+    }
+
+    fn parse(text: &str) -> Option<Cluster> {
+        let (id, members) = text.strip_prefix("cluster ")?.split_once(" of ")?;
+        let member = |text: &str| {
+            let (id, address) = text.split_once('=')?;
+            Some((id.parse().ok()?, address.to_owned()))
+        };
+        let members = members.split(',').map(member).collect::<Option<_>>()?;
+        Some(Cluster(id.parse().ok()?, members))
+    }
+
+    /// A copy of a directory has the ID too. It shows by a node that has another address, while no member has stayed.
+    fn is_same(&self, other: &Cluster) -> bool {
+        let has_id = |(id, _): &(u64, String)| other.1.iter().any(|(other, _)| id == other);
+        let has_stayed = self.1.iter().any(|member| other.1.contains(member));
+        self.0 == other.0 && (has_stayed || !self.1.iter().any(has_id))
+    }
+}
+
+/// The source in a manifest: `cluster ID of NODE=ADDRESS,… at PLACE (DATABASES)`, of which only the place is always there.
 #[derive(Clone, PartialEq)]
 pub(super) struct Source {
     /// The place and the databases.
     name: String,
     /// Backups of a directory, of another dqlite, and of releases before 0.6 have none.
-    cluster: Option<u64>,
+    cluster: Option<Cluster>,
 }
 
 impl Source {
-    pub(super) fn new(place: &str, databases: &[String], cluster: Option<u64>) -> Source {
+    pub(super) fn new(place: &str, databases: &[String], cluster: Option<Cluster>) -> Source {
         let name = escape(&match databases {
             [] => place.to_owned(),
             _ => format!("{place} ({})", databases.join(", ")),
@@ -23,10 +53,8 @@ impl Source {
     }
 
     pub(super) fn parse(text: &str) -> Source {
-        let parts = text
-            .strip_prefix("cluster ")
-            .and_then(|rest| rest.split_once(" at "));
-        let parts = parts.and_then(|(id, name)| Some((name, Some(id.parse().ok()?))));
+        let parts = text.split_once(" at ");
+        let parts = parts.and_then(|(cluster, name)| Some((name, Some(Cluster::parse(cluster)?))));
         let (name, cluster) = parts.unwrap_or((text, None));
         let name = name.to_owned();
         Source { name, cluster }
@@ -37,27 +65,38 @@ impl Source {
         self.name.split_once(" (").unwrap_or((&self.name, ""))
     }
 
-    fn addresses(&self) -> impl Iterator<Item = &str> {
+    fn addresses(&self) -> Vec<&str> {
         let list = self.parts().0.strip_prefix("dqlite://");
-        list.into_iter().flat_map(|list| list.split(','))
+        list.into_iter().flat_map(|list| list.split(',')).collect()
     }
 
-    /// A cluster that was recovered or restored at the same addresses has a new ID, and goes on with the backups of the old one.
+    /// Reports whether one list has all of the other, or both have most of their addresses in common.
+    fn shares_addresses(&self, other: &Source) -> bool {
+        let (one, other) = (self.addresses(), other.addresses());
+        let shared = one.iter().filter(|address| other.contains(address)).count();
+        shared > 0 && shared == one.len().min(other.len())
+            || 2 * shared > one.len().max(other.len())
+    }
+
     fn is_same(&self, other: &Source) -> bool {
-        let is_same_cluster = match (self.cluster, other.cluster) {
-            (Some(one), Some(other)) => one == other,
-            _ => (self.addresses()).any(|one| other.addresses().any(|other| one == other)),
+        let is_same_cluster = match (&self.cluster, &other.cluster) {
+            (Some(one), Some(other)) => one.is_same(other),
+            _ => self.name == other.name || self.shares_addresses(other),
         };
-        self.name == other.name || is_same_cluster && self.parts().1 == other.parts().1
+        is_same_cluster && self.parts().1 == other.parts().1
     }
 }
 
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.cluster {
-            Some(id) => write!(f, "cluster {id} at {}", self.name),
-            None => f.write_str(&self.name),
+        if let Some(Cluster(id, members)) = &self.cluster {
+            let members: Vec<_> = (members
+                .iter()
+                .map(|(id, address)| format!("{id}={address}")))
+            .collect();
+            write!(f, "cluster {id} of {} at ", members.join(","))?;
         }
+        f.write_str(&self.name)
     }
 }
 
@@ -73,9 +112,11 @@ impl Lineage {
     pub(super) fn admits(&mut self, text: &str) -> bool {
         let source = Source::parse(text);
         let is_same = self.0.iter().any(|known| known.is_same(&source));
+        // A cluster that was recovered or restored at the same addresses has a new ID, and goes on with the backups of the old one.
+        let is_predecessor = source.name == self.0[0].name;
         if is_same && !self.0.contains(&source) {
             self.0.push(source);
         }
-        is_same
+        is_same || is_predecessor
     }
 }

@@ -88,7 +88,7 @@ fn check_trust(config: &Config, nodes: &[Answer<'_>], report: &mut Report) {
     let files: Vec<_> = (own.iter().map(|(entries, path)| (&**path, &**entries)))
         .chain(of_nodes.clone())
         .collect();
-    let revokes = |(_, entries): &(&str, &[Entry])| entries.iter().any(is_revocation);
+    let revokes = |(_, entries): &(&str, &[Entry])| entries.iter().any(has_effect);
     for (address, _) in nodes.iter().filter(|(_, facts)| trust_of(facts).is_none()) {
         if files.iter().any(revokes) {
             let text = "it does not tell whom it trusts, so it may accept a revoked certificate";
@@ -96,6 +96,16 @@ fn check_trust(config: &Config, nodes: &[Answer<'_>], report: &mut Report) {
             report.warning("trust", address, text, advice);
         }
     }
+    // A company's clients may have another CA than its nodes, but those of `quorate certificates` have not.
+    let former_ca = |entries: &[Entry]| {
+        let (own, _) = own.as_ref()?;
+        let is_former = |one: &&Entry| {
+            one.kind == Kind::Trusted
+                && tls_contents::is_made_by_us(&one.name)
+                && !own.contains(one)
+        };
+        entries.iter().find(is_former).cloned()
+    };
     for (address, trust) in &trusts {
         report_faults(address, trust, report);
         let revoked = lacking(&trust.entries, files.iter().copied(), |entry| {
@@ -103,15 +113,24 @@ fn check_trust(config: &Config, nodes: &[Answer<'_>], report: &mut Report) {
             let is_known = |(_, file): &(&str, &[Entry])| file.iter().any(is_issuer);
             let is_ours = tls_contents::is_made_by_us(&entry.issuer) || files.iter().any(is_known);
             // A certificate of a CA that the node does not trust needs no revocation.
-            is_revocation(entry)
-                && entry.fault.is_none()
-                && (!is_ours || trust.entries.iter().any(is_issuer))
+            has_effect(entry) && (!is_ours || trust.entries.iter().any(is_issuer))
         });
         if let Some(list) = revoked {
             let text = format!("it accepts what is revoked: its CA file lacks {list}");
             report.problem("revocation", address, text, COPY_IT);
         }
-        if let Some(list) = lacking(&trust.entries, of_nodes.clone(), |one| !is_revocation(one)) {
+        if let Some(ca) = former_ca(&trust.entries) {
+            let text = format!(
+                "it also trusts {}, which sslrootcert lacks, and so the keys of that",
+                ca.title()
+            );
+            let advice = "once a renewal has reached all nodes and clients, overwrite its CA file with the new one";
+            report.warning("trust", address, text, advice);
+        }
+        let current = of_nodes
+            .clone()
+            .filter(|(_, entries)| former_ca(entries).is_none());
+        if let Some(list) = lacking(&trust.entries, current, |one| !is_revocation(one)) {
             let text = format!("it trusts less than other nodes: its CA file lacks {list}");
             let advice =
                 format!("{COPY_IT}; quorate certificates FILE --list shows what a file has");
@@ -132,6 +151,10 @@ fn check_trust(config: &Config, nodes: &[Answer<'_>], report: &mut Report) {
 
 fn is_revocation(entry: &Entry) -> bool {
     matches!(entry.kind, Kind::Revoked | Kind::List)
+}
+
+fn has_effect(entry: &Entry) -> bool {
+    is_revocation(entry) && entry.fault.is_none() && !entry.fingerprint.is_empty()
 }
 
 fn report_faults(address: &str, trust: &Trust, report: &mut Report) {
