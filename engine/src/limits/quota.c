@@ -152,8 +152,8 @@ static void count(struct patches *patches)
 	quota->is_enforced = is_enforced;
 	quota->limit = limit;
 	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
-	quota->is_full = is_enforced && raft->state == RAFT_LEADER && quorate_now() < quota->full_until &&
-			 quota->size / FULL_PERCENT >= limit / 100;
+	quota->is_full =
+		is_enforced && raft->state == RAFT_LEADER && quorate_now() < quota->full_until && quota->size / FULL_PERCENT >= limit / 100;
 	pthread_mutex_unlock(&quota->lock);
 }
 
