@@ -45,6 +45,9 @@ pub(crate) struct Lookup {
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.
     failure: Mutex<Option<Error>>,
     lookout: Arc<Lookout>,
+    /// The nodes that the last rounds have asked in vain, the latest last. Others come first, so that with a `probe_limit`, nodes that
+    /// hang do not take all probes each time.
+    asked: Mutex<Vec<String>>,
     /// Set by the first round of several nodes that has found a leader. Its probes go on, since they may find a second cluster.
     first_round: OnceLock<EndOfRound>,
 }
@@ -66,6 +69,7 @@ impl Lookup {
             config,
             failure: Mutex::default(),
             lookout,
+            asked: Mutex::default(),
             first_round: OnceLock::new(),
         }
     }
@@ -276,10 +280,12 @@ impl Lookup {
     /// node that hangs does not delay the next round.
     fn probe_all(
         &self,
-        nodes: Vec<String>,
+        mut nodes: Vec<String>,
         answer_timeout: Duration,
         call: &Call<'_>,
     ) -> Result<Leader, Vec<NodeCause>> {
+        let mut before = std::mem::take(&mut *self.asked.lock());
+        nodes.sort_by_key(|node| before.iter().position(|one| one == node));
         let waker = Waker::current();
         let round = Arc::new(Round {
             waiting: Mutex::new(nodes.iter().cloned().collect()),
@@ -349,6 +355,11 @@ impl Lookup {
                 }));
             }
         }
+        if nodes.len() > self.config.probe_limit {
+            let asked = &nodes[..nodes.len() - round.waiting.lock().len()];
+            before.retain(|node| nodes.contains(node) && !asked.contains(node));
+            *self.asked.lock() = [&before, asked].concat();
+        }
         Err(causes)
     }
 }
@@ -375,6 +386,9 @@ impl Round {
             let answer = prober.probe(&node, answer_timeout, call);
             self.answers.lock().push((node, answer));
             self.waker.wake();
+            if call.check().is_err() {
+                return;
+            }
         }
     }
 }

@@ -267,6 +267,24 @@ fn the_retry_limit_counts_the_rounds() {
 }
 
 #[test]
+fn nodes_that_hang_do_not_take_all_probes_each_time() {
+    for (limit, hanging) in [(1, 1), (1, 3), (2, 2), (2, 5)] {
+        let nodes: Vec<_> = (0..=hanging).map(|_| FakeLeader::start()).collect();
+        nodes[..hanging]
+            .iter()
+            .for_each(FakeLeader::ignore_leader_requests);
+        let seeds: Vec<_> = nodes.iter().map(FakeLeader::address).collect();
+        let options = format!("probe_limit={limit}&attempt_timeout=1h");
+        let client = ClusterClient::open(&url(&seeds, &options)).unwrap();
+        for _ in 0..hanging / limit {
+            let call = client.within(Duration::from_millis(300));
+            assert_eq!(call.leader().unwrap_err().kind(), ErrorKind::NoLeader);
+        }
+        client.within(SOON).leader().unwrap();
+    }
+}
+
+#[test]
 fn the_limit_of_concurrent_requests_holds() {
     let nodes: Vec<_> = (0..8).map(|_| FakeLeader::start()).collect();
     for node in &nodes {
