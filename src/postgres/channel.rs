@@ -20,6 +20,7 @@ use crate::postgres::unasked::Unasked;
 /// The size of a message's tag and length, in bytes. The length counts itself but not the tag.
 const HEADER: usize = 5;
 const FLUSH: [u8; HEADER] = *b"H\0\0\0\x04";
+const TERMINATE: [u8; HEADER] = *b"X\0\0\0\x04";
 /// The transaction status in a ReadyForQuery: no transaction, an open one, a failed one.
 const IDLE: u8 = b'I';
 const OPEN: u8 = b'T';
@@ -73,6 +74,12 @@ pub(crate) struct Channel {
     pub(crate) unasked: Unasked,
     /// How often the server has warned that it no longer waits for a synchronous standby.
     pub(crate) unreplicated: u64,
+}
+
+impl Drop for Channel {
+    fn drop(&mut self) {
+        self.terminate();
+    }
 }
 
 /// A reset of the session whose response has not arrived in full.
@@ -177,6 +184,16 @@ impl Channel {
     /// Accepts longer messages from now on.
     pub(crate) fn logged_in(&mut self) {
         self.max_message = MAX_MESSAGE;
+    }
+
+    /// Makes the connection unusable, and tells an idle server so. PostgreSQL would count the session as abandoned, and PgBouncer would
+    /// log it. Never blocks, and in a forked child sends nothing, since the session is the parent's.
+    pub(crate) fn terminate(&mut self) {
+        let is_at_rest = self.outstanding() == 0 && self.stream.unsent().is_empty();
+        if !std::mem::replace(&mut self.is_broken, true) && is_at_rest && self.stream.is_ours() {
+            // The connection ends either way.
+            let _ = self.stream.socket().try_write(&TERMINATE);
+        }
     }
 
     fn end_with(&mut self, error: Error) {

@@ -583,6 +583,7 @@ impl Session for PostgresSession {
         if self.leftovers.is_leaving() && self.channel.stream.is_ours() {
             return self.close_after_begin();
         }
+        self.channel.terminate();
         self.give_up();
     }
 }

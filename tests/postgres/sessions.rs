@@ -25,6 +25,24 @@ fn text(pool: &Pool, sql: &str) -> String {
 }
 
 #[test]
+fn the_server_counts_no_closed_session_as_abandoned() {
+    let (cluster, pool) = start();
+    let others = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()";
+    for sql in ["SELECT 1", "SET search_path = public"] {
+        let mut connection = pool.acquire().unwrap();
+        connection.exec(sql, ()).unwrap();
+        connection.discard();
+    }
+    text(&pool, "SELECT 'idle'");
+    drop(pool);
+    wait_for("the end of the sessions", DEADLINE, || {
+        (cluster.sql(others) == "0").then_some(())
+    });
+    let abandoned = "SELECT sum(sessions_abandoned) FROM pg_stat_database";
+    assert_eq!(cluster.sql(abandoned), "0");
+}
+
+#[test]
 fn session_state_does_not_reach_the_next_user() {
     let (cluster, pool) = start();
     cluster.sql(
