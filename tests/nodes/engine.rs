@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use crate::common::cluster::{Cluster, DEADLINE};
-use crate::common::{build_directory, wait_for};
+use crate::common::cluster::{Cluster, DEADLINE, spawn};
+use crate::common::{TempDir, build_directory, loopback, program_path, wait_for};
 use quorate::Pool;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -24,6 +24,32 @@ pub(crate) fn built(part: &str) -> Option<String> {
     };
     let line = components.lines().find_map(|line| line.strip_prefix(part));
     Some(line.unwrap().split_whitespace().next().unwrap().to_owned())
+}
+
+#[test]
+fn a_new_app_joins_with_the_library_that_it_names() {
+    if built("dqlite").is_none() {
+        return;
+    }
+    let (first, directory) = (Cluster::start(1), TempDir::new());
+    let [own, data, log] = ["own.so", "data", "log"].map(|name| directory.path().join(name));
+    fs::copy(build_directory().join("engine/libdqlite.so.0"), &own).unwrap();
+    let mut command = Command::new(program_path());
+    let address = format!("{}:9001", loopback());
+    command.args(["node", "--die-with-parent", "--address", &address]);
+    command.args(["--join", &first.addresses().join(",")]);
+    command.arg("--dir").arg(data).arg("--library").arg(own);
+    command.stdout(fs::File::create(&log).unwrap());
+    let mut node = spawn(command);
+    wait_for("a ready node", DEADLINE, || {
+        assert_eq!(node.try_wait().unwrap(), None);
+        fs::read_to_string(&log)
+            .unwrap()
+            .contains("ready")
+            .then_some(())
+    });
+    node.kill().unwrap();
+    node.wait().unwrap();
 }
 
 fn open(cluster: &Cluster) -> Pool {

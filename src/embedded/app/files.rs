@@ -16,8 +16,7 @@ use crate::embedded::node::directory::identity::forget;
 pub(super) use crate::embedded::node::private_address;
 use crate::embedded::node::{
     Address, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, JOIN, PRIVATE, SOCKET, check_records,
-    generate_id, has_log, is_empty_file, is_first, is_socket, members, reconfigure_in, recorded,
-    refuse,
+    has_log, is_empty_file, is_first, is_socket, members, reconfigure_in, recorded, refuse,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
@@ -223,6 +222,18 @@ fn find_self(log: &[NodeInfo], address: Option<&str>) -> Option<NodeInfo> {
     }
 }
 
+/// libdqlite could make one, but the node may be about to load another than the default.
+fn random_id() -> Result<u64> {
+    let random = ring::rand::generate(&ring::rand::SystemRandom::new());
+    let none = |_| {
+        Error::new(
+            ErrorKind::Node,
+            "the system gives no random bytes for a node's id",
+        )
+    };
+    Ok(u64::from_le_bytes(random.map_err(none)?.expose()).max(2))
+}
+
 /// Sets up a directory in which no node has run yet.
 fn set_up(path: &Path, wanted: &Wanted<'_>) -> Result<Identity> {
     let address = match wanted.address {
@@ -232,7 +243,7 @@ fn set_up(path: &Path, wanted: &Wanted<'_>) -> Result<Identity> {
     let others = others(wanted.cluster, &address);
     let joins = !others.is_empty();
     let id = match joins {
-        true => generate_id(&address)?,
+        true => random_id()?,
         false => BOOTSTRAP_ID_HASHED,
     };
     let known = if joins {
