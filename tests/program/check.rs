@@ -368,6 +368,16 @@ fn instances_of_picodata_that_are_not_online_are_named() {
 
 #[test]
 fn replicas_of_picodata_that_cannot_be_counted_are_not_taken_for_equal() {
+    assert_not_compared("read_preference", "rule parsing error");
+}
+
+#[test]
+fn replicas_of_picodata_under_preemption_are_not_taken_for_broken() {
+    let text = "read_preference must be set to 'leader' when sql_preemption is enabled";
+    assert_not_compared("read_preference = replica", text);
+}
+
+fn assert_not_compared(statement: &str, refusal: &str) {
     let cluster = PicodataCluster::builder()
         .instances(2)
         .replication_factor(2)
@@ -375,8 +385,8 @@ fn replicas_of_picodata_that_cannot_be_counted_are_not_taken_for_equal() {
     let url = cluster.url(0);
     end(quorate().args(["sql", &url, "create table t (id int primary key)"])).good();
     for index in 0..2 {
-        let refusal = Fault::Refuse("XX000", "rule parsing error".into());
-        cluster.inject(index, "read_preference", refusal, usize::MAX);
+        let refusal = Fault::Refuse("XX000", refusal.into());
+        cluster.inject(index, statement, refusal, usize::MAX);
     }
     assert_found(&check(&url, &[]), &[("not-compared", "replicas")]);
 }

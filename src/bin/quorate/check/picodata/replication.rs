@@ -106,7 +106,7 @@ fn report_uncounted(mut counter: Counter, report: &mut Report) -> Result<()> {
             "not-compared",
             "replicas",
             text,
-            "this needs Picodata 26.1, and the privilege to read the tables",
+            "this needs Picodata 26.1 without sql_preemption, and the privilege to read the tables",
         );
     }
     let rows = counter.connection.query(UNCOUNTED, ())?;
@@ -159,7 +159,7 @@ struct Counter {
     connection: Connection,
     /// The number of reads that reach every replica: an instance asks those of a replicaset in turn.
     reads: usize,
-    /// The tables that the masters have refused to count, each with the reason.
+    /// The tables that the server has refused to count, each with the reason.
     refused: BTreeMap<String, String>,
 }
 
@@ -189,6 +189,12 @@ impl Counter {
             match count("replica") {
                 // Such a table is not replicated.
                 Err(error) if error.message().ends_with("when querying unlogged tables") => {}
+                // The server then reads only from masters (its `sql/dispatch.rs`).
+                Err(error) if error.message().contains("when sql_preemption is enabled") => {
+                    self.refused
+                        .insert(name.to_owned(), error.message().to_owned());
+                    return Ok(BTreeSet::new());
+                }
                 Err(error) if error.outcome() == Outcome::Rejected => _ = counts.insert(None),
                 found => _ = counts.insert(Some(found?)),
             }
