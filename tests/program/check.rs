@@ -367,6 +367,14 @@ fn instances_of_picodata_that_are_not_online_are_named() {
 }
 
 #[test]
+fn two_primaries_of_postgresql_are_named() {
+    let servers = [(); 2].map(|()| PostgresCluster::start(&PostgresOptions::new()));
+    let hosts = servers.each_ref().map(PostgresCluster::address).join(",");
+    let found = check(&format!("postgres://postgres@{hosts}/postgres"), &[]);
+    assert_found(&found, &[("two-primaries", "servers")]);
+}
+
+#[test]
 fn replicas_of_picodata_that_cannot_be_counted_are_not_taken_for_equal() {
     assert_not_compared("read_preference", "rule parsing error");
 }
