@@ -66,7 +66,7 @@ class Machine:
         self.archiver = Archiver(cluster.url, top / name, *options)
         self.reported: list[float] = []
         self.folders: set[str] = set()
-        self.runs, self.until = False, 0.0
+        self.runs, self.has_fault, self.until = False, False, 0.0
 
     def heal(self) -> None:
         self.link.set(fails="")
@@ -144,23 +144,23 @@ def campaign(top: Path, seed: int, seconds: int, stack: ExitStack) -> Counter[st
     for number in range(1 + seed % 3):
         add(f"archive{number}", production)
     seen, judging = set[Path](), random.Random(-seed)
-    while (elapsed := time.monotonic() - began) < seconds:
+    while (elapsed := time.monotonic() - began) < seconds * (1 if counts["asked which"] else 2):
         if elapsed > seconds / 5 and machines[-1].cluster is production:
             run("backup", url, top / "seed")
             run("restore", top / "seed", top / "copy")
             stack.callback((copy := Cluster(f"dqlite://{top}/copy/app", -1, seed, numbers(top / "seed"))).end)
             for machine in machines:
                 machine.link.set(fails="*bucket*")
-                machine.until = elapsed + LONG_OUTAGE
+                machine.has_fault, machine.until = True, elapsed + LONG_OUTAGE
             add("rehearsal", copy)
             machines[-1].until = -1
         for machine in machines:
             if elapsed >= machine.until:
-                is_first, fault = (not machine.reported, chance.choice(["kill", "outage", "loss"] + [""] * 4))
+                # Each fault is followed by a time in which the archiver can upload.
+                fault = "" if machine.has_fault or not machine.reported else chance.choice(["kill", "outage", "loss", ""])
                 machine.heal()
-                machine.until = elapsed + chance.choice([2, 5, 8, 25 if fault else 12])
-                if fault and not is_first:
-                    machine.observe()
+                machine.has_fault, machine.until = bool(fault), elapsed + chance.choice([2, 5, 25] if fault else [6, 12, 20])
+                if fault:
                     counts[fault] += 1
                     machine.link.set(fails="*bucket*") if fault == "outage" else machine.kill()
                     if fault == "loss":
@@ -169,7 +169,7 @@ def campaign(top: Path, seed: int, seconds: int, stack: ExitStack) -> Counter[st
         judge(judging.choice(machines), machines, judging, counts)
         seen |= set(machines[0].link.path.glob("timeline-*"))
         time.sleep(0.3)
-    counts["timelines"], counts["expired whole"] = (len(seen), sum(not any(path.rglob("*.lz4")) for path in seen))
+    counts["timelines"], counts["expired whole"] = len(seen), sum(not any(path.rglob("*.lz4")) for path in seen)
     return counts
 
 
