@@ -8,6 +8,7 @@ import random
 import re
 import shutil
 import signal
+import subprocess
 import tempfile
 import threading
 import time
@@ -15,7 +16,7 @@ from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 
-from archives import TABLE, Archiver, Nodes, Refused, moment, numbers, quorate, run
+from archives import PROGRAM, TABLE, Archiver, Nodes, Refused, moment, numbers, quorate, run
 from buckets import Bucket
 
 RETENTIONS = (20, 35, 70)
@@ -118,6 +119,14 @@ def restore(remote: str, at: float, folders: set[str], counts: Counter[str]) -> 
     raise Refused(text)
 
 
+def predecessor(remote: str, at: float) -> str | None:
+    """Return the folder that a restore names for the cluster before. An idle cluster may have been cut off just before `at`."""
+    with tempfile.TemporaryDirectory() as top:
+        command = [PROGRAM, "restore", remote, f"dqlite://{top}/data/?node_linger=0", "--at", f"@{at:.6f}"]
+        named = re.search(r"for the cluster before, give (\S+)", subprocess.run(command, capture_output=True, text=True).stderr)
+    return named and named[1]
+
+
 def judge(machine: Machine, machines: list[Machine], chance: random.Random, counts: Counter[str]) -> None:
     moments = [at for at in machine.reported if time.time() - at < machine.retention - MARGIN]
     if not moments:
@@ -125,6 +134,9 @@ def judge(machine: Machine, machines: list[Machine], chance: random.Random, coun
     at = chance.choice([moments[0], moments[-1], chance.choice(moments)])
     folders = {name for one in machines if one.cluster is machine.cluster for name in one.folders}
     found = restore(machine.link.remote, at, folders, counts)
+    if not machine.cluster.had(found, at) and (folder := predecessor(machine.link.remote, at)) and Path(folder).name in folders:
+        counts["told of the other cluster"] += 1
+        found = restore(folder, at, folders, counts)
     assert machine.cluster.had(found, at), (machine.archiver.archive, at, found[:3], found[-3:], len(found))
     counts["restores"] += 1
     counts["of the copy"] += machine.cluster.sign < 0

@@ -13,6 +13,7 @@ import pytest
 from archives import PROGRAM, TABLE, Archiver, Refused, end_of, files, insert, moved_copy, now, numbers, run, wait_for
 from buckets import Bucket
 from releases import build_of
+from sharing import predecessor
 
 
 def choices(remote, *options):
@@ -232,8 +233,9 @@ def test_a_successor_that_is_stopped_at_once_still_uploads(node, archive, bucket
     with Archiver(node.url(), archive, "--remote", bucket.remote):
         insert(node.url(), 1)
     with Archiver(new := rehearsal(bucket.remote, tmp_path), tmp_path / "successor", "--remote", bucket.remote):
-        insert(new, 2)
+        moment = insert(new, 2)
     assert numbers(bucket.remote) == [1, 2]
+    assert numbers(predecessor(bucket.remote, moment.timestamp())) == [1]
 
 
 @pytest.mark.parametrize("keeps_folder", [True, False])

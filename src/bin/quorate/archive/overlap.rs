@@ -69,7 +69,7 @@ pub(super) fn are_copies(one: &Timeline, other: &Timeline) -> bool {
     overlap(one, other) && !differ(one, other)
 }
 
-pub(super) fn are_of_two_clusters(one: &Timeline, other: &Timeline) -> bool {
+fn are_of_two_clusters(one: &Timeline, other: &Timeline) -> bool {
     match one.last_trailer().zip(other.last_trailer()) {
         Some((one, other)) => are_of_two_histories((one.leader_term, other.leader_term)),
         // What is damaged is no rival of anything, but what cannot be downloaded may be.
@@ -130,6 +130,19 @@ pub(super) fn cluster_of(timeline: &Timeline) -> String {
     history.map_or("a cluster without an ID".into(), |history| {
         format!("the cluster {history}")
     })
+}
+
+/// Says so if the cluster of `chosen` has taken the place of another, which may only have been silent.
+pub(super) fn tell_predecessor(all: &[Timeline], chosen: &Timeline) {
+    let before = (all.iter()).filter(|one| one.start < chosen.start && !overlap(one, chosen));
+    if let Some(last) = before.max_by_key(|one| one.end())
+        && are_of_two_clusters(last, chosen)
+    {
+        let (cluster, path) = (cluster_of(chosen), last.path.display());
+        tell(&format!(
+            "this moment is of {cluster}; for the cluster before, give {path}"
+        ));
+    }
 }
 
 /// Fails with a list of the choices, if the cluster of `chosen` has had a rival by this time, or else at any.

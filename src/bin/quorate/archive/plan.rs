@@ -158,16 +158,8 @@ impl<'a> Archive<'a> {
                 "timeline {number} follows a gap after {}: {cause}",
                 before.time
             ));
-            if overlap::are_of_two_clusters(latest, &self.0[before.place.0]) {
-                let (cluster, path) = (
-                    overlap::cluster_of(latest),
-                    self.0[before.place.0].path.display(),
-                );
-                tell(&format!(
-                    "it has {cluster}; for the cluster before, give {path}"
-                ));
-            }
         }
+        overlap::tell_predecessor(self.0, latest);
         // An archiver that has just begun uploads its commits ahead of its base backup.
         let has_base =
             |end: &Point| (self.0[end.place.0].files.iter()).any(|name| name.kind == Kind::Base);
@@ -198,6 +190,7 @@ impl<'a> Archive<'a> {
             return Err(fault.map_or_else(|| self.not_covered(time), |one| self.unreachable(one)));
         };
         check_alone(self.0, first, Some(time))?;
+        overlap::tell_predecessor(self.0, first);
         let is_other = |line: usize| !are_copies(first, &self.0[line]);
         if let Some(fault) = fault.filter(|Fault(_, place)| is_other(place.0)) {
             return Err(self.unreachable(fault));
