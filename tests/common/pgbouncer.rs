@@ -9,14 +9,25 @@ use std::process::{Child, Command, Stdio};
 use super::basic::{TempDir, loopback, wait_for};
 use super::postgres::{DEADLINE, PostgresCluster};
 
-const PROGRAM: &str = "/usr/sbin/pgbouncer";
 const PORT: u16 = 6432;
+
+/// QUORATE_TEST_PGBOUNCER names another than the system's.
+fn program() -> String {
+    std::env::var("QUORATE_TEST_PGBOUNCER").unwrap_or("/usr/sbin/pgbouncer".into())
+}
+
+/// Reports whether it shares prepared statements among its clients by default, as from 1.24 on.
+pub fn shares_statements() -> bool {
+    let told = Command::new(program()).arg("--version").output().unwrap();
+    let told = String::from_utf8(told.stdout).unwrap();
+    told.split('.').nth(1).unwrap().parse::<u32>().unwrap() >= 24
+}
 
 /// A running PgBouncer, killed on drop.
 pub struct PgBouncer {
     server: Child,
     host: String,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl PgBouncer {
@@ -29,9 +40,10 @@ impl PgBouncer {
     /// Like `start`, for the server at `address`. `more` are further settings of the database, such as its `pool_mode`.
     pub fn start_with(address: &str, connections: usize, more: &str) -> PgBouncer {
         let (server, port) = address.rsplit_once(':').unwrap();
+        let program = program();
         assert!(
-            Path::new(PROGRAM).exists(),
-            "{PROGRAM} is missing: run `make install-deps`"
+            Path::new(&program).exists(),
+            "{program} is missing: run `make install-deps`"
         );
         let directory = TempDir::new();
         let host = loopback();
@@ -46,10 +58,10 @@ impl PgBouncer {
             // PgBouncer refuses to run as root.
             let mut command = Command::new("setpriv");
             command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]);
-            command.args(["--", PROGRAM]);
+            command.args(["--", &program]);
             command
         } else {
-            Command::new(PROGRAM)
+            Command::new(program)
         };
         let log = fs::File::create(directory.path().join("log")).unwrap();
         command.arg(&file).stdin(Stdio::null());
@@ -57,12 +69,16 @@ impl PgBouncer {
         let bouncer = PgBouncer {
             server: command.spawn().unwrap(),
             host,
-            _directory: directory,
+            directory,
         };
         wait_for("a PgBouncer that is ready", DEADLINE, || {
             TcpStream::connect((&*bouncer.host, PORT)).ok()
         });
         bouncer
+    }
+
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap()
     }
 
     /// Returns a connection string that ends with these options.

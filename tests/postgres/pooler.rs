@@ -4,8 +4,9 @@
 use std::process::{Child, Command};
 use std::thread;
 
-use crate::common::pgbouncer::PgBouncer;
-use crate::common::postgres::{PostgresCluster, PostgresOptions};
+use crate::common::pgbouncer::{PgBouncer, shares_statements};
+use crate::common::postgres::{DEADLINE, PostgresCluster, PostgresOptions};
+use crate::common::wait_for;
 use quorate::{Batch, Pool, Result, TransactionMode, Value};
 
 const TABLES: &str = "CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE TABLE journal (id int, m mood); \
@@ -139,4 +140,36 @@ fn a_prepared_statement_is_never_run_for_another_process() {
     }
     assert_eq!(cluster.sql("SELECT count(*) FROM orders"), "100");
     assert_ne!(cluster.sql("SELECT count(*) FROM journal"), "0");
+}
+
+#[test]
+fn a_cached_statement_gets_past_a_migration_and_each_close_is_announced() {
+    let cluster = PostgresCluster::start(&PostgresOptions::new());
+    let mode = if shares_statements() {
+        ""
+    } else {
+        "pool_mode=session"
+    };
+    let bouncer = PgBouncer::start_with(&cluster.address(), 1, mode);
+    for (number, change) in ["ADD b int", "ALTER a TYPE bigint"].into_iter().enumerate() {
+        cluster.sql(&format!("CREATE TABLE t{number} AS SELECT 1 AS a"));
+        let read = |pool: &Pool| {
+            let sql = format!("SELECT * FROM t{number}");
+            (0..8).for_each(|_| assert!(pool.query(&*sql, ()).unwrap().next().unwrap().is_some()));
+        };
+        let pool = Pool::open(&bouncer.url("")).unwrap();
+        read(&pool);
+        cluster.sql(&format!("ALTER TABLE t{number} {change}"));
+        read(&pool);
+        let editions =
+            "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE 'SELECT * FROM t%*/'";
+        assert!(pool.query_row::<i64>(editions, ()).unwrap() > 0);
+        drop(pool);
+        read(&Pool::open(&bouncer.url("")).unwrap());
+    }
+    wait_for("the end of each client", DEADLINE, || {
+        let log = bouncer.log();
+        (log.matches("client close request").count() == log.matches("login attempt").count())
+            .then_some(())
+    });
 }

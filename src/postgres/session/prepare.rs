@@ -15,6 +15,7 @@ use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
 use crate::postgres::session::PostgresSession;
+use crate::postgres::session::run::retryable;
 use crate::postgres::statements::{Prepared, ToDescribe, Typing, rewritten, style_of};
 use crate::sql::{Text, names_present};
 use crate::value::params::{BatchItem, Params, ParamsRef};
@@ -153,6 +154,8 @@ impl PostgresSession {
         let mut said = self.ask(&asked, &[], in_savepoints, call)?;
         if self.is_picodata() {
             self.cast_doubles(&mut asked, &mut said, call)?;
+        } else if is_named && self.options.pooler.is_seen() {
+            self.pass_outdated(&asked, &mut said, in_savepoints, call)?;
         }
         let oids = said.iter().flatten().flat_map(|response| {
             let columns = response.columns.iter().map(|column| column.oid);
@@ -165,6 +168,32 @@ impl PostgresSession {
             Err(failure) => Err(failure.error),
         });
         Ok(described.collect())
+    }
+
+    /// Prepares those texts once more for which a pooler may have answered with an outdated statement of its own.
+    #[cold]
+    fn pass_outdated(
+        &mut self,
+        asked: &[ToDescribe<'_>],
+        said: &mut [Result<Response, Failure>],
+        in_savepoints: bool,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let may_repeat = in_savepoints || !self.in_transaction();
+        for (asked, said) in asked.iter().zip(said) {
+            let Some(failure) = said.as_mut().err().filter(|one| one.cause == Cause::Stale) else {
+                continue;
+            };
+            self.options.pooler.note_outdated(asked.sql);
+            if may_repeat {
+                let (again, name) = (std::slice::from_ref(asked), asked.name.as_deref());
+                *said = (self.ask(again, name.as_slice(), in_savepoints, call)?).remove(0);
+            } else if failure.error.sqlstate() == Some("0A000") {
+                // The other codes may also stand for a mistake in the text.
+                failure.error = retryable(failure.error.copy());
+            }
+        }
+        Ok(())
     }
 
     /// Prepares those texts again, in one round trip, whose parameters turn out to need casts.
@@ -284,7 +313,11 @@ impl PostgresSession {
                 let declared = own_types::numbers(
                     &[&asked.typing.declared[..], &asked.typing.fitted].concat(),
                 );
-                message::prepare(name, &asked.text, &declared, requests.messages)?;
+                let text = match name {
+                    "" => asked.text.as_ref().into(),
+                    _ => self.options.pooler.edition_of(asked.sql, &asked.text),
+                };
+                message::prepare(name, &text, &declared, requests.messages)?;
                 responses.push(Response::new(TO_PARSE, requests.end()));
                 if in_savepoints {
                     let end = if asked.typing.releases { RELEASE } else { UNDO };
@@ -381,6 +414,7 @@ impl PostgresSession {
     pub(crate) fn forget_stale(&mut self, sql: &str) {
         self.doubts.add();
         self.statements.remove(sql);
+        self.options.pooler.note_outdated(sql);
         if let Some(observer) = &self.options.observer {
             observer.outdated(sql);
         }

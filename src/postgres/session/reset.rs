@@ -84,8 +84,9 @@ impl PostgresSession {
             if begun.is_ok() && !self.channel.is_broken {
                 self.leftovers.note_leaving();
             }
+            self.channel.is_broken = true;
         }
-        self.channel.is_broken = true;
+        self.channel.terminate();
     }
 
     /// Closes the session once its BEGIN is answered. A pooler drops the request of a client that has gone.
