@@ -63,14 +63,16 @@ def test_another_source_is_neither_expired_nor_chosen(node, tmp_path, other):
         numbers(folder)
 
 
-def test_a_new_cluster_at_the_same_address_goes_on(node, tmp_path):
+@pytest.mark.parametrize("more", [(), (f"{HOST}:1",)], ids=["same list", "longer list"])
+def test_a_new_cluster_at_the_same_address_goes_on(node, tmp_path, more):
     for night in range(3):
         run("sql", node.url(), "DELETE FROM t")
         insert(node.url(), night)
-        back_up(tmp_path / "backups", node.address(0))
-        node.kill(0)
-        run("recover", node.folder(0), "--yes")
-        node.restart(0)
+        back_up(tmp_path / "backups", node.address(0), *more * (night == 2))
+        if night == 0:
+            node.kill(0)
+            run("recover", node.folder(0), "--yes")
+            node.restart(0)
     assert (count(tmp_path / "backups"), numbers(tmp_path / "backups")) == (2, [2])
 
 

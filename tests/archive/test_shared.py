@@ -188,6 +188,7 @@ def test_a_copy_of_a_directory_has_the_same_id_and_is_told_apart(node, bucket, t
             insert(urls[writer], 2)
             one.upload()
             two.upload()
+            one.end()
     assert sorted(numbers(folder) for folder in choices(bucket.remote)) == [[1], [1, 2]]
 
 
@@ -215,6 +216,29 @@ def test_a_long_interval_is_not_taken_for_the_end_of_a_cluster(node, archive, bu
         with other:
             wait_for("a fourth listing", lambda: link.calls().count("lsf") > 3 or None)
     assert "copyto" not in link.calls() and "waits for" in other.log.read_text()
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_recovered_cluster_waits_neither_for_its_own_interval_nor_for_a_rival(node, archive, bucket, tmp_path, restarts):
+    with Archiver(node.url(), archive, "--remote", bucket.remote, "--upload-interval", "1h") as production:
+        insert(node.url(), 1)
+        production.end()
+        with Archiver(rehearsal(archive, tmp_path), tmp_path / "other", "--remote", bucket.remote) as other:
+            other.upload()
+            production.start()
+            production.catch_up()
+            if restarts:
+                production.end(signal.SIGKILL)
+            node.kill(0)
+            run("recover", node.folder(0), "--yes")
+            node.restart(0)
+            if restarts:
+                production.start()
+            production.await_log("after a gap")
+            insert(node.url(), 2)
+            production.catch_up()
+            production.end()
+    assert numbers(f"{bucket.remote}/{max(archive.glob('timeline-*')).name}") == [1, 2]
 
 
 def test_a_later_timeline_of_a_cluster_keeps_its_earlier_ones(node, archive, bucket, tmp_path):

@@ -150,10 +150,18 @@ impl Others {
         own.map(|other| other.last.to).max()
     }
 
-    /// Returns the longest time that listings have yet to show any to be silent for, unless all have ended.
-    pub(super) fn patience(&self) -> Option<Duration> {
-        let living = self.all.values().filter(|other| !other.has_ended());
+    /// Returns the longest time that any has yet to be silent for, unless all have ended. `now` is by the archiver's leader, and keeps
+    /// a restart from beginning a long wait anew.
+    pub(super) fn patience(&self, now: Time) -> Option<Duration> {
+        let is_old =
+            |one: &Other| one.silence() >= SIGN_OF_LIFE && now.since(one.last.to) >= one.patience();
+        let living = (self.all.values()).filter(|other| !other.has_ended() && !is_old(other));
         living.map(Other::patience).max()
+    }
+
+    /// Reports whether no archiver without an interval can be writing to these folders.
+    pub(super) fn are_silent(&self, is_meant: impl Fn(&str) -> bool) -> bool {
+        (self.all.iter()).all(|(folder, one)| !is_meant(folder) || one.silence() >= SIGN_OF_LIFE)
     }
 
     /// Returns the folder of another cluster's timeline that has grown after `since`. Unless its archiver was stopped, it counts as

@@ -50,7 +50,7 @@ pub(super) fn note_successors(all: &mut [Timeline]) {
         let silence = SIGN_OF_LIFE.saturating_add(trailer.interval);
         let was_lost = old.files.iter().any(spans_start) && new.end() > Some(end.to.plus(silence));
         let is_idle = trailer.name == end.to_string() && Time(trailer.last.time) < new.start;
-        Some(is_idle && (trailer.is_last || was_lost) && differ(old, new))
+        Some(is_idle && (trailer.is_last || was_lost) && are_of_two_clusters(old, new))
     };
     let successor = |old: &Timeline| {
         let later = (all.iter())

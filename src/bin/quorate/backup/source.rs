@@ -26,6 +26,10 @@ impl Cluster {
         Some(Cluster(id.parse().ok()?, members))
     }
 
+    fn shares_an_address(&self, other: &Cluster) -> bool {
+        (self.1.iter()).any(|(_, address)| other.1.iter().any(|(_, other)| address == other))
+    }
+
     /// A copy of a directory has the ID too. It shows by a node that has another address, while no member has stayed.
     fn is_same(&self, other: &Cluster) -> bool {
         let has_id = |(id, _): &(u64, String)| other.1.iter().any(|(other, _)| id == other);
@@ -113,7 +117,12 @@ impl Lineage {
         let source = Source::parse(text);
         let is_same = self.0.iter().any(|known| known.is_same(&source));
         // A cluster that was recovered or restored at the same addresses has a new ID, and goes on with the backups of the old one.
-        let is_predecessor = source.name == self.0[0].name;
+        let has_replaced = |known: &Source| {
+            let clusters = known.cluster.as_ref().zip(source.cluster.as_ref());
+            known.name == source.name
+                && clusters.is_some_and(|(new, old)| new.shares_an_address(old))
+        };
+        let is_predecessor = source.name == self.0[0].name || self.0.iter().any(has_replaced);
         if is_same && !self.0.contains(&source) {
             self.0.push(source);
         }

@@ -50,24 +50,29 @@ impl Uploader {
             return false;
         };
         let (inherited, judged) = &state.inherited;
+        // Its source was recovered or restored, unless another archiver goes on with those timelines.
+        let has_own_past = state.inventory.has_any_behind(None)
+            && others.are_silent(|folder| state.has_own(&self.archive.join(folder)));
         inherited == judged
             && (state.inventory.has_any_behind(inherited.as_deref())
                 || others.end_of(self.cluster(head.term)).is_some()
-                || others.patience().is_none() && self.rival(state).is_none())
+                || has_own_past
+                || others.patience(head.last.to).is_none() && self.rival(state).is_none())
     }
 
     /// Reports whether the next listing is awaited to find that out.
     pub(super) fn is_watching(&self, state: &State) -> bool {
-        state.others.is_some() && !self.is_welcome(state) && self.rival(state).is_none()
+        let has_hope = self.rival(state).is_none() || state.inventory.has_any_behind(None);
+        state.others.is_some() && !self.is_welcome(state) && has_hope
     }
 
     pub(super) fn report_wait(&self) {
         let mut state = self.state.lock();
-        let patience = state
-            .head
-            .as_ref()
-            .and(state.others.as_ref())
-            .and_then(Others::patience);
+        let known = state.head.as_ref().zip(state.others.as_ref());
+        let patience = match state.inventory.has_any_behind(None) {
+            true => known.map(|_| SIGN_OF_LIFE),
+            false => known.and_then(|(head, others)| others.patience(head.last.to)),
+        };
         if let Some(time) = patience.filter(|_| !std::mem::replace(&mut state.has_waited, true)) {
             drop(state);
             let (remote, seconds) = (&self.remote, time.as_secs());
@@ -82,7 +87,7 @@ impl Uploader {
         let Some(folder) = self.rival(&state) else {
             return;
         };
-        let cure = match self.is_welcome(&state) {
+        let cure = match self.is_welcome(&state) || self.is_watching(&state) {
             true => {
                 "a restore from it will ask which is meant: give each cluster a remote of its own"
             }
