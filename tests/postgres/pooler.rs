@@ -165,7 +165,13 @@ fn a_cached_statement_gets_past_a_migration_and_each_close_is_announced() {
             "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE 'SELECT * FROM t%*/'";
         assert!(pool.query_row::<i64>(editions, ()).unwrap() > 0);
         drop(pool);
-        read(&Pool::open(&bouncer.url("")).unwrap());
+        let other = Pool::open(&bouncer.url("")).unwrap();
+        let mut connection = other.acquire().unwrap();
+        connection.exec("BEGIN", ()).unwrap();
+        connection
+            .exec(&*format!("SELECT * FROM t{number}"), ())
+            .unwrap();
+        connection.exec("COMMIT", ()).unwrap();
     }
     wait_for("the end of each client", DEADLINE, || {
         let log = bouncer.log();

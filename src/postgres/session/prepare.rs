@@ -184,7 +184,7 @@ impl PostgresSession {
             let Some(failure) = said.as_mut().err().filter(|one| one.cause == Cause::Stale) else {
                 continue;
             };
-            self.options.pooler.note_outdated(asked.sql);
+            self.options.pooler.note_outdated(asked.sql, true);
             if may_repeat {
                 let (again, name) = (std::slice::from_ref(asked), asked.name.as_deref());
                 *said = (self.ask(again, name.as_slice(), in_savepoints, call)?).remove(0);
@@ -291,7 +291,7 @@ impl PostgresSession {
         in_savepoints: bool,
         call: &Call<'_>,
     ) -> Result<Vec<Result<Response, Failure>>> {
-        let dropped = self.statements.take_dropped(|_| false);
+        let (dropped, is_picodata) = (self.statements.take_dropped(|_| false), self.is_picodata());
         let mut responses = Vec::with_capacity(asked.len() + 1);
         let closes =
             !dropped.is_empty() || !replaced.is_empty() || self.options.has_other_servers();
@@ -313,9 +313,9 @@ impl PostgresSession {
                 let declared = own_types::numbers(
                     &[&asked.typing.declared[..], &asked.typing.fitted].concat(),
                 );
-                let text = match name {
-                    "" => asked.text.as_ref().into(),
-                    _ => self.options.pooler.edition_of(asked.sql, &asked.text),
+                let text = match name.is_empty() || is_picodata {
+                    true => asked.text.as_ref().into(),
+                    false => self.options.pooler.edition_of(asked.sql, &asked.text),
                 };
                 message::prepare(name, &text, &declared, requests.messages)?;
                 responses.push(Response::new(TO_PARSE, requests.end()));
@@ -414,7 +414,7 @@ impl PostgresSession {
     pub(crate) fn forget_stale(&mut self, sql: &str) {
         self.doubts.add();
         self.statements.remove(sql);
-        self.options.pooler.note_outdated(sql);
+        self.options.pooler.note_outdated(sql, false);
         if let Some(observer) = &self.options.observer {
             observer.outdated(sql);
         }

@@ -87,6 +87,7 @@ fn converse(stream: &mut TcpStream, replies: Vec<Reply>) -> (std::io::Result<()>
                         stream.read_exact(&mut [0])?;
                     },
                 },
+                b'X' => {}
                 _ => panic!("message {:?}", char::from(tag)),
             }
         }
