@@ -133,12 +133,13 @@ test-archive test-archive-quick:
 	python3 tests/archive/sharing.py --seed $(SEED) $(SHARING)
 
 .PHONY: test-archive-brief test-offsite
+BRIEF_ARCHIVE = commands_of_the_manual or each_moment_and_its_parts or wait_behind \
+	or any_machine or keeps_off and False-False or is_resumed or list_of_nodes
 test-archive-brief:
 	@scripts/install-deps.sh python
 	@scripts/install-deps.sh archive
 	$(DEBUG_BUILD)
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind \
-		or any_machine or keeps_off and False-False or is_resumed or list_of_nodes'
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k '$(BRIEF_ARCHIVE)'
 
 test-offsite: engine
 	@scripts/install-deps.sh offsite
