@@ -472,7 +472,9 @@ impl<'a> Connection<'a> {
 
     fn read_client(&mut self, delay: Duration) -> io::Result<()> {
         let read = self.to_server.read(&mut self.client, delay)?;
-        if read > 0 {
+        // Nobody waits for PostgreSQL's Terminate, so a test could not know whether it has been counted yet.
+        let is_terminate = |(_, bytes): &(Instant, Vec<u8>)| bytes == b"X\0\0\0\x04";
+        if read > 0 && !self.to_server.held.back().is_some_and(is_terminate) {
             self.shared.bursts.fetch_add(1, Ordering::Relaxed);
             self.shared
                 .bytes_to_server

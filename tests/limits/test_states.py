@@ -97,8 +97,10 @@ def test_a_wrong_port_and_a_missing_file(tmp_path):
 
 @pytest.mark.long
 def test_a_port_without_tls(tmp_path):
-    script = """ip link set lo up; ip address add 192.0.2.1 dev lo
-        "$0" node --die-with-parent --address 192.0.2.1:9001 --dir data >log 2>&1 &
-        "$0" sql dqlite://192.0.2.1:9001/shop "SELECT 1" && "$0" check dqlite://192.0.2.1:9001/shop; exit"""
-    report = subprocess.check_output(["unshare", "--net", "sh", "-ec", script, default_program()], cwd=tmp_path, text=True)
+    alone = ["unshare", "--net", "sh", "-ec", 'ip link set lo up; ip address add 192.0.2.1 dev lo; exec "$@"', "sh"]
+    with Node("192.0.2.1:9001", tmp_path / "data", tmp_path / "log", prefix=alone) as node:
+        node.wait_until_ready(PATIENCE)
+        program, url = ["nsenter", "--net", f"--target={node.pid}", default_program()], f"dqlite://{node.address}/shop"
+        subprocess.check_output([*program, "sql", url, "SELECT 1"])
+        report = subprocess.check_output([*program, "check", url], text=True)
     assert re.search(r"warning ports .*anybody on the network.* quorate certificates", " ".join(report.split()))
