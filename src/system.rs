@@ -30,7 +30,7 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-/// Returns the time of day. Only reports use it, so a simulation leaves it alone.
+/// Returns the time of day. Only reports and the texts for a pooler use it, so a simulation leaves it alone.
 pub(crate) fn wall_clock() -> std::time::SystemTime {
     std::time::SystemTime::now()
 }

@@ -1,10 +1,8 @@
 //! What a node says of itself for `quorate check`: the text in the answer to COPY_FACTS, which is one JSON object.
 
-use std::sync::Arc;
-
 use serde_json::{Value, json};
 
-use crate::net::tls::contents::{Entry, Kind};
+use crate::net::tls::contents::{Entry, Kind, Trust};
 
 /// The settings of a node that should be the same in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,15 +13,6 @@ pub struct Facts {
     pub quota: String,
     /// `None` unless the node itself does TLS.
     pub trust: Option<Trust>,
-}
-
-/// The CA file that a node goes by.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Trust {
-    /// Its sections.
-    pub entries: Arc<[Entry]>,
-    /// Why the node cannot use its TLS files as they are now.
-    pub failure: Option<String>,
 }
 
 impl Facts {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
 use crate::postgres::login::startup::Key;
+use crate::system;
 
 /// The largest id of a process on Linux (`PID_MAX_LIMIT`). A server with larger ones is only treated with more care.
 const MAX_PROCESS: u32 = 1 << 22;
@@ -49,10 +50,8 @@ impl Pooler {
         if !self.is_seen() {
             return;
         }
-        let (edition, now) = (
-            edition(sql),
-            UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
-        );
+        let since = system::wall_clock().duration_since(UNIX_EPOCH);
+        let (edition, now) = (edition(sql), since.unwrap_or_default().as_secs());
         if is_certain || now.abs_diff(edition.load(Ordering::Relaxed) >> 32) >= EDITION_LIFE {
             edition.store(now << 32 | u64::from(fastrand::u32(1..)), Ordering::Relaxed);
         }

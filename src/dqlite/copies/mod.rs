@@ -38,7 +38,8 @@ pub use crate::dqlite::copies::engine::Limits;
 pub use crate::dqlite::copies::image::Images;
 #[cfg(feature = "sqlite-store")]
 pub use crate::dqlite::copies::integrity::{Verified, verify};
-pub use crate::dqlite::facts::{Facts, Trust};
+pub use crate::dqlite::facts::Facts;
+pub use crate::net::tls::contents::Trust;
 
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::image::Image;

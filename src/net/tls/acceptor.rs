@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use rustls::{ServerConfig, ServerConnection};
 
-use crate::dqlite::facts;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::tls::algorithms::provider;
@@ -22,7 +21,7 @@ use crate::net::tls::{Roots, TlsConfig};
 pub(crate) struct TlsAcceptor {
     files: ReloadedOnChange<Loaded>,
     /// As of the last look at the files. Nobody reads a file while this is locked.
-    known: Mutex<facts::Trust>,
+    known: Mutex<contents::Trust>,
 }
 
 type Loaded = (Arc<ServerConfig>, Arc<Trust>, Arc<[Entry]>);
@@ -44,7 +43,7 @@ impl TlsAcceptor {
 
     fn look(&self) -> Loaded {
         let (loaded, failure) = self.files.get_with_failure();
-        *self.known.lock() = facts::Trust {
+        *self.known.lock() = contents::Trust {
             entries: Arc::clone(&loaded.2),
             failure: failure.map(|error| error.message().to_owned()),
         };
@@ -52,12 +51,12 @@ impl TlsAcceptor {
     }
 
     /// Returns what the node goes by, without any I/O. Each new connection brings it up to date.
-    pub(crate) fn known_trust(&self) -> facts::Trust {
+    pub(crate) fn known_trust(&self) -> contents::Trust {
         self.known.lock().clone()
     }
 
     /// Returns the same after a look at the files.
-    pub(crate) fn trust(&self) -> facts::Trust {
+    pub(crate) fn trust(&self) -> contents::Trust {
         self.look();
         self.known_trust()
     }

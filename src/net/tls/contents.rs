@@ -1,6 +1,7 @@
 //! What a CA file trusts and revokes, as people and other nodes are told.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use ring::digest::{SHA256, digest};
 use x509_parser::certificate::X509Certificate;
@@ -38,6 +39,15 @@ impl Kind {
             Kind::List => "the revocation list of",
         }
     }
+}
+
+/// The CA file that a node goes by.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Trust {
+    /// Its sections.
+    pub entries: Arc<[Entry]>,
+    /// Why the node cannot use its TLS files as they are now.
+    pub failure: Option<String>,
 }
 
 /// A section of the file.

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use quorate::dqlite::copies::archive::{Reader, Trailer};
 
@@ -18,6 +19,10 @@ use crate::common::Stop;
 
 /// The files of commits in one folder.
 pub(super) const PER_FOLDER: u64 = 10_000;
+/// The time between two files that only prove that there were no commits.
+pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// The time in which an idle archiver adds a file to its remote, besides its interval.
+pub(super) const SIGN_OF_LIFE: Duration = IDLE_INTERVAL.saturating_add(Duration::from_secs(2));
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {

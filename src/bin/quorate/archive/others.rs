@@ -8,14 +8,11 @@ use std::time::{Duration, Instant};
 use quorate::dqlite::copies::archive::{TAIL, Trailer};
 use quorate::dqlite::node::copy::are_of_two_histories;
 
-use super::layout::{Listing, Name, Timeline};
+use super::layout::{Listing, Name, SIGN_OF_LIFE, Timeline};
 use super::rclone::Remote;
-use super::recorder::IDLE_INTERVAL;
 use super::retention::Retention;
 use super::time::Time;
 
-/// The time in which an idle archiver adds a file to its remote, besides its interval.
-pub(super) const SIGN_OF_LIFE: Duration = IDLE_INTERVAL.saturating_add(Duration::from_secs(2));
 /// Releases before 0.6 record no retention. Another cluster is taken to have that of the Debian package.
 const UNKNOWN_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// So many timelines, those that end last, are asked for their cluster by a newcomer even if they do not grow.

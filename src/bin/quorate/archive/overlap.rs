@@ -4,8 +4,7 @@
 
 use quorate::dqlite::node::copy::{are_of_two_histories, history_of};
 
-use super::layout::{Kind, Name, Timeline};
-use super::others::SIGN_OF_LIFE;
+use super::layout::{Kind, Name, SIGN_OF_LIFE, Timeline};
 use super::time::Time;
 use crate::backup::place::refused;
 use crate::common::{Stop, tell};

@@ -5,9 +5,8 @@ use std::io;
 
 use quorate::dqlite::copies::Commit;
 
-use super::layout::{Kind, Name, Timeline};
+use super::layout::{IDLE_INTERVAL, Kind, Name, Timeline};
 use super::overlap::{self, are_copies, check_alone};
-use super::recorder::IDLE_INTERVAL;
 use super::time::Time;
 use crate::backup::place::refused;
 use crate::backup::progress;

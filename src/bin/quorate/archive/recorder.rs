@@ -7,13 +7,12 @@ use quorate::dqlite::copies::archive::Trailer;
 use quorate::dqlite::copies::feed::{Batch, Part, Position};
 
 use super::draft::Draft;
-use super::layout::{Kind, Name, Timeline};
+use super::layout::{IDLE_INTERVAL, Kind, Name, Timeline};
 use super::time::Time;
 use crate::common::{Stop, tell};
 
-/// The time between two files with commits, and between two that only prove that there were none.
+/// The time between two files with commits.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
-pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// By how much the leader's clock may run ahead of ours before that counts as a jump.
 const JUMP: Duration = Duration::from_secs(5);
 

@@ -6,8 +6,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::layout::{Kind, Name, Timeline};
-use super::recorder::IDLE_INTERVAL;
+use super::layout::{IDLE_INTERVAL, Kind, Name, Timeline};
 use super::time::Time;
 use crate::backup::place::cannot;
 use crate::common::{Stop, tell};

@@ -18,9 +18,9 @@ use quorate::dqlite::node::copy::are_of_two_histories;
 
 use super::draft::Temporary;
 use super::inventory::{self, BATCH, Inventory};
-use super::layout::{self, Kind, Name, Timeline};
+use super::layout::{self, Kind, Name, SIGN_OF_LIFE, Timeline};
 use super::merge::{self, Period};
-use super::others::{Others, SIGN_OF_LIFE};
+use super::others::Others;
 use super::rclone::Remote;
 use super::recorder::Head;
 use super::retention::Retention;

@@ -7,7 +7,8 @@
 use std::path::{Path, PathBuf};
 
 use super::{State, Uploader};
-use crate::archive::others::{Cluster, Others, SIGN_OF_LIFE};
+use crate::archive::layout::SIGN_OF_LIFE;
+use crate::archive::others::{Cluster, Others};
 use crate::archive::time::Time;
 use crate::common::tell;
 
