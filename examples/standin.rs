@@ -8,7 +8,7 @@
 
 use std::io::BufRead;
 
-use quorate_testing::picodata::{Method, PASSWORD, PicodataCluster, Release, USER};
+use quorate_testing::picodata::{PASSWORD, PicodataCluster, Release, USER};
 
 fn main() {
     let number = |at| std::env::args().nth(at).and_then(|word| word.parse().ok());
@@ -58,7 +58,7 @@ fn obey(cluster: &PicodataCluster, line: &str) -> Result<String, String> {
         return Ok(String::new());
     }
     if command == "password" {
-        cluster.put_user(USER, words.next().ok_or("which password?")?, Method::Md5);
+        cluster.change_password(USER, words.next().ok_or("which password?")?);
         return Ok(String::new());
     }
     let index: usize = words

@@ -52,6 +52,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) allow_transactions: bool,
     /// Whether a read is retried that Picodata's instances cannot run yet.
     pub(crate) waits_for_cluster: bool,
+    /// Whether, without that, a statement is retried that was refused while a master is replaced.
+    pub(crate) waits_for_switchover: bool,
     /// The program's parameters for the start-up message.
     pub(crate) startup_parameters: Vec<(String, String)>,
     /// Whether to refuse what ends or damages a Picodata instance.
@@ -122,6 +124,7 @@ impl ConnectOptions {
             require_auth: None,
             allow_transactions: false,
             waits_for_cluster: true,
+            waits_for_switchover: false,
             startup_parameters: Vec::new(),
             crash_guard: true,
             has_own_types: false,

@@ -76,6 +76,40 @@ fn a_role_is_found_and_followed_behind_a_balancer() {
 }
 
 #[test]
+fn no_connection_stays_with_an_arbiter_behind_a_balancer() {
+    for (is_listed, first) in [false, true]
+        .into_iter()
+        .flat_map(|one| [0, 1, 2].map(|n| (one, n)))
+    {
+        let cluster = newest(2).tier("arbiter", 1, 0).start();
+        cluster.join_tier("arbiter");
+        let (admin, _) = open(&url(USER, &cluster.address(0), "topology=off"));
+        admin.exec(ITEM, ()).unwrap();
+        let (pool, targets) = balanced(&cluster, is_listed, "");
+        targets.lock().unwrap().rotate_left(first);
+        let mut held = Vec::from_iter((0..6).map(|_| pool.acquire().unwrap()));
+        for (id, connection) in (0..).zip(&mut held) {
+            let uuid: String = connection.query_row(WHO, ()).unwrap();
+            assert_ne!(uuid, cluster.instance(2).uuid, "{is_listed} {first}");
+            connection.exec(INSERT, [id]).unwrap();
+        }
+        held[0]
+            .exec_many(INSERT, (10..3010).map(|id| [id]))
+            .unwrap();
+        let runs = (0..3).flat_map(|index| cluster.counters(index).runs);
+        let inserts = runs.filter(|(sql, _)| sql.contains("INSERT INTO item"));
+        let statements: usize = inserts.map(|(_, count)| count).sum();
+        assert!(statements < 3000, "{is_listed} {first}: rows go one by one");
+        // It is better than no instance.
+        *targets.lock().unwrap() = vec![cluster.address(2)];
+        drop(held);
+        pool.reset();
+        let uuid: String = pool.query_row(WHO, ()).unwrap();
+        assert_eq!(uuid, cluster.instance(2).uuid);
+    }
+}
+
+#[test]
 fn only_the_calls_of_a_silent_instance_end_behind_a_balancer() {
     let lose = |is_listed, lost| {
         let cluster = newest(2).start();

@@ -61,6 +61,67 @@ fn a_changed_password_is_not_tried_at_every_instance() {
     assert_eq!(used(&cluster, &pool).len(), 8);
 }
 
+/// Returns pools that know nothing of each other's refusals, as those of several processes do: their lists of hosts differ.
+fn workers(cluster: &PicodataCluster, hosts: &[String], count: usize) -> Vec<Pool> {
+    let worker = |number| {
+        let hosts = [vec![hosts[0].clone(); number], hosts.to_vec()].concat();
+        let (pool, _) = open(&url(USER, &hosts.join(","), ANEW));
+        comes_to_use(cluster, &pool, &[0, 1, 2, 3]);
+        pool
+    };
+    (0..count).map(worker).collect()
+}
+
+#[test]
+fn many_processes_try_a_changed_password_at_one_instance() {
+    for given in [1, 4] {
+        let cluster = newest(4).start();
+        let pools = workers(&cluster, &cluster.addresses()[..given], 20);
+        cluster.change_password(USER, "another");
+        for pool in &pools {
+            read_again(pool, 2);
+            for _ in 0..4 {
+                let error = pool.exec("SELECT 1", ()).unwrap_err();
+                assert_eq!(error.kind(), ErrorKind::Authentication, "{error}");
+            }
+        }
+        let sent = Vec::from_iter((0..4).map(|index| cluster.counters(index).auth_failures));
+        let asked = sent.iter().filter(|count| **count > 0).count();
+        assert!(asked == 1 && sent[0] == 0, "{sent:?}");
+    }
+}
+
+#[test]
+fn a_new_password_gets_past_the_instance_that_the_old_one_has_locked() {
+    let cluster = newest(4).start();
+    let secret = Arc::new(Mutex::new(PASSWORD));
+    let mut config = Config::parse(&url(USER, &cluster.addresses().join(","), ANEW)).unwrap();
+    let current = Arc::clone(&secret);
+    config.set_credentials(move |credentials| {
+        credentials.set_password(*current.lock().unwrap());
+        Ok(())
+    });
+    let pool = Pool::with_config(config).unwrap();
+    comes_to_use(&cluster, &pool, &[0, 1, 2, 3]);
+    cluster.change_password(USER, "another");
+    read_again(&pool, 2);
+    pool.exec("SELECT 1", ()).unwrap_err();
+    cluster.lock_out(3, true);
+    *secret.lock().unwrap() = "another";
+    assert_eq!(used(&cluster, &pool), [0, 1, 2].into());
+}
+
+#[test]
+fn an_entry_of_the_log_fails_no_call_while_the_instance_for_doubted_passwords_hangs() {
+    let cluster = newest(4).start();
+    let (pool, _) = open(&url(USER, &cluster.addresses().join(","), ANEW));
+    comes_to_use(&cluster, &pool, &[0, 1, 2, 3]);
+    cluster.hang(3);
+    cluster.change_password(USER, PASSWORD);
+    read_again(&pool, 2);
+    assert_eq!(used(&cluster, &pool), [0, 1, 2].into());
+}
+
 #[test]
 fn a_pool_follows_its_cluster_after_a_refused_login() {
     for loses_source in [false, true] {

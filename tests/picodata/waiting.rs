@@ -105,6 +105,24 @@ fn many_rows_wait_for_a_change_of_their_table() {
 }
 
 #[test]
+fn a_pool_may_wait_for_a_switchover_and_for_nothing_else() {
+    const INSERT: &str = "INSERT INTO item VALUES ($1, 0)";
+    const SWITCHOVER: &str = "sbroad: box error: ProcLua: {\"code\":32,\"message\":\"Error on replicaset 7f45: retry is required: DML \
+                              was sent to the replica during master switchover\"}";
+    let (cluster, pool) = start(1, "wait_for_cluster=switchover&timeout=0&acquire_timeout=0");
+    refuse(&cluster, 0, INSERT, SWITCHOVER, 3);
+    pool.exec(INSERT, [1]).unwrap();
+    for (error, times) in [(NOT_OPERABLE, 1), (SWITCHOVER, usize::MAX)] {
+        refuse(&cluster, 0, INSERT, error, times);
+        assert_eq!(pool.exec(INSERT, [2]).unwrap_err().kind(), ErrorKind::Busy);
+    }
+    cluster.kill(0);
+    pool.reset();
+    let error = pool.exec(INSERT, [2]).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Connect, "{error}");
+}
+
+#[test]
 fn many_rows_stop_waiting_in_time_to_know_their_outcome() {
     for options in ["", "wait_for_cluster=off"] {
         let (cluster, pool) = start(1, options);

@@ -301,6 +301,8 @@ pub(crate) struct PostgresConfig {
     pub(crate) transaction_guard: bool,
     /// Whether a call is retried while no instance can be reached, or none can run a read yet.
     pub(crate) wait_for_cluster: bool,
+    /// Whether, without that, a statement is retried that was refused while a master is replaced.
+    pub(crate) wait_for_switchover: bool,
     /// The program's parameters for the start-up message.
     pub(crate) startup_parameters: Vec<(String, String)>,
     /// Whether what ends or damages a Picodata instance is refused.
@@ -349,6 +351,7 @@ impl Default for PostgresConfig {
             require_peer: false,
             transaction_guard: true,
             wait_for_cluster: true,
+            wait_for_switchover: false,
             startup_parameters: Vec::new(),
             crash_guard: true,
             has_own_types: false,

@@ -151,7 +151,21 @@ pub(crate) const OPTIONS: &[OptionEntry] = &[
         switch
     ),
     field!("transaction_guard", postgres.transaction_guard, switch),
-    field!("wait_for_cluster", postgres.wait_for_cluster, switch),
+    entry(
+        "wait_for_cluster",
+        |c, v| {
+            let own = &mut c.postgres;
+            let is_switchover = word(v) == "switchover";
+            let wanted = |_| Fault::Expected("on, off or switchover");
+            own.wait_for_cluster = !is_switchover && switch(v).map_err(wanted)?;
+            own.wait_for_switchover = is_switchover;
+            Ok(())
+        },
+        |c| match c.postgres.wait_for_switchover {
+            true => Some("switchover".to_owned()),
+            false => Some(c.postgres.wait_for_cluster.text()),
+        },
+    ),
     entry(
         "startup_parameters",
         |c, v| startup::parse(v).map(|v| c.postgres.startup_parameters = v),

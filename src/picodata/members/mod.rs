@@ -5,10 +5,14 @@
 //!
 //! | file | contents |
 //! | --- | --- |
+//! | `arbiters` | the way past instances without buckets, behind a load balancer |
 //! | `entrances` | the hosts of the configuration that are used in place of listed addresses |
+//! | `trial` | the instance at which a doubted password is tried |
 //! | `wildcards` | the host of an instance that lists only its port |
 
+mod arbiters;
 mod entrances;
+mod trial;
 pub(super) mod wildcards;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -39,8 +43,6 @@ const SAMPLE: usize = 8;
 const DIALS: (usize, usize) = (4, 32);
 /// How long calls pass over an address that has refused a session, while they have another one.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
-/// How many instances in a row may refuse a password before that counts for all.
-const OWN_REFUSALS: u32 = 2;
 
 pub(super) struct Members {
     login: Arc<Login>,
@@ -72,6 +74,11 @@ struct State {
     dismissals: HashMap<Arc<str>, Arc<AtomicBool>>,
     /// The addresses about which a warning was logged.
     explained: HashSet<Arc<str>>,
+    log: trial::Log,
+    /// The tiers without buckets.
+    arbiters: HashSet<Arc<str>>,
+    /// Until when an address is believed to lead only to those.
+    only_arbiters: HashMap<Arc<str>, Deadline>,
 }
 
 /// A session with a member, and the uuid that it has told; a server before 25.2 tells none.
@@ -213,12 +220,12 @@ impl Members {
         attempt: Attempt<'_>,
         call: &Call<'_>,
     ) -> Result<PostgresSession> {
-        let has_buckets = |one: &Instance| self.login.bucket_counts().of(&one.tier).is_some();
         let (address, mut dials) = (Arc::from(address), 1..self.dials());
         loop {
+            let open = || self.open(&address, Some(attempt), call);
             let Visit {
                 mut session, uuid, ..
-            } = self.open(&address, Some(attempt), call)?;
+            } = self.past_arbiters(open()?, open)?;
             let Some(found) = uuid.and_then(|uuid| self.instance(&uuid)) else {
                 return Ok(session);
             };
@@ -227,10 +234,7 @@ impl Members {
                 .cluster
                 .at(&address)
                 .filter(|one| one.uuid != found.uuid);
-            let is_unfit = |meant: Arc<Instance>| {
-                !self.filter.admits(&found) || has_buckets(&meant) && !has_buckets(&found)
-            };
-            if !meant.is_some_and(is_unfit) {
+            if meant.is_none() || self.filter.admits(&found) {
                 session.tier = Some(found.tier).filter(|tier| !tier.is_empty());
                 return Ok(session);
             }
@@ -259,41 +263,40 @@ impl Members {
         call: &Call<'_>,
     ) -> Result<Visit> {
         let mut others = self.cluster.addresses();
+        let usable = self.usable(&others);
         let is_admitted = self.login.check_ever_refused().is_ok();
+        let is_known = self.cluster.is_known();
         let state = self.state.lock();
-        others.retain(|other| other != address && !state.refusing.contains_key(other));
-        let has_others = is_admitted && !others.is_empty();
+        others.retain(|other| other != address);
+        let has_others = is_admitted && others.iter().any(|one| !state.refusing.contains_key(one));
         if let Some((until, refusal)) = state.refusing.get(address)
             && has_others
             && !until.has_passed()
         {
             return Err(refusal.copy());
         }
-        // Any other address may lead to an instance that has counted a refusal already.
-        let is_there = |one: &&Instance| one.address == *address && one.is_online();
-        let is_of_one = state.listed.values().filter(is_there).count() == 1;
-        let found = state.found.get(address);
-        let is_behind = |one: &&Instance| {
-            is_there(one) || one.is_online() && found.is_some_and(|all| all.contains(&one.uuid))
-        };
-        let is_balancer = state.listed.values().filter(is_behind).count() > 1;
+        let (is_balancer, trial) = (state.is_balancer(address), self.trial(&usable, &state));
         let place = match has_others && state.listed.is_empty() {
             true => Destination::one_of_several(address),
             false => Destination {
                 has_second_chance: is_balancer,
-                own_refusals: if has_others && is_of_one {
-                    OWN_REFUSALS
-                } else {
-                    0
+                // Any other address may lead to an instance that has counted a refusal already.
+                own_refusals: match state.is_of_one(address) {
+                    true => state.log.own_refusals(others.len()),
+                    false => 0,
                 },
                 ..(&**address).into()
             },
         };
-        drop(state);
         let place = Destination {
-            is_unasked: attempt.is_none(),
+            // If all addresses fail, calls get no further until the worker has read the topology.
+            is_unasked: attempt.is_none() && !(is_known && usable.is_empty()),
+            trial: trial.as_deref(),
+            may_have_changed: trial.is_some() && state.log.may_have_changed_password(),
+            is_last_resort: is_known && !others.iter().any(|other| state.reached.contains(other)),
             ..place
         };
+        drop(state);
         let log_in = || self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
         let visit = match log_in() {
             Err(error) if is_balancer && self.login.may_try_others(&error) => log_in(),
@@ -363,6 +366,7 @@ impl Members {
         let mut state = self.state.lock();
         match &visit {
             Ok(visit) => {
+                state.log.note_login();
                 state.reached.insert(Arc::clone(address));
                 state
                     .found
@@ -450,6 +454,22 @@ impl Members {
 }
 
 impl State {
+    /// Reports whether exactly one online instance lists an address.
+    fn is_of_one(&self, address: &Arc<str>) -> bool {
+        let is_there = |one: &&Instance| one.address == *address && one.is_online();
+        self.listed.values().filter(is_there).count() == 1
+    }
+
+    /// Reports whether several online instances list an address, or have told their uuids there.
+    fn is_balancer(&self, address: &Arc<str>) -> bool {
+        let found = self.found.get(address);
+        let is_behind = |one: &&Instance| {
+            let was_found = found.is_some_and(|all| all.contains(&one.uuid));
+            one.is_online() && (one.address == *address || was_found)
+        };
+        self.listed.values().filter(is_behind).count() > 1
+    }
+
     fn forget(&mut self, address: &str) {
         self.reached.remove(address);
         self.found.remove(address);

@@ -224,6 +224,7 @@ impl Watch {
         let reading = self.best_reading(reading, memory, call);
         memory.source = Some(Arc::clone(&reading.visit.address));
         memory.applied = reading.applied;
+        self.members.note_applied(reading.applied);
         self.members.learn(&reading.instances);
         if reading.has_leader {
             self.find_cut_off(memory, call);
@@ -239,6 +240,7 @@ impl Watch {
             self.members.find_entrances(self.patience(), &limited);
         }
         self.find_arbiters(&source, memory, call);
+        self.members.set_arbiters(&memory.arbiters);
         let has_changed = self.apply(memory);
         // Callers wait for the first reading.
         if !is_first {
@@ -359,6 +361,8 @@ impl Watch {
     ) -> Result<R> {
         let call = &call.at_most(Deadline::after(self.patience()));
         let visit = (self.take(address)).map_or_else(|| self.visit(address, call), Ok);
+        let again = || self.visit(address, call);
+        let visit = visit.and_then(|visit| self.members.past_arbiters(visit, again));
         let asked = visit.and_then(|mut visit| {
             let answer = ask(&mut visit, call)?;
             self.keep(visit);

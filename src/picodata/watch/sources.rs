@@ -215,7 +215,7 @@ impl Watch {
         call: &Call<'_>,
         visit: impl Fn(&Arc<str>, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
-        servers.sort_by_cached_key(|address| self.login().was_refused_at(address));
+        servers.sort_by_cached_key(|address| self.login().is_tried_last(address));
         let mut servers = servers.into_iter().peekable();
         let mut refusal = None;
         while let Some(address) = servers.next() {

@@ -4,18 +4,13 @@
 //! minute, and by a new pool at once. So is a login that was refused for another reason than its password.
 //!
 //! Each Picodata instance counts wrong passwords on its own, and locks the user out for everyone after the fourth
-//! (`auth_login_attempt_max`). Only a login lowers the count. LDAP, PAM or RADIUS behind PostgreSQL may do the like. So any other
-//! refusal is remembered for good:
-//!
-//! | refusals so far | what may try again |
-//! | --- | --- |
-//! | 1 | a call, after a minute; a pool that was opened later, at once |
-//! | 2 | a pool that was opened later |
-//! | 3 | nothing |
+//! (`auth_login_attempt_max`). Only a login lowers the count. LDAP, PAM or RADIUS behind PostgreSQL may do the like. So after any other
+//! refusal, a call tries again after a minute, and a new pool at once only until there are three refusals. A directory counts for all
+//! servers, so from its second refusal on the pause is a quarter of an hour.
 //!
 //! Somebody else may have locked the user out at one instance, which answers as it does to a wrong password. So the first refusals in a
-//! row count only for their addresses, by the same table, while the pool has others. Once the password has worked elsewhere, it cannot
-//! raise that instance's count, and is tried there again after a minute.
+//! row count only for their addresses, while the pool has others. `picodata/members/trial` says how many, and where a doubted password
+//! goes first.
 //!
 //! Where the instance is not known, behind a load balancer or among the given hosts, a refused password gets one second chance. Both may
 //! have reached the same instance, so both are among the three times that it is sent.
@@ -39,6 +34,7 @@ use crate::lock::{Mutex, MutexGuard};
 use crate::net::call::Call;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::pool::driver::{Attempt, login_pending};
+use crate::postgres::login::Destination;
 use crate::process;
 use crate::system;
 
@@ -46,9 +42,11 @@ use crate::system;
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// The longest such time, and that after any other refusal.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The number of refusals after which a pool stops trying.
+/// The same once a directory has refused the password twice. Directories commonly forget failures after 15 to 30 minutes.
+const DIRECTORY_PAUSE: Duration = Duration::from_secs(15 * 60);
+/// The number of refusals after which the worker tries no new password, and the error explains the pause.
 const MAX_REFUSALS_PER_POOL: u32 = 2;
-/// The number of refusals after which all pools with the same credentials stop trying: one less than Picodata allows.
+/// The number of refusals after which new pools and new passwords wait for the pause too: one less than Picodata allows.
 const MAX_REFUSALS_OVERALL: u32 = 3;
 /// The time after a login for which other threads may log in without taking turns.
 const LOGIN_TRUSTED_FOR: Duration = Duration::from_secs(1);
@@ -91,13 +89,24 @@ pub(crate) struct Admission {
 struct State {
     /// When a server last accepted the user.
     admitted: Option<Instant>,
+    /// The credentials of that login. A refusal leaves them.
+    accepted: Option<Fingerprint>,
     refused: Option<Refusal>,
     /// The refusals of Picodata at each address, since its last login.
     places: HashMap<Box<str>, Refusal>,
-    /// The number of addresses that have begun to refuse since the last login anywhere.
-    in_a_row: u32,
     /// The refusals by unknown instances since the last login that were given a second chance.
     excused: u32,
+}
+
+impl State {
+    /// Returns the addresses that have refused since the last login anywhere, each with its refusal.
+    fn in_a_row(&self) -> impl Iterator<Item = (&Box<str>, &Refusal)> {
+        self.places.iter().filter(|(_, one)| one.proven.is_none())
+    }
+
+    fn refuses(&self, credentials: Fingerprint) -> bool {
+        (self.refused.as_ref()).is_some_and(|one| one.credentials == credentials)
+    }
 }
 
 struct Refusal {
@@ -161,11 +170,11 @@ impl Admission {
             .try_lock()
             .map_or_else(State::default, |state| State {
                 admitted: None,
+                accepted: state.accepted,
                 refused: state.refused.as_ref().map(copy),
                 places: (state.places.iter())
                     .map(|(address, one)| (address.clone(), copy(one)))
                     .collect(),
-                in_a_row: state.in_a_row,
                 excused: state.excused,
             });
         Admission {
@@ -238,8 +247,38 @@ impl Admission {
         }
     }
 
-    pub(crate) fn was_refused_at(&self, address: &str) -> bool {
-        self.state.lock().places.contains_key(address)
+    /// Reports whether a host is to be tried after the others. Once three have refused, the rest is spared.
+    pub(crate) fn is_tried_last(&self, address: &str) -> bool {
+        let state = self.state.lock();
+        state.places.contains_key(address)
+            && state.in_a_row().count() < MAX_REFUSALS_OVERALL as usize
+    }
+
+    /// Reports whether the credentials must be tried at the instance for doubted ones before they go to `place`.
+    ///
+    /// # Errors
+    ///
+    /// `place` is that instance, and no other has refused them yet. It may have locked the user out, so another one is asked next.
+    pub(super) fn is_doubted(
+        &self,
+        credentials: Fingerprint,
+        place: Destination<'_>,
+    ) -> Result<bool> {
+        let (state, Some(trial)) = (self.state.lock(), place.trial) else {
+            return Ok(false);
+        };
+        let is_trial = place.address == trial;
+        let mut refusals = (state.in_a_row()).filter(|(_, one)| one.credentials == credentials);
+        Ok(match (refusals.next(), refusals.next()) {
+            (Some((address, only)), None) if **address == *trial => {
+                if is_trial && state.refuses(credentials) {
+                    return Err(only.told());
+                }
+                false
+            }
+            (Some(_), _) => !is_trial,
+            (None, _) => !is_trial && place.may_have_changed && state.accepted == Some(credentials),
+        })
     }
 
     /// Begins a login of a pool that was opened at this time.
@@ -251,6 +290,7 @@ impl Admission {
             attempt,
             place: None,
             has_second_chance: false,
+            may_have_changed: false,
             sent: opened,
             turn: None,
             was_not_sent: false,
@@ -299,6 +339,7 @@ pub(crate) struct PasswordTurn<'a> {
     /// The address, and how many addresses in a row may refuse the password each for itself.
     place: Option<(&'a str, u32)>,
     pub(super) has_second_chance: bool,
+    pub(super) may_have_changed: bool,
     /// When the password was found fit to be sent.
     sent: Instant,
     turn: Option<Turn<'a, ()>>,
@@ -374,7 +415,7 @@ impl<'a> PasswordTurn<'a> {
     fn note_admitted(&self) {
         self.admission.admitted();
         let mut state = self.admission.state.lock();
-        (state.in_a_row, state.excused) = (0, 0);
+        (state.accepted, state.excused) = (Some(self.credentials), 0);
         state.places.remove(self.place.unwrap_or_default().0);
         for refusal in state.places.values_mut() {
             refusal.proven = Some(self.credentials);
@@ -390,14 +431,17 @@ impl<'a> PasswordTurn<'a> {
         let mut state = self.admission.state.lock();
         state.admitted = None;
         if self.has_second_chance && own_refusals == 0 && !state.places.contains_key(address) {
-            let is_first = state.refused.is_none() && state.in_a_row == 0 && state.excused == 0;
+            let is_first =
+                state.refused.is_none() && state.in_a_row().count() == 0 && state.excused == 0;
             state.excused += u32::from(is_first);
             return is_first;
         }
         let before = state.places.remove(address);
         let refusal = Refusal::after(before.as_ref(), error.copy(), self.credentials, true);
         state.places.insert(address.into(), refusal);
-        state.in_a_row += u32::from(before.is_none());
+        let is_same = |(_, one): &(_, &Refusal)| one.credentials == self.credentials;
+        let in_a_row = state.in_a_row().filter(is_same).count();
+        let has_changed = self.may_have_changed && state.accepted == Some(self.credentials);
         let may_excuse = match &before {
             // Other threads have stopped waiting for this answer, and may have sent the password too.
             _ if self.has_second_chance && system::elapsed(self.sent) >= PASSWORD_TIMEOUT => false,
@@ -408,9 +452,9 @@ impl<'a> PasswordTurn<'a> {
             _ => state.excused == 0,
         };
         let is_proven = before.is_some_and(|one| one.proven == Some(self.credentials));
-        let is_own = state.refused.is_none()
+        let is_own = !state.refuses(self.credentials)
             && may_excuse
-            && (is_proven || state.in_a_row.max(1) <= own_refusals);
+            && (is_proven || !has_changed && in_a_row <= own_refusals as usize);
         state.excused += u32::from(is_own && self.has_second_chance);
         is_own
     }
@@ -466,10 +510,8 @@ impl Refusal {
 
     /// Returns the server's error, unless a pool that was opened at this time may send these credentials.
     fn check(&self, opened: Instant, credentials: Fingerprint) -> Result<()> {
-        let is_newer = opened > self.when;
-        let has_paused = system::elapsed(self.when) >= self.pause();
-        let may_ask = (is_newer || has_paused) && !self.is_final(is_newer)
-            || has_paused && self.proven == Some(credentials);
+        let may_ask = system::elapsed(self.when) >= self.pause()
+            || opened > self.when && !self.has_reached(MAX_REFUSALS_OVERALL);
         match self.count == 0 || self.lets_try(credentials) || may_ask {
             true => Ok(()),
             false => Err(self.told()),
@@ -478,6 +520,9 @@ impl Refusal {
 
     /// Returns the time after which a call may try again.
     fn pause(&self) -> Duration {
+        if self.risky >= MAX_REFUSALS_PER_POOL && !is_counted_by_instance(&self.error) {
+            return DIRECTORY_PAUSE;
+        }
         if self.risky > 0 {
             return PAUSE;
         }
@@ -490,25 +535,21 @@ impl Refusal {
         credentials != self.credentials && self.towards_lockout < MAX_REFUSALS_OVERALL
     }
 
-    /// Reports whether the server must not be asked again. `is_newer` says that the pool was
-    /// opened after the refusal.
-    fn is_final(&self, is_newer: bool) -> bool {
-        let most = match is_newer {
-            true => MAX_REFUSALS_OVERALL,
-            false => MAX_REFUSALS_PER_POOL,
-        };
+    /// Reports whether these credentials were refused so often, or any so often that a lockout is next.
+    fn has_reached(&self, most: u32) -> bool {
         self.risky >= most || self.towards_lockout + self.excused >= MAX_REFUSALS_OVERALL
     }
 
-    /// Returns the server's error, with a note if it is final.
+    /// Returns the server's error. From the second refusal on, it explains the pause.
     fn told(&self) -> Error {
         let error = self.error.copy();
-        if !self.is_final(false) {
+        if !self.has_reached(MAX_REFUSALS_PER_POOL) {
             return error;
         }
+        let pause = self.pause();
         error.context(format_args!(
-            "refused {} times and not retried, since the server may lock the user out: open a pool with the right password, \
-             or call reset once the server has it",
+            "refused {} times, and sent only every {pause:?}, since the server may lock the user out: open a pool with the right \
+             password, or call reset once the server has it",
             self.risky.max(self.towards_lockout) + self.excused
         ))
     }

@@ -1,4 +1,4 @@
-//! Opens sessions for a user, with the right options and password, and stops once a server has refused the user.
+//! Opens sessions for a user, with the right options and password, and pauses once a server has refused the user.
 //!
 //! | module | purpose |
 //! | --- | --- |
@@ -51,6 +51,9 @@ use crate::system;
 /// parameter that it does not know.
 const UNKNOWN_PARAMETER: [&str; 3] = ["42704", "08P01", "0A000"];
 
+/// How long a login waits for the instance at which its doubted password is tried first.
+const TRIAL_TIME: Duration = Duration::from_secs(1);
+
 /// A query that works on every Picodata instance for every user, and on no other server.
 pub(crate) const IDENTIFY_PICODATA: &str = "SELECT pico_instance_uuid()";
 
@@ -89,6 +92,12 @@ pub(crate) struct Destination<'a> {
     pub(crate) has_second_chance: bool,
     /// Whether no call has asked for the session. It repeats no refused password then.
     pub(crate) is_unasked: bool,
+    /// The instance of Picodata at which a doubted password is tried first.
+    pub(crate) trial: Option<&'a str>,
+    /// Whether the cluster has done something since the last login that may have been a change of the password.
+    pub(crate) may_have_changed: bool,
+    /// Whether no other address is known to work.
+    pub(crate) is_last_resort: bool,
 }
 
 impl<'a> Destination<'a> {
@@ -145,6 +154,7 @@ impl Login {
                 require_auth: own.require_auth.clone(),
                 allow_transactions: !own.transaction_guard,
                 waits_for_cluster: own.wait_for_cluster,
+                waits_for_switchover: own.wait_for_switchover,
                 startup_parameters: own.startup_parameters.clone(),
                 crash_guard: own.crash_guard,
                 has_own_types: own.has_own_types,
@@ -209,7 +219,8 @@ impl Login {
     }
 
     /// Like [`connect`](Login::connect), for an address that may lead to another cluster instead of the instance with the uuid
-    /// `meant`. If the user is refused there, only that address is not tried again, and only for that instance.
+    /// `meant`. If the user is refused there, only that address is not tried again while there is another, and only for that
+    /// instance.
     pub(crate) fn connect_unproven(
         &self,
         (place, meant): (Destination<'_>, &str),
@@ -223,11 +234,13 @@ impl Login {
         let key = Fingerprint::of((credentials, address, meant));
         let admission = Admission::of(key);
         let place = Destination {
-            dialer: place.dialer,
-            ..address.into()
+            own_refusals: 0,
+            has_second_chance: false,
+            is_unasked: place.is_unasked && place.is_last_resort,
+            ..place
         };
         // With the three attempts at the pool's own hosts, a second one could lock the user out.
-        let may_try = match self.source.has_function() {
+        let may_try = match self.source.has_function() || place.is_last_resort {
             true => Ok(()),
             false => admission.check_any_refusal(|| Some(credentials)),
         };
@@ -254,12 +267,17 @@ impl Login {
             admission.check_unasked(identity.fingerprint)?;
         }
         admission.check_at(place.address, self.opened, identity.fingerprint)?;
+        if self.admission.is_doubted(identity.fingerprint, place)? {
+            self.try_at_trial(place, call);
+            (self.admission).check(self.opened, || identity.fingerprint)?;
+        }
         (attempt.begins)();
         let mut turn = admission
             .turn(self.opened, attempt)
             .of(identity.fingerprint)
             .at(place.address, place.own_refusals);
         turn.has_second_chance = place.has_second_chance;
+        turn.may_have_changed = place.may_have_changed;
         let began = system::now();
         let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
@@ -283,6 +301,25 @@ impl Login {
             }
         }
         Ok(session)
+    }
+
+    /// Has the instance for doubted passwords check this one. Its answer is recorded. Without an answer, the login goes on.
+    #[cold]
+    fn try_at_trial(&self, place: Destination<'_>, call: &Call<'_>) {
+        let Some(address) = place.trial else { return };
+        let trial = Destination {
+            own_refusals: place.own_refusals.max(1),
+            is_unasked: place.is_unasked,
+            may_have_changed: place.may_have_changed,
+            ..address.into()
+        };
+        let end = Deadline::after(TRIAL_TIME + self.allowance(false));
+        match self.connect(trial, Attempt::ALONE, &call.first_half().at_most(end)) {
+            Ok(session) => Session::close(Box::new(session)),
+            Err(error) => {
+                (self.options.logger).debug(format_args!("{address}: trying the password: {error}"))
+            }
+        }
     }
 
     /// Returns which server a session is connected to, whatever the scheme says.
@@ -380,9 +417,9 @@ impl Login {
         is_counted_by_instance(error) && self.check_ever_refused().is_ok()
     }
 
-    /// Reports whether Picodata has refused the password at an address, and has not accepted it there since.
-    pub(crate) fn was_refused_at(&self, address: &str) -> bool {
-        self.admission.was_refused_at(address)
+    /// See [`Admission::is_tried_last`].
+    pub(crate) fn is_tried_last(&self, address: &str) -> bool {
+        self.admission.is_tried_last(address)
     }
 
     pub(crate) fn own_writes(&self) -> &OwnWrites {
@@ -421,6 +458,9 @@ impl<'a> From<&'a str> for Destination<'a> {
             own_refusals: 0,
             has_second_chance: false,
             is_unasked: false,
+            trial: None,
+            may_have_changed: false,
+            is_last_resort: false,
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
+use crate::net::deadline::Deadline;
 use crate::pool::driver::Session;
 use crate::postgres::error::is_transient;
 use crate::postgres::picodata::outcome::is_change_of_master;
@@ -17,6 +18,8 @@ use crate::sql::Keyword;
 
 /// The first and the longest pause before a retry.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// How long `wait_for_cluster=switchover` waits. A planned switch takes about a second; a cluster that takes longer is down.
+const SWITCHOVER: Duration = Duration::from_secs(5);
 
 impl PostgresSession {
     /// Replaces the result of a run by that of the last retry.
@@ -35,12 +38,17 @@ impl PostgresSession {
         );
         // A write keeps half of its time, so that its last attempt has a known outcome.
         let waiting = if only_reads { *call } else { call.first_half() };
+        let is_patient = self.options.waits_for_cluster;
+        let waiting = match is_patient {
+            true => waiting,
+            false => waiting.at_most(Deadline::after(SWITCHOVER)),
+        };
         while let Err(error) = started
             && self.is_rejected_for_now(error, run, call)
-            && self.options.waits_for_cluster
+            && (is_patient || self.options.waits_for_switchover)
             && !self.is_broken()
             && !self.in_transaction()
-            && (only_reads || is_change_of_master(error))
+            && (only_reads && is_patient || is_change_of_master(error))
             && backoff.pause(&waiting).is_ok()
         {
             let node = self.node().unwrap_or_default();

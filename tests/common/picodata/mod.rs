@@ -241,6 +241,15 @@ impl PicodataCluster {
         self.server.call(move |world| world.users.put(&name, user));
     }
 
+    /// Changes a password as ALTER USER does: by an entry of raft's log, which leaves the counts of failed logins.
+    pub fn change_password(&self, name: &str, password: &str) {
+        let (name, password) = (name.to_owned(), password.to_owned());
+        self.server.call(move |world| {
+            world.users.get_mut(&name).unwrap().password = password;
+            world.raft_index += 1;
+        });
+    }
+
     /// Returns the number of a user's failed logins since the last successful one.
     pub fn auth_failures(&self, user: &str) -> u64 {
         let user = user.to_owned();

@@ -176,10 +176,10 @@ func isSame(one, other reflect.Value) bool {
 
 // fixedOptions are the library's options with which it behaves like pgx.
 var fixedOptions = url.Values{
-	// Only its context limits a call, and a cluster that is down is an error at once.
+	// Only its context limits a call, and a cluster that is down is an error at once. A planned change of a master is none.
 	"timeout":          {"0"},
 	"acquire_timeout":  {"0"},
-	"wait_for_cluster": {"off"},
+	"wait_for_cluster": {"switchover"},
 
 	"transaction_guard":        {"off"},
 	"session_reset":            {"explicit"},

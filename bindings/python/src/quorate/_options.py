@@ -131,7 +131,7 @@ class Options(TypedDict, total=False):
     transaction_guard: bool | str
     user: Value
     voters: int | str
-    wait_for_cluster: bool | str
+    wait_for_cluster: Value
     weight: int | str
 
 

@@ -43,6 +43,8 @@ fn several_pools_together_try_a_password_three_times() {
     }
     wait(&admission, PAUSE);
     assert!(admission.check(opened, same).is_err());
+    wait(&admission, DIRECTORY_PAUSE);
+    admission.check(opened, same).unwrap();
     // The password may have been corrected before a new pool is opened.
     let newer = Instant::now();
     admission.check(newer, same).unwrap();
@@ -84,7 +86,7 @@ fn a_refusal_that_cannot_lock_the_user_out_is_tried_again_after_a_growing_pause(
             true,
             &[60],
         ),
-        (of_picodata.with_sqlstate("28P01"), true, &[60]),
+        (of_picodata.with_sqlstate("28P01"), true, &[60; 6]),
     ] {
         let admission = Admission::default();
         let opened = Instant::now() - 3 * PAUSE;
@@ -178,7 +180,7 @@ fn equal_credentials_share_their_login_state() {
 }
 
 #[test]
-fn an_instance_is_asked_again_only_with_a_password_that_has_worked_since() {
+fn an_instance_that_alone_refuses_is_asked_again_after_a_minute() {
     let (admission, opened) = (Admission::default(), Instant::now() - 3 * PAUSE);
     let turn = |address| admission.turn(opened, Attempt::ALONE).at(address, 2);
     let refuse = |more: &str| {
@@ -191,14 +193,46 @@ fn an_instance_is_asked_again_only_with_a_password_that_has_worked_since() {
             .unwrap_err();
     };
     let may_try = |address| admission.check_at(address, opened, same()).is_ok();
-    for refusals in 1..6 {
+    for _ in 1..6 {
         refuse("");
         assert!(!may_try("a") && may_try("b"));
         admission.state.lock().places.get_mut("a").unwrap().when -= PAUSE;
-        assert_eq!(may_try("a"), refusals == 1);
-        turn("b").end(Ok(())).unwrap();
         assert!(may_try("a"));
+        turn("b").end(Ok(())).unwrap();
     }
     refuse(": LDAP: Invalid credentials");
     assert!(!may_try("b"));
+}
+
+#[test]
+fn one_other_instance_is_asked_and_then_only_the_one_for_doubted_passwords() {
+    let (admission, opened) = (Admission::default(), Instant::now() - 3 * PAUSE);
+    let login = |address, result: Result<()>| {
+        let mut turn = admission.turn(opened, Attempt::ALONE).at(address, 1);
+        turn.may_have_changed = true;
+        turn.end(result).is_ok()
+    };
+    let refusal = || {
+        let text = format!("{REFUSAL_OF_PICODATA}app'");
+        Err(Error::new(ErrorKind::Authentication, text).with_sqlstate("28P01"))
+    };
+    let is_doubted = |address: &str, credentials| {
+        let place = Destination {
+            trial: Some("trial"),
+            may_have_changed: true,
+            ..address.into()
+        };
+        admission.is_doubted(credentials, place).ok()
+    };
+    login("a", Ok(()));
+    assert_eq!(is_doubted("a", same()), Some(true));
+    assert_eq!(is_doubted("a", Fingerprint::of("new")), Some(false));
+    login("trial", refusal());
+    assert!(admission.check(opened, same).is_err());
+    wait(&admission, PAUSE);
+    admission.check(opened, same).unwrap();
+    let asked = || ["a", "b", "trial"].map(|address| is_doubted(address, same()));
+    assert_eq!(asked(), [Some(false), Some(false), None]);
+    login("a", refusal());
+    assert_eq!(asked(), [Some(true), Some(true), Some(false)]);
 }
