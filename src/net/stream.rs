@@ -73,6 +73,8 @@ const GATHER_TIME: Duration = Duration::from_micros(50);
 /// Positions count the bytes queued since the connection was opened, so the sender of a request can tell later
 /// whether its last byte has left this process.
 pub(crate) struct Stream {
+    /// Whether a request of the current call is heavy by its own text.
+    is_heavy: bool,
     socket: Socket,
     input: Vec<u8>,
     /// The unread part of `input` starts here and ends at `end`.
@@ -120,6 +122,7 @@ pub(crate) enum Submission {
 impl Stream {
     pub(crate) fn new(socket: Socket) -> Self {
         Stream {
+            is_heavy: false,
             socket,
             input: Vec::new(),
             start: 0,
@@ -269,21 +272,26 @@ impl Stream {
 
     /// Records that the requests of the last call are answered.
     #[inline]
-    pub(crate) fn clear_weight(&self) {
+    pub(crate) fn clear_weight(&mut self) {
+        self.is_heavy = false;
         self.note(Traffic::clear_weight);
     }
 
     /// Records the weight of a request that is sent.
     #[inline]
-    pub(crate) fn add_weight(&self, weight: Weight) {
+    pub(crate) fn add_weight(&mut self, weight: Weight) {
+        self.is_heavy |= weight == Weight::Heavy;
         if let Some(traffic) = self.socket.traffic() {
             traffic.add_weight(weight);
         }
     }
 
-    /// See [`Traffic::spare`].
-    pub(crate) fn is_spared(&self) -> bool {
-        self.socket.traffic().is_some_and(Traffic::is_spared)
+    /// Reports whether the current call may be why its server is offline, or why the connection `has_ended`. It would bring down
+    /// the next server too, so nobody is to repeat it.
+    pub(crate) fn may_be_cause(&self, has_ended: bool) -> bool {
+        let traffic = self.socket.traffic();
+        traffic.is_some_and(Traffic::is_spared)
+            || has_ended && (self.is_heavy || traffic.is_some_and(Traffic::is_heavy))
     }
 
     /// Sends what the socket accepts without waiting. Returns true if nothing is left to send.

@@ -190,6 +190,22 @@ impl Traffic {
             && self.weight.load(Ordering::Relaxed) >= least as u8
     }
 
+    /// Makes the current call heavy, if its weight is unknown.
+    pub(crate) fn weigh_as_heavy(&self) {
+        let (unknown, heavy) = (Weight::Unknown as u8, Weight::Heavy as u8);
+        let _ =
+            (self.weight).compare_exchange(unknown, heavy, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_heavy(&self) -> bool {
+        self.weight.load(Ordering::Relaxed) == Weight::Heavy as u8
+    }
+
+    /// Reports whether a request of unknown weight is unanswered.
+    pub(crate) fn is_unweighed(&self) -> bool {
+        self.weighs(Weight::Unknown) && !self.is_heavy()
+    }
+
     /// Records that the current call may be why its server is silent.
     pub(crate) fn spare(&self) {
         self.is_spared.store(true, Ordering::Relaxed);

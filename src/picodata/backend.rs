@@ -17,7 +17,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{release, unknown_roles};
-use crate::picodata::loss::await_loss;
+use crate::picodata::loss::{StepLimit, await_loss};
 use crate::picodata::masters::MasterSessions;
 use crate::picodata::members::Members;
 use crate::picodata::nearest::{NO_MASTER_YET, nearest};
@@ -56,6 +56,7 @@ pub(crate) struct PicodataBackend {
     topology: bool,
     waits_for_cluster: bool,
     discovering: SingleFlight,
+    step_limit: StepLimit,
     /// The tiers whose blocks an instance cannot run, each with that instance's [place](PicodataBackend::place_of).
     misfits: Mutex<HashSet<(Arc<str>, Arc<str>)>>,
 }
@@ -104,6 +105,7 @@ impl PicodataBackend {
             topology: own.topology,
             waits_for_cluster: own.wait_for_cluster,
             discovering: SingleFlight::default(),
+            step_limit: StepLimit::default(),
             misfits: Mutex::default(),
         })
     }
@@ -245,7 +247,8 @@ impl Backend for PicodataBackend {
     }
 
     fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
-        await_loss(&self.cluster, &self.members, &self.postgres.login, silence)
+        let asked = (&*self.postgres.login, &self.step_limit);
+        await_loss(&self.cluster, &self.members, asked, silence)
     }
 
     fn refresh(&self, _ask: AskIdle<'_>, call: &Call<'_>) -> Result<()> {

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use rustix::net::sockopt;
 
+use crate::lock::Mutex;
+use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
-use crate::net::traffic::Weight;
 use crate::picodata::members::{Members, Visit};
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Session;
@@ -31,15 +32,41 @@ const PING_TIME: Duration = Duration::from_millis(500);
 const UNREACHABLE: &str = "the instance does not respond, and its machine cannot be reached";
 const OFFLINE: &str = "the instance does not respond, and the cluster no longer lists it as online";
 
+/// How long it is believed what the cluster has said of its limit of steps.
+const LIMIT_LASTS: Duration = Duration::from_secs(10);
+
+/// Whether statements without a limit of their own may be heavy, as an instance has last said.
+#[derive(Default)]
+pub(super) struct StepLimit(Mutex<Option<(bool, Deadline)>>);
+
+impl StepLimit {
+    fn known(&self) -> Option<bool> {
+        let (is_high, until) = (*self.0.lock())?;
+        (!until.has_passed()).then_some(is_high)
+    }
+
+    fn ask(&self, witness: &mut Visit, silence: &Silence<'_>) -> Option<bool> {
+        let is_high = allows_heavy(&mut witness.session, &silence.within(CONNECT_TIME)).ok()?;
+        *self.0.lock() = Some((is_high, Deadline::after(LIMIT_LASTS)));
+        Some(is_high)
+    }
+}
+
 /// Returns why the instance counts as lost, and keeps calls away from it; or `None` once no call waits.
 pub(super) fn await_loss(
     cluster: &Cluster,
     members: &Members,
-    login: &Login,
+    (login, limit): (&Login, &StepLimit),
     silence: &Silence<'_>,
 ) -> Option<String> {
     let (server, mut pulse, mut kept) = (silence.server, None, None);
-    while silence.lasts(PAUSE) {
+    // A supervisor may end a busy instance long before the cluster lists it as offline.
+    let ask = || limit.ask(&mut find_witness(cluster, members, silence)?, silence);
+    let lasts = || {
+        silence.weigh(|| limit.known().or_else(ask));
+        silence.lasts(PAUSE)
+    };
+    while lasts() {
         let listed = silence
             .remote()
             .instance
@@ -49,17 +76,16 @@ pub(super) fn await_loss(
             .map(Arc::new)
             .or_else(|| cluster.at(server))
             .is_some_and(|one| one.is_online());
-        let verdict =
-            if (is_online || silence.has_spared()) && !is_reachable(login, &mut kept, silence) {
-                UNREACHABLE
-            } else if !is_online
-                && silence.has_call(Weight::Light)
-                && !answers(members, login, &mut pulse, silence)
-            {
-                OFFLINE
-            } else {
-                continue;
-            };
+        let verdict = if (is_online || silence.has_spared())
+            && !is_reachable(login, &mut kept, silence)
+        {
+            UNREACHABLE
+        } else if !is_online && silence.has_call() && !answers(members, login, &mut pulse, silence)
+        {
+            OFFLINE
+        } else {
+            continue;
+        };
         let Some(mut witness) = find_witness(cluster, members, silence) else {
             continue;
         };
@@ -71,14 +97,10 @@ pub(super) fn await_loss(
         if verdict == UNREACHABLE {
             return Some(verdict.to_owned());
         }
-        let asked = (silence.has_call(Weight::Unknown))
-            .then(|| allows_heavy(&mut witness.session, &silence.within(CONNECT_TIME)));
-        let least = match asked {
-            Some(Err(_)) => continue,
-            Some(Ok(true)) => Weight::Unknown,
-            Some(Ok(false)) | None => Weight::Heavy,
-        };
-        if !silence.spare(least, verdict) {
+        if !silence.weigh(|| limit.ask(&mut witness, silence)) {
+            continue;
+        }
+        if !silence.spare(verdict) {
             return Some(verdict.to_owned());
         }
         members.logger.warn(format_args!(

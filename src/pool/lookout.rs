@@ -115,17 +115,27 @@ impl Silence<'_> {
         server.flat_map(Server::connections).collect()
     }
 
-    /// Reports whether a call waits that has at least this weight, and is not spared.
-    pub(crate) fn has_call(&self, least: Weight) -> bool {
+    /// Reports whether a call waits that is not spared.
+    pub(crate) fn has_call(&self) -> bool {
         (self.connections().iter())
-            .any(|one| one.weighs(least) && !one.is_spared() && one.silence().is_some())
+            .any(|one| one.weighs(Weight::Light) && !one.is_spared() && one.silence().is_some())
     }
 
-    /// Spares the calls of at least this weight. If there are any, cuts the other connections and returns true.
-    pub(crate) fn spare(&self, least: Weight, verdict: &str) -> bool {
+    /// Makes the waiting calls of unknown weight heavy, if there are any and `are_heavy` says so. Returns false if that cannot tell.
+    pub(crate) fn weigh(&self, are_heavy: impl FnOnce() -> Option<bool>) -> bool {
+        let unknown = || (self.connections().into_iter()).filter(|one| one.is_unweighed());
+        let answer = unknown().next().map_or(Some(false), |_| are_heavy());
+        if answer == Some(true) {
+            unknown().for_each(|one| one.weigh_as_heavy());
+        }
+        answer.is_some()
+    }
+
+    /// Spares the heavy calls. If there are any, cuts the other connections and returns true.
+    pub(crate) fn spare(&self, verdict: &str) -> bool {
         let all = self.connections().into_iter();
         let (heavy, others): (Vec<_>, Vec<_>) =
-            all.partition(|one| one.is_spared() || one.weighs(least));
+            all.partition(|one| one.is_spared() || one.weighs(Weight::Heavy));
         heavy.iter().for_each(|one| one.spare());
         if !heavy.is_empty() && self.lasts(Duration::ZERO) {
             others.iter().for_each(|one| one.cut(verdict));

@@ -191,12 +191,11 @@ impl Response {
     }
 
     /// Returns the outcome of the request if its response never ends.
-    pub(crate) fn lost_outcome(&self, channel: &Channel) -> Outcome {
+    pub(crate) fn lost_outcome(&self, channel: &Channel, cause: Cause) -> Outcome {
+        // Every loop that repeats a lost query goes by this outcome.
+        let may_repeat = || !channel.stream.may_be_cause(cause == Cause::Broken);
         match channel.outcome(self.request_end) {
-            // Nobody is to repeat a query that may have brought its instance down.
-            Outcome::Unknown if self.evidence.cannot_write() && !channel.stream.is_spared() => {
-                Outcome::Rejected
-            }
+            Outcome::Unknown if self.evidence.cannot_write() && may_repeat() => Outcome::Rejected,
             outcome => outcome,
         }
     }

@@ -118,6 +118,8 @@ pub(crate) struct PostgresSession {
     used: Moment,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
     pub(super) submitted: Option<(Arc<Prepared>, Response)>,
+    /// When that was sent.
+    sent_ahead: Moment,
     copy: Option<Box<copy::RunningCopy>>,
     /// A request that the server had not passed on in time, until the session is given up.
     cancel_request: Option<CancelRequest>,
@@ -154,6 +156,7 @@ impl PostgresSession {
             dialect: Dialect::Postgres,
             leftovers: Leftovers::NONE,
             submitted: None,
+            sent_ahead: Moment::LONG_AGO,
             copy: None,
             cancel_request: None,
         }

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::net::traffic::Weight;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
@@ -22,7 +23,7 @@ use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, base, check_doubles, is_decimal_text};
 use crate::sql::statement_cache::Cached;
-use crate::sql::{self, Dialect, ParameterList, Placeholders, Rewritten, Text};
+use crate::sql::{self, Dialect, ParameterList, Placeholders, Rewritten, Scanned, Text};
 use crate::value::ValueRef;
 use crate::value::params::{ParamsRef, by_position, check_count};
 use crate::value::row::Columns;
@@ -52,6 +53,8 @@ pub(crate) struct Prepared {
     names: Option<ParameterList>,
     /// Whether the batch that ran it last was answered quickly.
     pub(crate) is_quick: AtomicBool,
+    /// Its text, if its runs decide its [weight](crate::postgres::picodata::weight).
+    pub(crate) timed: Option<Arc<Scanned>>,
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
     pub(crate) naming: u64,
@@ -232,12 +235,16 @@ impl Prepared {
             declared: asked.typing.declared.into(),
             #[cfg(feature = "postgres")]
             is_for_fractions: asked.typing.is_for_fractions,
+            kind: Kind {
+                uuids: (asked.kind.uuids).map(|uuids| uuids.with_types(&asked.text, &params)),
+                ..asked.kind
+            },
             params,
-            kind: asked.kind,
             tier: None,
             integer_columns: OnceLock::new(),
             names: asked.names,
             is_quick: AtomicBool::new(false),
+            timed: (asked.kind.weight == Weight::Unknown).then(|| options.texts.get(asked.sql)),
             trust: AtomicU64::new(0),
             naming: 0,
             level: 0,

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::ops::Deref;
+use std::sync::atomic::AtomicU8;
 use std::sync::{Arc, OnceLock};
 
 use lru::LruCache;
@@ -116,6 +117,8 @@ pub(crate) struct Scanned {
     flows: OnceLock<Vec<Flow>>,
     native: OnceLock<Box<str>>,
     names: OnceLock<Names>,
+    /// How many of its last runs in a row were answered quickly, up to a limit. Only sessions with Picodata count them.
+    pub(crate) quick_runs: AtomicU8,
 }
 
 impl Scanned {
@@ -128,6 +131,7 @@ impl Scanned {
             flows: OnceLock::new(),
             native: OnceLock::new(),
             names: OnceLock::new(),
+            quick_runs: AtomicU8::new(0),
         }
     }
 

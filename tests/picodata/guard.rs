@@ -94,6 +94,27 @@ fn only_the_digits_e_and_f_are_refused_and_only_for_a_uuid() {
 }
 
 #[test]
+fn a_cast_of_a_uuid_does_not_concern_other_values() {
+    let (_cluster, pool) = start("");
+    let (sound, hash) = (Uuid::nil(), ODD.replace('-', ""));
+    for (id, cast) in (0..).zip(["$2::uuid", "CAST($2 AS UUID)", "cast( $2 as uuid )"]) {
+        let insert = format!("INSERT INTO item (id, u, t) VALUES ($1, {cast}, $3)");
+        pool.exec(&insert, (id, sound, &hash)).unwrap();
+        is_refused(pool.exec(&insert, (id + 10, ODD, "")));
+        pool.exec(insert.replace("$3", &format!("'{hash}'")), (id + 20, sound))
+            .unwrap();
+    }
+    for cast in [
+        "$2::text::uuid",
+        "CAST(lower($2) AS UUID)",
+        "CAST(t AS UUID)",
+    ] {
+        let update = format!("UPDATE item SET u = {cast}, t = $2 WHERE u = $1::uuid");
+        is_refused(pool.exec(update, (sound, &hash)));
+    }
+}
+
+#[test]
 fn a_literal_is_refused_behind_a_change_of_the_schema_in_its_batch() {
     let (_cluster, pool) = start("");
     let insert = format!("INSERT INTO item (id, t) VALUES (1, '{ODD}')");

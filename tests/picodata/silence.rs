@@ -128,3 +128,54 @@ fn a_query_that_may_be_why_its_instance_is_offline_is_neither_cut_nor_repeated()
         }
     });
 }
+
+/// Where the limit of steps is lifted, whether the query has run often before, and how its instance fails.
+#[test]
+fn a_query_is_repeated_unless_it_may_be_heavy() {
+    let run = |place: &str, runs: usize, dies: bool| {
+        let cluster = newest(3).start();
+        let (mut sql, mut options) = ("SELECT count(*) FROM item".to_owned(), "timeout=0");
+        match place {
+            "statement" => sql += " OPTION (sql_vdbe_opcode_max = 0)",
+            "session" => options = "timeout=0&options=sql_vdbe_opcode_max%3D0",
+            "cluster" => cluster.set_opcode_max(2_000_000),
+            _ => {}
+        }
+        let (pool, _) = open(&url(USER, &cluster.address(0), options));
+        pool.exec(ITEM, ()).unwrap();
+        let connect = |index| {
+            wait_for("a connection to the instance", SOON, || {
+                Some(pool.acquire().unwrap()).filter(|one| one.node() == cluster.address(index))
+            })
+        };
+        let (mut other, mut connection) = (connect(0), connect(2));
+        connection.prepare(&*sql).unwrap();
+        (0..runs).for_each(|_| _ = other.query_row::<i64>(&sql, ()).unwrap());
+        cluster.hang(2);
+        let call = thread::spawn(move || connection.query_row::<i64>(sql, ()));
+        if !dies {
+            cluster.offline(2);
+        }
+        let may_be_heavy = place == "statement" || place != "nowhere" && runs == 0;
+        if dies || may_be_heavy {
+            // The time in which the pool would give the instance up, or for which a supervisor lets it compute.
+            thread::sleep(Duration::from_secs(if dies { 2 } else { 5 }));
+            assert!(!call.is_finished());
+            cluster.kill(2);
+        }
+        wait_for("the call to end", SOON, || call.is_finished().then_some(()));
+        let failure = call.join().unwrap().err();
+        assert_eq!(
+            failure.map(|error| (error.kind(), error.is_retryable())),
+            may_be_heavy.then_some((ErrorKind::Disconnected, false)),
+            "{place}, {runs} runs, dies: {dies}"
+        );
+    };
+    thread::scope(|scope| {
+        for place in ["nowhere", "statement", "session", "cluster"] {
+            for (runs, dies) in [(0, false), (0, true), (30, false), (30, true)] {
+                scope.spawn(move || run(place, runs, dies));
+            }
+        }
+    });
+}

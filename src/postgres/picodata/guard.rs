@@ -39,7 +39,7 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
         return Err(no_notifications("picodata"));
     }
     kind.atomicity = Atomicity::Picodata(reach);
-    kind.weight = weight_of(sql, &facts, options);
+    kind.weight = weight_of(sql, &facts);
     if is_call(sql) {
         kind.global_write = GlobalWrite::Perhaps;
     }
@@ -113,6 +113,7 @@ impl PostgresSession {
         };
         let refusal = match self.describe(vec![asked], false, false, call)?.pop() {
             Some(Ok(described)) => {
+                let uuids = described.kind.uuids.unwrap_or(uuids);
                 let added = described.params.get(own..).unwrap_or_default();
                 if !added.is_empty() && !added.iter().any(|one| uuids.may_be_uuid(one)) {
                     return Ok(());

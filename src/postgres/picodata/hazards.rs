@@ -107,22 +107,45 @@ fn has_damaging_element(list: &str) -> bool {
     elements.any(|element| is_damaging_text(element.trim()))
 }
 
+/// Returns, for each cast to UUID, the number of the parameter that is its whole operand, if one is.
+fn cast_operands(sql: &str) -> Vec<Option<usize>> {
+    fn parameter(before: &str) -> Option<(&str, usize)> {
+        let (rest, digits) = before.trim_end().rsplit_once('$')?;
+        let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
+        Some((rest.trim_end(), digits.parse().ok().filter(|_| is_number)?))
+    }
+    let lower = sql.to_ascii_lowercase();
+    let operand = |(at, _): (usize, &str)| {
+        let before = lower[..at].trim_end();
+        if let Some(before) = before.strip_suffix("::") {
+            return Some(parameter(before).map(|(_, number)| number));
+        }
+        let before = before.strip_suffix("as")?;
+        let whole = || parameter(before).filter(|(rest, _)| rest.ends_with('('));
+        (!before.ends_with(|letter: char| letter.is_ascii_alphabetic()))
+            .then(|| whole().map(|(_, number)| number))
+    };
+    lower.match_indices("uuid").filter_map(operand).collect()
+}
+
 impl UuidGuard {
     /// Returns the guard of a text that may write.
     pub(crate) fn of(sql: &str) -> Self {
-        let is_target = |before: &str| {
-            let before = before.trim_end();
-            let last = before
-                .rsplit(|letter: char| !letter.is_ascii_alphabetic())
-                .next();
-            before.ends_with("::") || last.is_some_and(|word| word.eq_ignore_ascii_case("AS"))
-        };
-        let lower = sql.to_ascii_lowercase();
         UuidGuard {
-            casts: lower
-                .match_indices("uuid")
-                .any(|(at, _)| is_target(&lower[..at])),
+            casts: !cast_operands(sql).is_empty(),
             has_literal: sql.split('\'').skip(1).any(is_damaging_text),
+        }
+    }
+
+    /// Returns the guard once the server has told the `types` of the parameters of `sent`. If only UUIDs are cast, no text becomes one.
+    pub(crate) fn with_types(self, sent: &str, types: &[Type]) -> Self {
+        let is_uuid = |number: Option<usize>| {
+            let kind = number.and_then(|number| types.get(number.checked_sub(1)?));
+            kind.is_some_and(|kind| *element_of(kind).unwrap_or(kind) == Type::UUID)
+        };
+        UuidGuard {
+            casts: !cast_operands(sent).into_iter().all(is_uuid),
+            ..self
         }
     }
 

@@ -1,16 +1,35 @@
 //! Whether a statement can keep an instance from answering anybody for long.
 //!
+//! One that can may be why its instance hangs or has died. So it is not cut off, and is sent to no other one:
+//! [`Stream::may_be_cause`](crate::net::stream::Stream::may_be_cause).
+//!
 //! An instance stops a statement after `sql_vdbe_opcode_max` steps: 45,000, unless the statement, the session or ALTER SYSTEM says
-//! otherwise.
+//! otherwise. The first row that applies decides:
+//!
+//! | the statement | weight |
+//! | --- | --- |
+//! | reads no table | light |
+//! | sets its own limit | by that limit |
+//! | was answered quickly in its last runs, on any connection of the pool | light |
+//! | any other | unknown; if its instance falls silent, heavy where the session or the cluster allows many steps |
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::error::Result;
 use crate::net::call::Call;
+use crate::net::deadline::Moment;
 use crate::net::traffic::Weight;
 use crate::pool::driver::{Session, read_rows};
-use crate::postgres::options::ConnectOptions;
+use crate::postgres::kind::Kind;
+use crate::postgres::session::PostgresSession;
+use crate::postgres::statements::Prepared;
 use crate::sql::{Facts, Keyword, is_call, names};
 use crate::value::ValueRef;
 
+/// The time up to which an answer is quick, and how many such answers in a row make a statement light.
+const QUICK: Duration = Duration::from_millis(250);
+const QUICK_RUNS: u8 = 5;
 const OPTION: &str = "sql_vdbe_opcode_max";
 /// So many steps take far less than the seconds after which a cluster lists an instance as offline.
 const FEW_STEPS: u64 = 1_000_000;
@@ -18,14 +37,42 @@ const FEW_STEPS: u64 = 1_000_000;
 /// (`FullExplain` in `explain.rs`). They need no right.
 const EXPLAINS: [&str; 2] = ["EXPLAIN (CONTEXT) SELECT 1", "EXPLAIN SELECT 1"];
 
-pub(super) fn weight_of(sql: &str, facts: &Facts, options: &ConnectOptions) -> Weight {
+pub(super) fn weight_of(sql: &str, facts: &Facts) -> Weight {
     let reads_rows =
         matches!(facts.verb, Keyword::Update | Keyword::Do) || is_call(sql) || names(sql, "from");
     if !reads_rows {
         return Weight::Light;
     }
-    let of_session = || by_limit(options.options.as_deref()?);
-    by_limit(sql).or_else(of_session).unwrap_or(Weight::Unknown)
+    by_limit(sql).unwrap_or(Weight::Unknown)
+}
+
+impl Prepared {
+    /// Returns its kind, with the weight that its runs have shown.
+    #[inline]
+    pub(crate) fn kind_by_runs(&self) -> Kind {
+        match &self.timed {
+            Some(text) if text.quick_runs.load(Ordering::Relaxed) >= QUICK_RUNS => Kind {
+                weight: Weight::Light,
+                ..self.kind
+            },
+            _ => self.kind,
+        }
+    }
+
+    /// Records that a run has ended, or has begun to return rows. `is_success` is false after any error.
+    #[inline]
+    pub(crate) fn note_time(&self, sent: Moment, is_success: bool) {
+        let Some(text) = &self.timed else { return };
+        let before = text.quick_runs.load(Ordering::Relaxed);
+        let runs = match Moment::recent().since(sent) <= QUICK {
+            true => QUICK_RUNS.min(before + u8::from(is_success)),
+            false => 0,
+        };
+        // The threads seldom write to what they share.
+        if runs != before {
+            text.quick_runs.store(runs, Ordering::Relaxed);
+        }
+    }
 }
 
 /// Returns the weight that a text allows, if it sets the limit. 0 is none, and a parameter may be 0.
@@ -42,23 +89,24 @@ fn by_limit(text: &str) -> Option<Weight> {
     })
 }
 
-/// Reports whether the cluster says that a statement without a limit of its own may be heavy.
+/// Reports whether the session or the cluster says that a statement without a limit of its own may be heavy.
 ///
 /// # Errors
 ///
 /// The error that broke the connection.
-pub(crate) fn allows_heavy(session: &mut dyn Session, call: &Call<'_>) -> Result<bool> {
-    let mut weight = None;
+pub(crate) fn allows_heavy(session: &mut PostgresSession, call: &Call<'_>) -> Result<bool> {
+    let mut weight = session.options.options.as_deref().and_then(by_limit);
     for explain in EXPLAINS {
+        if weight.is_some() {
+            break;
+        }
         let read = read_rows(session, explain, call, |row| {
             if let [ValueRef::Text(line)] = row {
                 weight = weight.or(by_limit(line));
             }
         });
-        match read {
-            Err(error) if session.is_broken() => return Err(error),
-            _ if weight.is_some() => break,
-            _ => {}
+        if session.is_broken() {
+            read?;
         }
     }
     Ok(weight == Some(Weight::Heavy))

@@ -251,7 +251,7 @@ impl PostgresSession {
     /// Returns the kind of a statement of a batch, which may not be the last one.
     fn kind_within(&mut self, sql: &Text<'_>, has_later: bool) -> Result<Kind> {
         let kind = match self.statements.get(sql) {
-            Some(known) => known.kind,
+            Some(known) => known.kind_by_runs(),
             None => self.kind_of(sql)?.one(sql, self.dialect)?,
         };
         if has_later && kind.facts.marks && sets_other_encoding(sql) {
@@ -447,7 +447,7 @@ impl PostgresSession {
                 retryable(error)
             }
             Cause::CallEnded | Cause::Broken => {
-                let outcome = response.lost_outcome(&self.channel);
+                let outcome = response.lost_outcome(&self.channel, failure.cause);
                 self.give_up_after(&failure.error);
                 failure.error.with_outcome(outcome)
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
+use crate::net::traffic::Weight;
 use crate::pool::capabilities::{Pipeline, Request, Wanted};
 use crate::postgres::message;
 use crate::postgres::picodata::own_writes::GlobalWrite;
@@ -29,9 +30,10 @@ impl PostgresSession {
     ) -> Option<BatchStatement> {
         let sql = &request.statement.sql;
         let prepared = self.ready_statement(&Text::new(sql), params)?;
-        let kind = prepared.kind;
-        // The pool must know of a write to a global table before its caller returns.
+        let kind = prepared.kind_by_runs();
+        // The pool must know of a write to a global table before its caller returns. Beside a heavy query, no other would be repeated.
         if kind.global_write != GlobalWrite::No
+            || kind.weight == Weight::Heavy
             || request.is_read && !kind.has_written_nothing(None)
             || request.wanted == Wanted::Count && !prepared.shape.columns.is_empty()
         {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
+use crate::net::deadline::Moment;
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::{ExecResult, Session};
@@ -275,8 +276,14 @@ impl PostgresSession {
             *response = queued.map_err(Failure::unsendable)?;
         }
         let values = matches!(run.given, StatementParams::Values(_)).then(|| run.given.values());
-        let local = self.note_run(run.sql, prepared.kind, values);
+        let local = self.note_run(run.sql, prepared.kind_by_runs(), values);
+        // The time since a statement was sent ahead has passed in the host program, and counts too.
+        let sent = match sending {
+            Sending::Done => self.sent_ahead,
+            _ => Moment::recent(),
+        };
         let first = response.next(&mut self.channel, call);
+        prepared.note_time(sent, first.is_ok());
         let first = first.map_err(|failure| self.failed_request(failure, response))?;
         self.note_bound(prepared, 1);
         self.doubts
@@ -438,7 +445,10 @@ impl PostgresSession {
             return None;
         };
         self.channel.stream.clear_weight();
-        self.channel.stream.add_weight(prepared.kind.weight);
+        self.channel
+            .stream
+            .add_weight(prepared.kind_by_runs().weight);
+        self.sent_ahead = Moment::recent();
         self.submitted = Some((prepared, response));
         Some(self.channel.submit())
     }

@@ -88,7 +88,10 @@ impl Steps {
     pub(super) fn note_answered(&mut self, statement: &BatchStatement) {
         let is_quick = is_quick(Moment::recent().since(self.sent), self.answered);
         match &statement.prepared {
-            Some(prepared) => prepared.is_quick.store(is_quick, Ordering::Relaxed),
+            Some(prepared) => {
+                prepared.is_quick.store(is_quick, Ordering::Relaxed);
+                prepared.note_time(self.sent, true);
+            }
             None => self.quick_texts.note(&statement.sql, is_quick),
         }
         self.answered += 1;

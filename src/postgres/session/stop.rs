@@ -77,7 +77,7 @@ impl PostgresSession {
         mut failure: Failure,
         response: &mut Response,
     ) -> Failure {
-        let mut outcome = response.lost_outcome(&self.channel);
+        let mut outcome = response.lost_outcome(&self.channel, failure.cause);
         match failure.cause {
             Cause::Answered | Cause::Stale | Cause::Unsendable => return failure,
             Cause::CallEnded if outcome == Outcome::Unknown => outcome = self.stop(Some(response)),
