@@ -24,6 +24,7 @@ pub(super) fn run(database: Database, few: u64) {
     for seed in first..first + runs {
         let mut plan = match seed % 8 {
             0 => Plan::of_crowd(seed, database),
+            4 => Plan::of_outage(seed, database),
             _ => Plan::new(seed, database),
         };
         if let Some(parts) = given("SIMULATION_KEEP") {

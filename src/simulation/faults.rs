@@ -61,6 +61,8 @@ pub(super) enum What {
     Forget,
     /// What the existing connections send arrives late, after the requests of newer ones.
     Delay,
+    /// PostgreSQL refuses every password, with this SQLSTATE and text.
+    Block(&'static str, &'static str),
 }
 
 impl What {

@@ -8,6 +8,7 @@
 //! | `campaign` | many runs, and the smallest plan of one that fails |
 //! | `run` | one run: its plan, made from the seed, and the conditions that must hold after the faults |
 //! | `faults`, `program` | the faults, and the calls that the programs make meanwhile |
+//! | `outage` | faults that last for minutes, and the time in which a pool must work again |
 //! | `checker` | compares the results that the programs received with what was applied |
 //! | `world`, `coroutine` | the threads, of which one runs at a time |
 //! | `timeline`, `network` | the time, and the connections |
@@ -21,6 +22,7 @@ mod data;
 mod dqlite;
 mod faults;
 mod network;
+mod outage;
 mod postgres;
 mod program;
 mod receipts;

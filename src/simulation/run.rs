@@ -14,6 +14,7 @@ use crate::simulation::data::INSERT;
 use crate::simulation::dqlite::{self, Dqlite};
 use crate::simulation::faults::{Fault, What, When};
 use crate::simulation::network::{Network, Weather};
+use crate::simulation::outage::Outage;
 use crate::simulation::postgres::{self, Postgres};
 use crate::simulation::program::{Call, CallResult, Journal, Kind, Program, Step};
 use crate::simulation::servers::Servers;
@@ -93,6 +94,7 @@ pub(super) struct Plan {
     by_name: bool,
     /// See [`Program::repeats`].
     pub(super) repeats: bool,
+    outage: Option<Outage>,
 }
 
 /// The result of a run.
@@ -141,6 +143,7 @@ impl Plan {
             all_share: random.bool(),
             multiplexes: random.bool(),
             repeats: false,
+            outage: None,
         }
     }
 
@@ -192,6 +195,17 @@ impl Plan {
         };
         plan.programs = (0..8).map(|_| (0..12).map(|_| step()).collect()).collect();
         (plan.max_conns, plan.pools, plan.multiplexes) = (plan.max_conns.div_ceil(2), 1, true);
+        plan
+    }
+
+    /// Returns a plan with one more fault, which lasts for minutes.
+    pub(super) fn of_outage(seed: u64, database: Database) -> Plan {
+        let (mut plan, mut random) = (Plan::new(seed, database), Rng::with_seed(!seed));
+        let outage = Outage::draw(&mut random, database);
+        let part = plan.parts().len();
+        plan.faults.push((part, outage.fault(&mut random)));
+        plan.options = plan.options.replace("&pool_max_conn_lifetime=700ms", "") + outage.options;
+        plan.outage = Some(outage);
         plan
     }
 
@@ -287,7 +301,13 @@ impl Plan {
             }
         };
         let ending = World::run(network, servers, self.switches, Box::new(main));
-        let journal = journal.borrow();
+        let mut journal = journal.borrow_mut();
+        if self.outage.as_ref().is_some_and(Outage::refuses_logins) {
+            for call in &mut *journal {
+                call.strange
+                    .take_if(|error| error.contains("kind: Authentication"));
+            }
+        }
         let mut faults = ending.faults;
         faults.append(&mut trouble.borrow_mut());
         if faults.is_empty() {
@@ -327,6 +347,9 @@ impl Plan {
             .collect();
         for thread in threads {
             let _ = world.join(thread);
+        }
+        if let Some(outage) = &self.outage {
+            faults.extend(outage.outlast(&pools, world));
         }
         world.tell(|| "the faults are over".to_owned());
         world.end_faults();

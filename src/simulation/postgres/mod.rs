@@ -28,6 +28,8 @@ pub(super) struct Postgres {
     queue: VecDeque<usize>,
     timers: BTreeMap<u64, Timer>,
     numbers: u64,
+    /// The SQLSTATE and the text with which every password is refused.
+    block: Option<(&'static str, &'static str)>,
 }
 
 #[derive(Default)]
@@ -185,6 +187,7 @@ impl Servers for Postgres {
                     }
                 }
             }
+            What::Block(code, text) => self.block = begins.then_some((code, text)),
             What::Transfer if begins => {
                 let old = self.primary;
                 self.promote(network);

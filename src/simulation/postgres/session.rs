@@ -139,6 +139,9 @@ impl Postgres {
             return;
         };
         if session.is_asked {
+            if let Some((code, text)) = self.block {
+                return self.refuse(connection, code, text, network);
+            }
             // Any password is accepted.
             let in_hot_standby: &[u8] = match host == self.primary {
                 true => b"in_hot_standby\0off\0",
