@@ -121,7 +121,7 @@ def restore(scene: Picodata) -> None:
     cluster = scene.serve()
     cluster.back_up()
     scene.open()
-    for _ in range(100):
+    for _ in range(100 // scene.processes):
         scene.call("INSERT INTO setting VALUES ($1)")
         scene.finish()
     cluster.restore()

@@ -42,7 +42,7 @@ class Postgres(Scene):
         return done.stdout.strip()
 
     def serve(self, host: str) -> None:
-        self.tool("pg_ctl", "-D", host, "-o", f"-F -l -h {host} -k ''", "-l", f"{host}.log", "start")
+        self.tool("pg_ctl", "-D", host, "-o", f"-F -l -h {host} -k '' -N {100 + 20 * self.processes}", "-l", f"{host}.log", "start")
         self.callback(self.tool, "pg_ctl", "-D", host, "-m", "immediate", "stop")
 
     def sql(self, *statements: str, host: str = PRIMARY) -> str:
@@ -80,7 +80,7 @@ class Postgres(Scene):
         """Begin a slow statement, and return once both clients run it."""
         self.call(SLOW)
         count = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
-        wait_for("the slow statements", lambda: self.sql(count, host=host) == "2" or None)
+        wait_for("the slow statements", lambda: self.sql(count, host=host) == str(2 * self.processes) or None)
 
 
 def slow_statement(scene: Postgres) -> None:
@@ -137,7 +137,7 @@ def name_follows_failover(scene: Postgres) -> None:
 
 
 def connection_limit(scene: Postgres) -> None:
-    scene.for_users("ALTER ROLE {} CONNECTION LIMIT 4")
+    scene.for_users(f"ALTER ROLE {{}} CONNECTION LIMIT {4 * scene.processes}")
     scene.open("primary")
     for _ in range(4):
         scene.call(SLOW)
@@ -156,7 +156,8 @@ def haproxy_reloads(scene: Postgres) -> None:
 
 def pgbouncer_is_full(scene: Postgres) -> None:
     users = scene.write("users", "".join(f'"{user}" "first"\n' for user in USERS))
-    settings = f"listen_addr=127.0.0.4,127.0.0.5 unix_socket_dir= auth_file={users} pool_mode=transaction default_pool_size=1"
+    settings = f"listen_addr=127.0.0.4,127.0.0.5 unix_socket_dir= auth_file={users} pool_mode=transaction"
+    settings += f" default_pool_size={scene.processes} max_client_conn={100 * scene.processes}"
     file = scene.write(
         "pgbouncer.ini", "\n".join(["[databases]", f"postgres = host={PRIMARY}", "[pgbouncer]", *settings.split(), ""])
     )

@@ -1,4 +1,4 @@
-"""What each event has: a directory, host names, proxies, and two clients that make the same calls."""
+"""What each event has: a directory, host names, proxies, and the processes of two clients that make the same calls."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from processes import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENT = ROOT / "target/harmless/client"
-CALLS_A_SECOND = 10
+# The calls that each process begins in a second, if it is alone and if it is not.
+CALLS_A_SECOND = (10, 3)
 HAPROXY = """global
-  maxconn 200
+  maxconn 2000
 defaults
   mode tcp
   timeout connect 2s
@@ -37,8 +38,9 @@ class Scene(ExitStack):
     drivers: tuple[str, str]
     work: list[str]
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, processes: int, client: Path) -> None:
         super().__init__()
+        self.processes, self.client = processes, client
         self.directory = directory
         self.clients: list[subprocess.Popen[str]] = []
         self.calls = 0
@@ -77,31 +79,36 @@ class Scene(ExitStack):
         for driver, url in zip(self.drivers, urls):
             # Go's own resolver keeps the file of hosts for five seconds.
             script = 'GODEBUG=netdns=cgo exec "$@" 3>"$0"'
-            self.clients.append(self.launch("sh", "-c", script, self.write(driver, ""), CLIENT, driver, url, lifetime))
+            for number in range(self.processes):
+                answers = self.write(f"{driver}-{number}", "")
+                self.clients.append(self.launch("sh", "-c", script, answers, self.client, driver, url, lifetime))
         self.call("SELECT 1")
         self.finish()
         self.run(1)
 
     def call(self, *statements: str) -> None:
-        """Begin a call of each client."""
+        """Begin a call of each process."""
         self.calls += 1
         for client in self.clients:
             print(*statements, sep="\t", file=client.stdin, flush=True)
 
     def run(self, seconds: float) -> None:
         """Make the usual calls on a schedule, and wait for their end."""
-        for _ in range(round(seconds * CALLS_A_SECOND)):
+        rate = CALLS_A_SECOND[self.processes > 1]
+        for _ in range(round(seconds * rate)):
             self.call(self.work[self.calls % len(self.work)])
-            time.sleep(1 / CALLS_A_SECOND)
+            time.sleep(1 / rate)
         self.finish()
 
     def answers(self) -> list[list[str]]:
-        return [(self.directory / driver).read_text().splitlines() for driver in self.drivers]
+        """Return those of each driver, process by process."""
+        files = [[self.directory / f"{driver}-{number}" for number in range(self.processes)] for driver in self.drivers]
+        return [[line for file in own for line in file.read_text().splitlines()] for own in files]
 
     def finish(self) -> None:
         def have_ended() -> bool | None:
             if any(client.poll() is not None for client in self.clients):
                 raise RuntimeError(f"a client has ended: {(self.directory / 'log').read_text()[-2000:]}")
-            return all(len(lines) == self.calls for lines in self.answers()) or None
+            return all(len(lines) == self.calls * self.processes for lines in self.answers()) or None
 
         wait_for("the calls to end", have_ended)
