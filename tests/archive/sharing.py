@@ -65,7 +65,8 @@ class Machine:
             *[f"--upload-interval={interval}s"] * bool(interval),
         ]
         self.archiver = Archiver(cluster.url, top / name, *options)
-        self.reported: list[float] = []
+        # The moments that the metric has reported, each between two bounds: its request takes time.
+        self.reported: list[tuple[float, float]] = []
         self.folders: set[str] = set()
         self.runs, self.has_fault, self.until = False, False, 0.0
 
@@ -86,7 +87,7 @@ class Machine:
             self.archiver.metrics()
             asked = time.time()
             if math.isfinite(lag := self.archiver.metrics()["remote_lag_seconds"]):
-                self.reported.append(asked - lag)
+                self.reported.append((asked - lag, time.time() - lag))
 
 
 def restore(remote: str, at: float, folders: set[str], counts: Counter[str]) -> list[int]:
@@ -128,12 +129,18 @@ def predecessor(remote: str, at: float) -> str | None:
 
 
 def judge(machine: Machine, machines: list[Machine], chance: random.Random, counts: Counter[str]) -> None:
-    moments = [at for at in machine.reported if time.time() - at < machine.retention - MARGIN]
+    moments = [bounds for bounds in machine.reported if time.time() - bounds[0] < machine.retention - MARGIN]
     if not moments:
         return
-    at = chance.choice([moments[0], moments[-1], chance.choice(moments)])
+    at, latest = chance.choice([moments[0], moments[-1], chance.choice(moments)])
     folders = {name for one in machines if one.cluster is machine.cluster for name in one.folders}
-    found = restore(machine.link.remote, at, folders, counts)
+    try:
+        found = restore(machine.link.remote, at, folders, counts)
+    except Refused:
+        # The reported moment may be that of a base backup, which restores no earlier one.
+        counts["by the later bound"] += 1
+        found = restore(machine.link.remote, latest, folders, counts)
+        at = at if machine.cluster.had(found, at) else latest
     if not machine.cluster.had(found, at) and (folder := predecessor(machine.link.remote, at)) and Path(folder).name in folders:
         counts["told of the other cluster"] += 1
         found = restore(folder, at, folders, counts)
