@@ -247,7 +247,7 @@ impl Backend for PicodataBackend {
     }
 
     fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
-        let asked = (&*self.postgres.login, &self.step_limit);
+        let asked = (&*self.postgres.login, &self.step_limit, &self.watch);
         await_loss(&self.cluster, &self.members, asked, silence)
     }
 

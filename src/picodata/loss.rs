@@ -15,6 +15,7 @@ use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::net::socket::{Idle, Socket};
 use crate::picodata::members::{Members, Visit};
+use crate::picodata::watch::Watch;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Session;
 use crate::pool::lookout::Silence;
@@ -32,7 +33,7 @@ const PING_TIME: Duration = Duration::from_millis(500);
 const UNREACHABLE: &str = "the instance does not respond, and its machine cannot be reached";
 const OFFLINE: &str = "the instance does not respond, and the cluster no longer lists it as online";
 
-/// How long it is believed what the cluster has said of its limit of steps.
+/// How long the last answer about the limit of steps spares a login for the next.
 const LIMIT_LASTS: Duration = Duration::from_secs(10);
 
 /// Whether statements without a limit of their own may be heavy, as an instance has last said.
@@ -56,14 +57,16 @@ impl StepLimit {
 pub(super) fn await_loss(
     cluster: &Cluster,
     members: &Members,
-    (login, limit): (&Login, &StepLimit),
+    (login, limit, watch): (&Login, &StepLimit, &Watch),
     silence: &Silence<'_>,
 ) -> Option<String> {
     let (server, mut pulse, mut kept) = (silence.server, None, None);
     // A supervisor may end a busy instance long before the cluster lists it as offline.
     let ask = || limit.ask(&mut find_witness(cluster, members, silence)?, silence);
     let lasts = || {
-        silence.weigh(|| limit.known().or_else(ask));
+        let is_other = |visit: &Visit| is_other(visit, silence);
+        let ask_open = || watch.ask_if_open(is_other, |visit| limit.ask(visit, silence));
+        silence.weigh(|| ask_open().or_else(|| limit.known()).or_else(ask));
         silence.lasts(PAUSE)
     };
     while lasts() {

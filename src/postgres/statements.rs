@@ -7,7 +7,6 @@ use std::sync::{Arc, OnceLock};
 use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::net::traffic::Weight;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
@@ -16,6 +15,7 @@ use crate::postgres::message::{Described, Template};
 use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
+use crate::postgres::picodata::weight::is_weighed_by_runs;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
@@ -244,7 +244,7 @@ impl Prepared {
             integer_columns: OnceLock::new(),
             names: asked.names,
             is_quick: AtomicBool::new(false),
-            timed: (asked.kind.weight == Weight::Unknown).then(|| options.texts.get(asked.sql)),
+            timed: is_weighed_by_runs(&asked.kind).then(|| options.texts.get(asked.sql)),
             trust: AtomicU64::new(0),
             naming: 0,
             level: 0,

@@ -112,6 +112,15 @@ fn a_cast_of_a_uuid_does_not_concern_other_values() {
         let update = format!("UPDATE item SET u = {cast}, t = $2 WHERE u = $1::uuid");
         is_refused(pool.exec(update, (sound, &hash)));
     }
+    for rows in [
+        "SELECT 7, $1::uuid, $2",
+        "VALUES (7, $1::uuid, (SELECT $2))",
+    ] {
+        is_refused(pool.exec(
+            format!("INSERT INTO item (id, u, t) {rows}"),
+            (sound, &hash),
+        ));
+    }
 }
 
 #[test]

@@ -86,8 +86,9 @@ fn many_processes_try_a_changed_password_at_one_instance() {
             }
         }
         let sent = Vec::from_iter((0..4).map(|index| cluster.counters(index).auth_failures));
-        let asked = sent.iter().filter(|count| **count > 0).count();
-        assert!(asked == 1 && sent[0] == 0, "{sent:?}");
+        // Each has asked the same instance, and one other.
+        assert!(sent[1..].contains(&20), "{sent:?}");
+        assert_eq!(sent.iter().sum::<u64>(), 40, "{sent:?}");
     }
 }
 
@@ -112,14 +113,15 @@ fn a_new_password_gets_past_the_instance_that_the_old_one_has_locked() {
 }
 
 #[test]
-fn an_entry_of_the_log_fails_no_call_while_the_instance_for_doubted_passwords_hangs() {
-    let cluster = newest(4).start();
-    let (pool, _) = open(&url(USER, &cluster.addresses().join(","), ANEW));
-    comes_to_use(&cluster, &pool, &[0, 1, 2, 3]);
-    cluster.hang(3);
-    cluster.change_password(USER, PASSWORD);
-    read_again(&pool, 2);
-    assert_eq!(used(&cluster, &pool), [0, 1, 2].into());
+fn a_lockout_fails_no_call_although_the_password_might_have_changed() {
+    for locked in 0..4 {
+        let cluster = newest(4).start();
+        let pool = &workers(&cluster, &cluster.addresses(), 1)[0];
+        cluster.lock_out(locked, true);
+        cluster.change_password(USER, PASSWORD);
+        read_again(pool, 2);
+        assert!(!used(&cluster, pool).contains(&locked));
+    }
 }
 
 #[test]

@@ -129,6 +129,31 @@ fn a_query_that_may_be_why_its_instance_is_offline_is_neither_cut_nor_repeated()
     });
 }
 
+#[test]
+fn a_write_that_has_been_quick_is_not_cut_off() {
+    const UPDATE: &str = "UPDATE item SET n = 0 WHERE id < $1";
+    let cluster = newest(3).start();
+    cluster.set_opcode_max(0);
+    let (pool, warnings) = open(&url(USER, &cluster.address(0), "timeout=0"));
+    pool.exec(ITEM, ()).unwrap();
+    let [mut writer, mut bystander] = [(); 2].map(|()| {
+        wait_for("a connection to the instance", SOON, || {
+            Some(pool.acquire().unwrap()).filter(|one| one.node() == cluster.address(2))
+        })
+    });
+    (0..30).for_each(|id| _ = writer.exec(UPDATE, [id]).unwrap());
+    bystander.exec("SELECT 7", ()).unwrap();
+    cluster.hang(2);
+    let write = thread::spawn(move || writer.exec(UPDATE, [1_000_000]));
+    cluster.offline(2);
+    bystander.exec("SELECT 7", ()).unwrap();
+    wait_for("the verdict", SOON, || {
+        (warnings("does not respond") > 0).then_some(())
+    });
+    cluster.resume(2);
+    write.join().unwrap().unwrap();
+}
+
 /// Where the limit of steps is lifted, whether the query has run often before, and how its instance fails.
 #[test]
 fn a_query_is_repeated_unless_it_may_be_heavy() {

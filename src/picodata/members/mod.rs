@@ -292,7 +292,6 @@ impl Members {
             // If all addresses fail, calls get no further until the worker has read the topology.
             is_unasked: attempt.is_none() && !(is_known && usable.is_empty()),
             trial: trial.as_deref(),
-            may_have_changed: trial.is_some() && state.log.may_have_changed_password(),
             is_last_resort: is_known && !others.iter().any(|other| state.reached.contains(other)),
             ..place
         };

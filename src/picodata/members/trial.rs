@@ -1,23 +1,14 @@
-//! Chooses the instance at which a doubted password is tried, and judges by raft's log whether a password may have changed.
+//! Chooses the instance at which a password is tried after a refusal.
 //!
-//! Each instance counts wrong passwords for all processes together. So all processes try a doubted one at the same instance, and
-//! however many they are, they lock the user out only there.
+//! Each instance counts wrong passwords for all processes together. So all processes repeat a refused one at the same instance.
 //!
-//! An instance that has locked the user out answers as it does to a wrong password. But a lockout writes nothing to raft's log, and a
-//! change of the password does:
-//!
-//! | entries since the last login | the password is doubted | instances that may refuse it, each for itself |
-//! | --- | --- | --- |
-//! | none | after a refusal | two |
-//! | a few | at once | none; another one is asked after the pause |
-//! | many, or not known (before 26.2) | after a refusal | one |
+//! An instance that has locked the user out answers as it does to a wrong password, so one refusal proves nothing. Nor do two, if
+//! raft's log shows that the password is the same: a lockout writes nothing to it, and ALTER USER does. Instances tell their index
+//! from 26.2 on.
 
 use std::sync::Arc;
 
 use crate::picodata::members::{Members, State};
-
-/// The most entries that count as a sign of a new password, which takes one. A log that grows all the time tells nothing.
-const FEW_ENTRIES: u64 = 8;
 
 /// Indexes of raft's log, as the source of the topology has applied them.
 #[derive(Default)]
@@ -32,19 +23,11 @@ impl Log {
         self.at_login = self.last;
     }
 
-    fn entries(&self) -> Option<u64> {
-        self.last?.checked_sub(self.at_login?)
-    }
-
-    pub(super) fn may_have_changed_password(&self) -> bool {
-        matches!(self.entries(), Some(1..=FEW_ENTRIES))
-    }
-
     /// Returns how many instances in a row may refuse a password before that counts for all. `others` are left after the first.
     pub(super) fn own_refusals(&self, others: usize) -> u32 {
         match others {
             0 => 0,
-            2.. if self.entries() == Some(0) => 2,
+            2.. if self.last.is_some() && self.last == self.at_login => 2,
             _ => 1,
         }
     }

@@ -332,6 +332,23 @@ impl Watch {
         }
     }
 
+    /// Asks an instance for which `is_other` holds, if a session with one is open and free. No login is made.
+    pub(super) fn ask_if_open<R>(
+        &self,
+        is_other: impl Fn(&Visit) -> bool,
+        ask: impl FnOnce(&mut Visit) -> Option<R>,
+    ) -> Option<R> {
+        let mut sessions = self.sessions.lock();
+        let mut open = sessions.values().map(|(visit, _)| visit);
+        let fit = open.find(|visit| is_other(visit) && self.service_at(&visit.address).is_none());
+        let address = Arc::clone(&fit?.address);
+        let (mut visit, _) = sessions.remove(&address)?;
+        drop(sessions);
+        let answer = ask(&mut visit)?;
+        self.keep(visit);
+        Some(answer)
+    }
+
     fn take(&self, address: &str) -> Option<Visit> {
         self.sessions.lock().remove(address).map(|(visit, _)| visit)
     }

@@ -44,6 +44,8 @@ const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_secs(60);
 /// The same once a directory has refused the password twice. Directories commonly forget failures after 15 to 30 minutes.
 const DIRECTORY_PAUSE: Duration = Duration::from_secs(15 * 60);
+/// The time after which a third instance is asked, if two have refused. By then, most services have restarted with a new password.
+const THIRD_PAUSE: Duration = Duration::from_secs(5 * 60);
 /// The number of refusals after which the worker tries no new password, and the error explains the pause.
 const MAX_REFUSALS_PER_POOL: u32 = 2;
 /// The number of refusals after which new pools and new passwords wait for the pause too: one less than Picodata allows.
@@ -89,8 +91,6 @@ pub(crate) struct Admission {
 struct State {
     /// When a server last accepted the user.
     admitted: Option<Instant>,
-    /// The credentials of that login. A refusal leaves them.
-    accepted: Option<Fingerprint>,
     refused: Option<Refusal>,
     /// The refusals of Picodata at each address, since its last login.
     places: HashMap<Box<str>, Refusal>,
@@ -170,7 +170,6 @@ impl Admission {
             .try_lock()
             .map_or_else(State::default, |state| State {
                 admitted: None,
-                accepted: state.accepted,
                 refused: state.refused.as_ref().map(copy),
                 places: (state.places.iter())
                     .map(|(address, one)| (address.clone(), copy(one)))
@@ -258,7 +257,7 @@ impl Admission {
     ///
     /// # Errors
     ///
-    /// `place` is that instance, and no other has refused them yet. It may have locked the user out, so another one is asked next.
+    /// `place` has refused them, and it is the turn of an instance that has not.
     pub(super) fn is_doubted(
         &self,
         credentials: Fingerprint,
@@ -267,18 +266,22 @@ impl Admission {
         let (state, Some(trial)) = (self.state.lock(), place.trial) else {
             return Ok(false);
         };
-        let is_trial = place.address == trial;
-        let mut refusals = (state.in_a_row()).filter(|(_, one)| one.credentials == credentials);
-        Ok(match (refusals.next(), refusals.next()) {
-            (Some((address, only)), None) if **address == *trial => {
-                if is_trial && state.refuses(credentials) {
-                    return Err(only.told());
-                }
-                false
-            }
-            (Some(_), _) => !is_trial,
-            (None, _) => !is_trial && place.may_have_changed && state.accepted == Some(credentials),
-        })
+        let same = (state.in_a_row()).filter(|(_, one)| one.credentials == credentials);
+        let refusals = Vec::from_iter(same);
+        // Those that have refused may only have locked the user out.
+        let asks_another = match refusals[..] {
+            [] => return Ok(false),
+            [(address, _)] => **address == *trial,
+            [(_, one), (_, other)] => system::elapsed(one.when.min(other.when)) >= THIRD_PAUSE,
+            _ => false,
+        };
+        let own = refusals
+            .iter()
+            .find(|(address, _)| ***address == *place.address);
+        match own {
+            Some((_, own)) if asks_another && state.refuses(credentials) => Err(own.told()),
+            _ => Ok(!asks_another && place.address != trial),
+        }
     }
 
     /// Begins a login of a pool that was opened at this time.
@@ -290,7 +293,6 @@ impl Admission {
             attempt,
             place: None,
             has_second_chance: false,
-            may_have_changed: false,
             sent: opened,
             turn: None,
             was_not_sent: false,
@@ -339,7 +341,6 @@ pub(crate) struct PasswordTurn<'a> {
     /// The address, and how many addresses in a row may refuse the password each for itself.
     place: Option<(&'a str, u32)>,
     pub(super) has_second_chance: bool,
-    pub(super) may_have_changed: bool,
     /// When the password was found fit to be sent.
     sent: Instant,
     turn: Option<Turn<'a, ()>>,
@@ -415,7 +416,7 @@ impl<'a> PasswordTurn<'a> {
     fn note_admitted(&self) {
         self.admission.admitted();
         let mut state = self.admission.state.lock();
-        (state.accepted, state.excused) = (Some(self.credentials), 0);
+        state.excused = 0;
         state.places.remove(self.place.unwrap_or_default().0);
         for refusal in state.places.values_mut() {
             refusal.proven = Some(self.credentials);
@@ -441,7 +442,6 @@ impl<'a> PasswordTurn<'a> {
         state.places.insert(address.into(), refusal);
         let is_same = |(_, one): &(_, &Refusal)| one.credentials == self.credentials;
         let in_a_row = state.in_a_row().filter(is_same).count();
-        let has_changed = self.may_have_changed && state.accepted == Some(self.credentials);
         let may_excuse = match &before {
             // Other threads have stopped waiting for this answer, and may have sent the password too.
             _ if self.has_second_chance && system::elapsed(self.sent) >= PASSWORD_TIMEOUT => false,
@@ -454,7 +454,7 @@ impl<'a> PasswordTurn<'a> {
         let is_proven = before.is_some_and(|one| one.proven == Some(self.credentials));
         let is_own = !state.refuses(self.credentials)
             && may_excuse
-            && (is_proven || !has_changed && in_a_row <= own_refusals as usize);
+            && (is_proven || in_a_row <= own_refusals as usize);
         state.excused += u32::from(is_own && self.has_second_chance);
         is_own
     }

@@ -94,8 +94,6 @@ pub(crate) struct Destination<'a> {
     pub(crate) is_unasked: bool,
     /// The instance of Picodata at which a doubted password is tried first.
     pub(crate) trial: Option<&'a str>,
-    /// Whether the cluster has done something since the last login that may have been a change of the password.
-    pub(crate) may_have_changed: bool,
     /// Whether no other address is known to work.
     pub(crate) is_last_resort: bool,
 }
@@ -277,7 +275,6 @@ impl Login {
             .of(identity.fingerprint)
             .at(place.address, place.own_refusals);
         turn.has_second_chance = place.has_second_chance;
-        turn.may_have_changed = place.may_have_changed;
         let began = system::now();
         let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
@@ -310,7 +307,6 @@ impl Login {
         let trial = Destination {
             own_refusals: place.own_refusals.max(1),
             is_unasked: place.is_unasked,
-            may_have_changed: place.may_have_changed,
             ..address.into()
         };
         let end = Deadline::after(TRIAL_TIME + self.allowance(false));
@@ -459,7 +455,6 @@ impl<'a> From<&'a str> for Destination<'a> {
             has_second_chance: false,
             is_unasked: false,
             trial: None,
-            may_have_changed: false,
             is_last_resort: false,
         }
     }

@@ -137,14 +137,21 @@ impl UuidGuard {
         }
     }
 
-    /// Returns the guard once the server has told the `types` of the parameters of `sent`. If only UUIDs are cast, no text becomes one.
+    /// Returns the guard once the server has told the `types` of the parameters of `sent`. If only UUIDs are cast, no text becomes one
+    /// in an INSERT of VALUES, whose types the server checks against the columns. The results of a query it converts (26.2.1-rc2).
     pub(crate) fn with_types(self, sent: &str, types: &[Type]) -> Self {
         let is_uuid = |number: Option<usize>| {
             let kind = number.and_then(|number| types.get(number.checked_sub(1)?));
             kind.is_some_and(|kind| *element_of(kind).unwrap_or(kind) == Type::UUID)
         };
+        let (casts, lower) = (cast_operands(sent), sent.to_ascii_lowercase());
+        let is_checked = begins_with(sent, &["INSERT"])
+            && lower.matches("values").count() == 1
+            && !["select", "update"]
+                .iter()
+                .any(|word| sql::names(sent, word));
         UuidGuard {
-            casts: !cast_operands(sent).into_iter().all(is_uuid),
+            casts: !(casts.is_empty() || is_checked && casts.into_iter().all(is_uuid)),
             ..self
         }
     }

@@ -10,7 +10,7 @@
 //! | --- | --- |
 //! | reads no table | light |
 //! | sets its own limit | by that limit |
-//! | was answered quickly in its last runs, on any connection of the pool | light |
+//! | is a query that was answered quickly in its last runs, on any connection of the pool | light |
 //! | any other | unknown; if its instance falls silent, heavy where the session or the cluster allows many steps |
 
 use std::sync::atomic::Ordering;
@@ -44,6 +44,11 @@ pub(super) fn weight_of(sql: &str, facts: &Facts) -> Weight {
         return Weight::Light;
     }
     by_limit(sql).unwrap_or(Weight::Unknown)
+}
+
+/// A write is not: with other values it may be heavy, and cutting it off would leave its outcome unknown.
+pub(crate) fn is_weighed_by_runs(kind: &Kind) -> bool {
+    kind.weight == Weight::Unknown && kind.evidence().cannot_write()
 }
 
 impl Prepared {

@@ -205,34 +205,37 @@ fn an_instance_that_alone_refuses_is_asked_again_after_a_minute() {
 }
 
 #[test]
-fn one_other_instance_is_asked_and_then_only_the_one_for_doubted_passwords() {
+fn three_instances_are_asked_at_most_and_only_one_of_them_again() {
     let (admission, opened) = (Admission::default(), Instant::now() - 3 * PAUSE);
-    let login = |address, result: Result<()>| {
-        let mut turn = admission.turn(opened, Attempt::ALONE).at(address, 1);
-        turn.may_have_changed = true;
-        turn.end(result).is_ok()
-    };
-    let refusal = || {
+    let refuse = |address| {
         let text = format!("{REFUSAL_OF_PICODATA}app'");
-        Err(Error::new(ErrorKind::Authentication, text).with_sqlstate("28P01"))
+        let error = Error::new(ErrorKind::Authentication, text).with_sqlstate("28P01");
+        let turn = admission.turn(opened, Attempt::ALONE).at(address, 1);
+        turn.end::<()>(Err(error)).unwrap_err();
     };
-    let is_doubted = |address: &str, credentials| {
-        let place = Destination {
-            trial: Some("trial"),
-            may_have_changed: true,
-            ..address.into()
-        };
-        admission.is_doubted(credentials, place).ok()
+    // For each address, whether the trial comes first; `None` if it is not asked.
+    let asked = |credentials| {
+        ["a", "b", "trial"].map(|address| {
+            let place = Destination {
+                trial: Some("trial"),
+                ..address.into()
+            };
+            admission.is_doubted(credentials, place).ok()
+        })
     };
-    login("a", Ok(()));
-    assert_eq!(is_doubted("a", same()), Some(true));
-    assert_eq!(is_doubted("a", Fingerprint::of("new")), Some(false));
-    login("trial", refusal());
-    assert!(admission.check(opened, same).is_err());
-    wait(&admission, PAUSE);
-    admission.check(opened, same).unwrap();
-    let asked = || ["a", "b", "trial"].map(|address| is_doubted(address, same()));
-    assert_eq!(asked(), [Some(false), Some(false), None]);
-    login("a", refusal());
-    assert_eq!(asked(), [Some(true), Some(true), Some(false)]);
+    let age = || {
+        let places = &mut admission.state.lock().places;
+        places.values_mut().for_each(|one| one.when -= THIRD_PAUSE);
+    };
+    let only_trial = [Some(true), Some(true), Some(false)];
+    refuse("trial");
+    assert_eq!(asked(same()), [Some(false); 3]);
+    refuse("a");
+    assert_eq!(asked(same()), only_trial);
+    assert_eq!(asked(Fingerprint::of("new")), [Some(false); 3]);
+    age();
+    assert_eq!(asked(same()), [None, Some(false), None]);
+    refuse("b");
+    age();
+    assert_eq!(asked(same()), only_trial);
 }
