@@ -61,11 +61,15 @@ fn a_changed_password_is_not_tried_at_every_instance() {
     assert_eq!(used(&cluster, &pool).len(), 8);
 }
 
-/// Returns pools that know nothing of each other's refusals, as those of several processes do: their lists of hosts differ.
+/// Returns pools that know nothing of each other's refusals, as those of several processes do: each has its own function for the password.
 fn workers(cluster: &PicodataCluster, hosts: &[String], count: usize) -> Vec<Pool> {
-    let worker = |number| {
-        let hosts = [vec![hosts[0].clone(); number], hosts.to_vec()].concat();
-        let (pool, _) = open(&url(USER, &hosts.join(","), ANEW));
+    let worker = |_| {
+        let mut config = Config::parse(&url(USER, &hosts.join(","), ANEW)).unwrap();
+        config.set_credentials(|credentials| {
+            credentials.set_password(PASSWORD);
+            Ok(())
+        });
+        let pool = Pool::with_config(config).unwrap();
         comes_to_use(cluster, &pool, &[0, 1, 2, 3]);
         pool
     };

@@ -316,6 +316,8 @@ impl Members {
                     ));
                 }
             }
+            // They have refused what was wrong then.
+            Ok(_) if !is_admitted => self.state.lock().refusing.clear(),
             _ => _ = self.state.lock().refusing.remove(address),
         }
         visit
