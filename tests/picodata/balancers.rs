@@ -167,6 +167,17 @@ fn a_call_waits_for_the_next_master() {
 }
 
 #[test]
+fn a_balancer_may_lead_twice_to_a_lockout_while_the_password_is_unchanged() {
+    let cluster = newest(3).start();
+    let (pool, targets) = balanced(&cluster, true, "topology_interval=1h&sharding=off");
+    let _held = pool.acquire().unwrap();
+    cluster.lock_out(1, true);
+    *targets.lock().unwrap() = [0, 1, 1].map(|index| cluster.address(index)).to_vec();
+    pool.acquire().unwrap();
+    assert_eq!(cluster.counters(1).auth_failures, 2);
+}
+
+#[test]
 fn a_lockout_behind_a_balancer_fails_no_call() {
     for is_listed in [false, true] {
         let cluster = newest(3).start();

@@ -280,6 +280,7 @@ impl Members {
             true => Destination::one_of_several(address),
             false => Destination {
                 has_second_chance: is_balancer,
+                is_unchanged: state.log.is_unchanged(),
                 // Any other address may lead to an instance that has counted a refusal already.
                 own_refusals: match state.is_of_one(address) {
                     true => state.log.own_refusals(others.len()),
@@ -297,10 +298,12 @@ impl Members {
         };
         drop(state);
         let log_in = || self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
-        let visit = match log_in() {
-            Err(error) if is_balancer && self.login.may_try_others(&error) => log_in(),
-            visit => visit,
-        };
+        let mut visit = log_in();
+        for _ in 0..=u8::from(place.is_unchanged) {
+            if is_balancer && (visit.as_ref()).is_err_and(|one| self.login.may_try_others(one)) {
+                visit = log_in();
+            }
+        }
         match &visit {
             Err(error) if error.refuses_session() => {
                 let pause = REFUSAL_PAUSE * u32::from(has_others);

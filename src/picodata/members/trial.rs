@@ -23,11 +23,15 @@ impl Log {
         self.at_login = self.last;
     }
 
+    pub(super) fn is_unchanged(&self) -> bool {
+        self.last.is_some() && self.last == self.at_login
+    }
+
     /// Returns how many instances in a row may refuse a password before that counts for all. `others` are left after the first.
     pub(super) fn own_refusals(&self, others: usize) -> u32 {
         match others {
             0 => 0,
-            2.. if self.last.is_some() && self.last == self.at_login => 2,
+            2.. if self.is_unchanged() => 2,
             _ => 1,
         }
     }

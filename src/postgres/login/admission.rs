@@ -12,8 +12,8 @@
 //! row count only for their addresses, while the pool has others. `picodata/members/trial` says how many, and where a doubted password
 //! goes first.
 //!
-//! Where the instance is not known, behind a load balancer or among the given hosts, a refused password gets one second chance. Both may
-//! have reached the same instance, so both are among the three times that it is sent.
+//! Where the instance is not known, behind a load balancer or among the given hosts, a refused password gets one second chance, or two
+//! if raft's log shows that it is unchanged. All may have reached the same instance, so they are among the three times that it is sent.
 //!
 //! `Pool::reset` clears the refusals, and other credentials start with none. If a pool's password changes, the new one is tried at
 //! once; on Picodata, no more than three are refused in a row.
@@ -293,6 +293,7 @@ impl Admission {
             attempt,
             place: None,
             has_second_chance: false,
+            is_unchanged: false,
             sent: opened,
             turn: None,
             was_not_sent: false,
@@ -341,6 +342,7 @@ pub(crate) struct PasswordTurn<'a> {
     /// The address, and how many addresses in a row may refuse the password each for itself.
     place: Option<(&'a str, u32)>,
     pub(super) has_second_chance: bool,
+    pub(super) is_unchanged: bool,
     /// When the password was found fit to be sent.
     sent: Instant,
     turn: Option<Turn<'a, ()>>,
@@ -432,10 +434,11 @@ impl<'a> PasswordTurn<'a> {
         let mut state = self.admission.state.lock();
         state.admitted = None;
         if self.has_second_chance && own_refusals == 0 && !state.places.contains_key(address) {
-            let is_first =
-                state.refused.is_none() && state.in_a_row().count() == 0 && state.excused == 0;
-            state.excused += u32::from(is_first);
-            return is_first;
+            let is_excused = state.refused.is_none()
+                && state.in_a_row().count() == 0
+                && state.excused <= u32::from(self.is_unchanged);
+            state.excused += u32::from(is_excused);
+            return is_excused;
         }
         let before = state.places.remove(address);
         let refusal = Refusal::after(before.as_ref(), error.copy(), self.credentials, true);

@@ -90,6 +90,8 @@ pub(crate) struct Destination<'a> {
     pub(crate) own_refusals: u32,
     /// Whether the instance is not known, and the next login is likely to reach another one.
     pub(crate) has_second_chance: bool,
+    /// Whether raft's log has not grown since the last login, so that the cluster has the same password.
+    pub(crate) is_unchanged: bool,
     /// Whether no call has asked for the session. It repeats no refused password then.
     pub(crate) is_unasked: bool,
     /// The instance of Picodata at which a doubted password is tried first.
@@ -275,6 +277,7 @@ impl Login {
             .of(identity.fingerprint)
             .at(place.address, place.own_refusals);
         turn.has_second_chance = place.has_second_chance;
+        turn.is_unchanged = place.is_unchanged;
         let began = system::now();
         let opened = self.open(place, &identity, &mut turn, call);
         let mut session = turn.end(opened)?;
@@ -453,6 +456,7 @@ impl<'a> From<&'a str> for Destination<'a> {
             dialer: None,
             own_refusals: 0,
             has_second_chance: false,
+            is_unchanged: false,
             is_unasked: false,
             trial: None,
             is_last_resort: false,
