@@ -42,7 +42,8 @@ class Postgres(Scene):
         return done.stdout.strip()
 
     def serve(self, host: str) -> None:
-        self.tool("pg_ctl", "-D", host, "-o", f"-F -l -h {host} -k '' -N {100 + 20 * self.processes}", "-l", f"{host}.log", "start")
+        options = f"-F -l -h {host} -k '' -N {100 + 20 * self.processes}"
+        self.tool("pg_ctl", "-D", host, "-o", options, "-l", f"{host}.log", "start")
         self.callback(self.tool, "pg_ctl", "-D", host, "-m", "immediate", "stop")
 
     def sql(self, *statements: str, host: str = PRIMARY) -> str:

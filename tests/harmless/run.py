@@ -55,7 +55,7 @@ class Played(NamedTuple):
 
 
 def play(task: tuple[str, int, Path, Path]) -> Played:
-    """Play an event with a number of processes, a client and the folder of its library. The process is of no use for another."""
+    """Play an event with a number of processes, a client and the folder of its library. It uses up this process."""
     name, processes, client, libraries = task
     kind, event = EVENTS[name]
     os.environ["LD_LIBRARY_PATH"] = str(libraries)
@@ -83,7 +83,7 @@ def main() -> int:
     parser.add_argument("events", nargs="*", default=[""], help="beginnings of the names of events")
     parser.add_argument("--jobs", type=int, default=1 if os.environ.get("QUORATE_PICODATA") else 3)
     parser.add_argument("--processes", type=int, default=1, help="how many of each driver make the calls")
-    parser.add_argument("--release", type=Build, action="append", default=[], help="a released commit that plays the events too")
+    parser.add_argument("--release", type=Build, action="append", default=[], help="a commit that plays the events too")
     options = parser.parse_args()
     names = [name for name in EVENTS if name.startswith(tuple(options.events))]
     if not names:

@@ -34,7 +34,6 @@ use crate::lock::{Mutex, MutexGuard};
 use crate::net::call::Call;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::pool::driver::{Attempt, login_pending};
-use crate::postgres::login::Destination;
 use crate::process;
 use crate::system;
 
@@ -253,7 +252,7 @@ impl Admission {
             && state.in_a_row().count() < MAX_REFUSALS_OVERALL as usize
     }
 
-    /// Reports whether the credentials must be tried at the instance for doubted ones before they go to `place`.
+    /// Reports whether the credentials must be tried at `trial` before they go to `place`.
     ///
     /// # Errors
     ///
@@ -261,9 +260,10 @@ impl Admission {
     pub(super) fn is_doubted(
         &self,
         credentials: Fingerprint,
-        place: Destination<'_>,
+        place: &str,
+        trial: Option<&str>,
     ) -> Result<bool> {
-        let (state, Some(trial)) = (self.state.lock(), place.trial) else {
+        let (state, Some(trial)) = (self.state.lock(), trial) else {
             return Ok(false);
         };
         let same = (state.in_a_row()).filter(|(_, one)| one.credentials == credentials);
@@ -275,12 +275,10 @@ impl Admission {
             [(_, one), (_, other)] => system::elapsed(one.when.min(other.when)) >= THIRD_PAUSE,
             _ => false,
         };
-        let own = refusals
-            .iter()
-            .find(|(address, _)| ***address == *place.address);
+        let own = refusals.iter().find(|(address, _)| ***address == *place);
         match own {
             Some((_, own)) if asks_another && state.refuses(credentials) => Err(own.told()),
-            _ => Ok(!asks_another && place.address != trial),
+            _ => Ok(!asks_another && place != trial),
         }
     }
 

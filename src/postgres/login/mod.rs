@@ -267,7 +267,10 @@ impl Login {
             admission.check_unasked(identity.fingerprint)?;
         }
         admission.check_at(place.address, self.opened, identity.fingerprint)?;
-        if self.admission.is_doubted(identity.fingerprint, place)? {
+        if self
+            .admission
+            .is_doubted(identity.fingerprint, place.address, place.trial)?
+        {
             self.try_at_trial(place, call);
             (self.admission).check(self.opened, || identity.fingerprint)?;
         }

@@ -215,13 +215,7 @@ fn three_instances_are_asked_at_most_and_only_one_of_them_again() {
     };
     // For each address, whether the trial comes first; `None` if it is not asked.
     let asked = |credentials| {
-        ["a", "b", "trial"].map(|address| {
-            let place = Destination {
-                trial: Some("trial"),
-                ..address.into()
-            };
-            admission.is_doubted(credentials, place).ok()
-        })
+        ["a", "b", "trial"].map(|at| admission.is_doubted(credentials, at, Some("trial")).ok())
     };
     let age = || {
         let places = &mut admission.state.lock().places;
