@@ -47,7 +47,13 @@ impl StepLimit {
     }
 
     fn ask(&self, witness: &mut Visit, silence: &Silence<'_>) -> Option<bool> {
-        let is_high = allows_heavy(&mut witness.session, &silence.within(CONNECT_TIME)).ok()?;
+        let own = Arc::clone(&witness.session.options);
+        let is_high = allows_heavy(
+            &mut witness.session,
+            own.options.as_deref(),
+            &silence.within(CONNECT_TIME),
+        )
+        .ok()?;
         *self.0.lock() = Some((is_high, Deadline::after(LIMIT_LASTS)));
         Some(is_high)
     }

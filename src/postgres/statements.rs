@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::net::traffic::Weight;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
@@ -15,7 +16,7 @@ use crate::postgres::message::{Described, Template};
 use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
-use crate::postgres::picodata::weight::is_weighed_by_runs;
+use crate::postgres::picodata::weight::Runs;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
@@ -23,7 +24,7 @@ use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, base, check_doubles, is_decimal_text};
 use crate::sql::statement_cache::Cached;
-use crate::sql::{self, Dialect, ParameterList, Placeholders, Rewritten, Scanned, Text};
+use crate::sql::{self, Dialect, ParameterList, Placeholders, Rewritten, Text};
 use crate::value::ValueRef;
 use crate::value::params::{ParamsRef, by_position, check_count};
 use crate::value::row::Columns;
@@ -53,8 +54,8 @@ pub(crate) struct Prepared {
     names: Option<ParameterList>,
     /// Whether the batch that ran it last was answered quickly.
     pub(crate) is_quick: AtomicBool,
-    /// Its text, if its runs decide its [weight](crate::postgres::picodata::weight).
-    pub(crate) timed: Option<Arc<Scanned>>,
+    /// The runs of its text, if they decide its [weight](crate::postgres::picodata::weight).
+    pub(crate) timed: Option<Runs>,
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
     pub(crate) naming: u64,
@@ -244,7 +245,7 @@ impl Prepared {
             integer_columns: OnceLock::new(),
             names: asked.names,
             is_quick: AtomicBool::new(false),
-            timed: is_weighed_by_runs(&asked.kind).then(|| options.texts.get(asked.sql)),
+            timed: Runs::of(asked.sql, &asked.kind, &options.texts),
             trust: AtomicU64::new(0),
             naming: 0,
             level: 0,
@@ -253,6 +254,18 @@ impl Prepared {
             names_present: false,
             time_style: None,
         })
+    }
+
+    /// Returns its kind, with the weight that its runs have shown.
+    #[inline]
+    pub(crate) fn kind_by_runs(&self) -> Kind {
+        match self.timed.as_ref().is_some_and(Runs::are_quick) {
+            true => Kind {
+                weight: Weight::Light,
+                ..self.kind
+            },
+            false => self.kind,
+        }
     }
 
     /// Writes the request that runs the statement with these parameters. Returns the pending response.

@@ -13,6 +13,7 @@
 //! | is a query that was answered quickly in its last runs, on any connection of the pool | light |
 //! | any other | unknown; if its instance falls silent, heavy where the session or the cluster allows many steps |
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -22,9 +23,7 @@ use crate::net::deadline::Moment;
 use crate::net::traffic::Weight;
 use crate::pool::driver::{Session, read_rows};
 use crate::postgres::kind::Kind;
-use crate::postgres::session::PostgresSession;
-use crate::postgres::statements::Prepared;
-use crate::sql::{Facts, Keyword, is_call, names};
+use crate::sql::{Facts, Keyword, Scanned, Texts, is_call, names};
 use crate::value::ValueRef;
 
 /// The time up to which an answer is quick, and how many such answers in a row make a statement light.
@@ -46,36 +45,33 @@ pub(super) fn weight_of(sql: &str, facts: &Facts) -> Weight {
     by_limit(sql).unwrap_or(Weight::Unknown)
 }
 
-/// A write is not: with other values it may be heavy, and cutting it off would leave its outcome unknown.
-pub(crate) fn is_weighed_by_runs(kind: &Kind) -> bool {
-    kind.weight == Weight::Unknown && kind.evidence().cannot_write()
-}
+/// The last runs of a text, on all connections of its pool.
+pub(crate) struct Runs(Arc<Scanned>);
 
-impl Prepared {
-    /// Returns its kind, with the weight that its runs have shown.
-    #[inline]
-    pub(crate) fn kind_by_runs(&self) -> Kind {
-        match &self.timed {
-            Some(text) if text.quick_runs.load(Ordering::Relaxed) >= QUICK_RUNS => Kind {
-                weight: Weight::Light,
-                ..self.kind
-            },
-            _ => self.kind,
-        }
+impl Runs {
+    /// Returns those of a query whose weight is unknown. A write may be heavy with other values, and cutting it off would leave its
+    /// outcome unknown.
+    pub(crate) fn of(sql: &str, kind: &Kind, texts: &Texts) -> Option<Runs> {
+        (kind.weight == Weight::Unknown && kind.evidence().cannot_write())
+            .then(|| Runs(texts.get(sql)))
     }
 
-    /// Records that a run has ended, or has begun to return rows. `is_success` is false after any error.
     #[inline]
-    pub(crate) fn note_time(&self, sent: Moment, is_success: bool) {
-        let Some(text) = &self.timed else { return };
-        let before = text.quick_runs.load(Ordering::Relaxed);
+    pub(crate) fn are_quick(&self) -> bool {
+        self.0.quick_runs.load(Ordering::Relaxed) >= QUICK_RUNS
+    }
+
+    /// Records that a run has ended, or has begun to return rows.
+    #[inline]
+    pub(crate) fn note(&self, sent: Moment, is_success: bool) {
+        let before = self.0.quick_runs.load(Ordering::Relaxed);
         let runs = match Moment::recent().since(sent) <= QUICK {
             true => QUICK_RUNS.min(before + u8::from(is_success)),
             false => 0,
         };
         // The threads seldom write to what they share.
         if runs != before {
-            text.quick_runs.store(runs, Ordering::Relaxed);
+            self.0.quick_runs.store(runs, Ordering::Relaxed);
         }
     }
 }
@@ -94,13 +90,17 @@ fn by_limit(text: &str) -> Option<Weight> {
     })
 }
 
-/// Reports whether the session or the cluster says that a statement without a limit of its own may be heavy.
+/// Reports whether the session's `options` or the cluster say that a statement without a limit of its own may be heavy.
 ///
 /// # Errors
 ///
 /// The error that broke the connection.
-pub(crate) fn allows_heavy(session: &mut PostgresSession, call: &Call<'_>) -> Result<bool> {
-    let mut weight = session.options.options.as_deref().and_then(by_limit);
+pub(crate) fn allows_heavy(
+    session: &mut dyn Session,
+    options: Option<&str>,
+    call: &Call<'_>,
+) -> Result<bool> {
+    let mut weight = options.and_then(by_limit);
     for explain in EXPLAINS {
         if weight.is_some() {
             break;

@@ -283,7 +283,9 @@ impl PostgresSession {
             _ => Moment::recent(),
         };
         let first = response.next(&mut self.channel, call);
-        prepared.note_time(sent, first.is_ok());
+        if let Some(runs) = &prepared.timed {
+            runs.note(sent, first.is_ok());
+        }
         let first = first.map_err(|failure| self.failed_request(failure, response))?;
         self.note_bound(prepared, 1);
         self.doubts

@@ -90,7 +90,9 @@ impl Steps {
         match &statement.prepared {
             Some(prepared) => {
                 prepared.is_quick.store(is_quick, Ordering::Relaxed);
-                prepared.note_time(self.sent, true);
+                if let Some(runs) = &prepared.timed {
+                    runs.note(self.sent, true);
+                }
             }
             None => self.quick_texts.note(&statement.sql, is_quick),
         }
