@@ -137,7 +137,9 @@ def judge(machine: Machine, machines: list[Machine], chance: random.Random, coun
     try:
         found = restore(machine.link.remote, at, folders, counts)
     except Refused:
-        # The reported moment may be that of a base backup, which restores no earlier one.
+        found = None
+    if found is None or not machine.cluster.had(found, at):
+        # The reported moment may be that of a base backup. Before it, there is nothing, or only the other cluster.
         counts["by the later bound"] += 1
         found = restore(machine.link.remote, latest, folders, counts)
         at = at if machine.cluster.had(found, at) else latest
