@@ -89,6 +89,15 @@
 #define COPY_LIMITS 14
 /* As new as that. The answer is a text, in which the node describes itself (src/dqlite/facts.rs). */
 #define COPY_FACTS 15
+/* Only with KNOWS_CHANGES, for a connection that has opened a database (watches/README.md). The two numbers are an entry of the log and a
+ * count. In place of the name, so many root pages follow, and a zero. The answer has the last entry that is applied, the last one that may
+ * have changed anything, and for each root the last one that may have changed its b-tree. */
+#define COPY_CHANGES 16
+/* The same, but held until one of the latter is after the client's entry, or the client sends more. */
+#define COPY_AWAIT_CHANGES 17
+/* In place of a root. */
+#define ANY_TREE 0
+#define MOST_ASKED_TREES 4096
 /* 2,047 MiB of pages with their numbers. Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
 #define LARGEST_ENTRY 0x7ff00000
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
@@ -150,6 +159,8 @@
 #define OWN_FAULTS 0x2980102
 /* A bit of `extra` in the answer to OPEN. The node knows the following values, which earlier releases would take for none. */
 #define KNOWS_BATCHES 512
+/* Another such bit: the node has COPY_CHANGES and the function quorate_trees. */
+#define KNOWS_CHANGES 1024
 /* Without LIMITS_WAIT, this bit in `extra` of a request says that it was sent before the answer to the statement before it. It is not run
  * if a statement of the open transaction was refused since the last one without the bit. Its wait for the lock is as with LIMITS_WAIT, but
  * has two bits less, and a coarse unit four times as long. WAIT_NEEDS_TRANSACTION applies. BEGINS_WHOLE follows too. */

@@ -105,6 +105,8 @@ struct origin {
 	/* silence.c: since when it is probed, or 0, and the options that its socket had before. */
 	uint64_t probed_since;
 	int usual[PROBE_OPTIONS];
+	/* waiters.c: its request that is held, or NULL. */
+	struct waiter *waiter;
 };
 
 /* origins.c. For a connection that is accepted, its first word, and its end. The second reports whether that word was no version. */
@@ -140,6 +142,11 @@ void quorate_after_leaving(struct writers *writers, bool had_lock);
 bool quorate_apply_shared(struct db *db, int *code);
 void quorate_note_own_entry(struct leader *leader);
 void quorate_lose_leadership(struct raft *raft);
+
+/* written.c. SQLite calls the first before it changes a b-tree of the main database, or with 1 its header. The second is for an entry
+ * that has been applied, and has no sealed commits. */
+void quorate_note_change(struct sqlite3 *db, unsigned root);
+void quorate_publish_entry(struct db *db);
 
 /* ahead.inc. Returns the header of the WAL's index that a connection is to see. */
 volatile void *quorate_index_header(struct sqlite3_file *file, volatile void *shared);

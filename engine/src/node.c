@@ -77,6 +77,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->has_exact_values = has_exact_values;
 	patches->arena = quorate_arena_open(patches);
 	queue_init(&patches->writers);
+	queue_init(&patches->waiters.all);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
@@ -267,6 +268,7 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	patches->client_count++;
 	quorate_callbacks_begin(client, leader->conn);
 	quorate_blobs_begin(leader->conn);
+	quorate_trees_begin(leader->conn);
 	sqlite3_create_function(leader->conn, "quorate_set_rowid", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL, NULL);
 	sqlite3_create_function(leader->conn, "quorate_keep_referring_rows", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, keep_referring_rows,
 				NULL, NULL);

@@ -9,6 +9,7 @@
 #include "requests/writers.h"
 #include "storage/storage.h"
 #include "watch.h"
+#include "watches/watches.h"
 
 /* What is added to a node. Its raft, its VFS and its loop point to it. */
 struct patches {
@@ -46,6 +47,7 @@ struct patches {
 	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
 	struct dump *dumps;
 	struct feed feed;
+	struct waiters waiters;
 	/* commits.c: the pages of a large entry, and whether slices copy them. */
 	struct staging *staging;
 	bool is_staging;

@@ -291,7 +291,7 @@ static bool may_begin_reading(const struct request_call *call)
 	case DQLITE_REQUEST_QUERY_SQL:
 		return connection != NULL && quorate_may_begin_reading(connection->conn);
 	case REQUEST_COPY:
-		return quorate_is_feed_request(call);
+		return quorate_is_feed_request(call) || quorate_asks_for_changes(call);
 	default:
 		return false;
 	}
@@ -470,6 +470,8 @@ void quorate_after_tick(struct raft *raft)
 			quorate_review_uploads(raft->patches);
 			quorate_relief_tick(raft->patches);
 			quorate_watch_silence(raft->patches);
+			/* For an entry of an earlier leader, which has no callback. */
+			quorate_wake_waiters(raft->patches);
 		}
 		quorate_watch_tick(raft);
 	}

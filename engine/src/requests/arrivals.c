@@ -3,6 +3,7 @@
 #include "raft/raft.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
+#include "watches/watches.h"
 
 #include <sys/socket.h>
 
@@ -28,9 +29,9 @@ static bool intercept(struct request_call *call, uint64_t waited)
 			return true;
 		}
 	}
-	return quorate_roles_refuse(call) || quorate_descriptors_refuse(call) || quorate_copies_handle(call) ||
-	       quorate_databases_refuse(call) || quorate_requests_refuse(call) || quorate_dumps_handle(call) ||
-	       (client == NULL ? quorate_parked_handle_closed(call) : quorate_parked_handle(client, call));
+	return quorate_roles_refuse(call) || quorate_descriptors_refuse(call) || quorate_waiters_handle(call) ||
+	       quorate_copies_handle(call) || quorate_databases_refuse(call) || quorate_requests_refuse(call) ||
+	       quorate_dumps_handle(call) || (client == NULL ? quorate_parked_handle_closed(call) : quorate_parked_handle(client, call));
 }
 
 int quorate_handle_request(const struct request_call *call, uint64_t waited)
@@ -60,6 +61,7 @@ void quorate_before_close(struct gateway *gateway)
 	if (patches != NULL) {
 		quorate_lease_forget(patches, gateway);
 		quorate_copies_forget(patches, gateway);
+		quorate_forget_waiter(gateway);
 	}
 	if (patches != NULL && gateway->req != NULL) {
 		shutdown(quorate_socket_of(gateway), SHUT_RDWR);

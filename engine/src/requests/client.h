@@ -104,6 +104,8 @@ struct client {
 	void (*resume)(struct exec *);
 	/* Whether it has the write lock of writers.c, without which it is refused SQLite's. That may outlast a transaction. */
 	bool has_lock;
+	/* written.c: where it notes the b-trees that it changes with that lock, or NULL. */
+	struct written *written;
 	bool is_gone;
 	/* When the socket is next searched for an INTERRUPT, and when the last turn began. */
 	uint64_t next_peek, turn_began;

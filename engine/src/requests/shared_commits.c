@@ -39,6 +39,9 @@ void quorate_conclude_write(struct client *client)
 		PRE(writers->owner->exec->status == RAFT_OK);
 		job->write = loss == 0 && quorate_seal(client->file) ? HAS_SEALED : HAD_LOCK;
 	}
+	if (job->write == HAS_SEALED) {
+		quorate_seal_written(client);
+	}
 	job->awaited = writers->made += job->write == HAS_SEALED;
 	/* With any other commit, the statement keeps the lock until dqlite has replicated or discarded that. */
 	if (!goes_on && !quorate_has_wal_lock(client->file)) {
@@ -89,6 +92,8 @@ void quorate_lose_leadership(struct raft *raft)
 		QUEUE_FOREACH (item, &raft->patches->writers) {
 			lose(QUEUE_DATA(item, struct writers, link), RAFT_LEADERSHIPLOST);
 		}
+		raft->patches->waiters.is_due = !queue_empty(&raft->patches->writers);
+		quorate_wake_waiters(raft->patches);
 	}
 }
 
@@ -127,6 +132,7 @@ static void on_applied(struct raft_apply *entry, int status)
 	patches->commit_totals.commits += count;
 	patches->commit_totals.entries++;
 	quorate_propose(writers);
+	quorate_wake_waiters(patches);
 	/* The whole queue waits for the next request of the owner. The last of these may free `writers`. */
 	if (owner != NULL) {
 		quorate_threads_hand_back(owner);
@@ -148,6 +154,7 @@ void quorate_propose(struct writers *writers)
 	if (is_gathered) {
 		writers->proposed = writers->made;
 		writers->proposed_at = quorate_now();
+		quorate_propose_written(writers);
 	}
 	quorate_leave(writers);
 	struct raft_buffer entry = { 0 };
@@ -175,6 +182,9 @@ bool quorate_apply_shared(struct db *db, int *code)
 	/* Nobody but the loop can take a lock that is free. */
 	bool is_idle = quorate_lock_age(writers, NULL) == SESSION_HAS_NONE;
 	*code = quorate_apply_ahead(db->vfs, writers->pages, is_idle) ? RAFT_OK : RAFT_NOMEM;
+	if (*code == RAFT_OK) {
+		quorate_publish_shared(writers);
+	}
 	return true;
 }
 
@@ -188,5 +198,6 @@ void quorate_note_own_entry(struct leader *leader)
 		client->patches->quota.counted_term = 0;
 		client->patches->commit_totals.commits++;
 		client->patches->commit_totals.entries++;
+		quorate_wake_waiters(client->patches);
 	}
 }

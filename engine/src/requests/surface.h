@@ -40,7 +40,7 @@ RULE(FUNCTION, ALLOWED, "sha384 sha512 stddev_pop stddev_samp uuidv4 uuidv7 var_
 /* Ours, in blobs.c. They read and write values of the own database, the second only within a write. */
 RULE(FUNCTION, ALLOWED, "quorate_blob_read quorate_blob_write", NULL, NULL)
 /* Ours, in blobs.c and node.c. Each sets a counter of the own connection. */
-RULE(FUNCTION, ALLOWED, "quorate_set_changes quorate_set_rowid", NULL, NULL)
+RULE(FUNCTION, ALLOWED, "quorate_set_changes quorate_set_rowid quorate_trees", NULL, NULL)
 /* Ours, in node.c. It does a part of what PRAGMA foreign_keys does. */
 RULE(FUNCTION, ALLOWED, "quorate_keep_referring_rows", NULL, NULL)
 RULE(FUNCTION, REFUSED, "fts3_tokenizer", NULL, "would expose memory addresses of the node; use a built-in tokenizer")

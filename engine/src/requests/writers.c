@@ -78,6 +78,7 @@ static void grant(struct writers *writers, struct client *client, uint64_t now)
 	client->turn_began = now;
 	client->has_lock = true;
 	quorate_begin_writing(client->file);
+	quorate_begin_written(client);
 }
 
 static void vacate(struct writers *writers)
@@ -333,6 +334,7 @@ void quorate_after_leaving(struct writers *writers, bool had_lock)
 		quorate_threads_forget(writers);
 		queue_remove(&writers->link);
 		pthread_mutex_destroy(&writers->lock);
+		quorate_free_changes(writers->changes);
 		free(writers);
 	}
 }

@@ -32,6 +32,8 @@ struct writers {
 	uint64_t proposed_at;
 	/* If not 0, the code of raft for which the owner has lost its leader, or the commits that it has built on. */
 	atomic_int loss;
+	/* NULL until a client asks about them. Only the loop sets it. */
+	struct changes *changes;
 };
 
 static inline bool quorate_has_mutex(const struct writers *writers)

@@ -1,5 +1,6 @@
 /* Keeps SQLite from writing what dqlite would not replicate. Either case would keep the lock for ever, or abort the node. */
 #include "requests/requests.h"
+#include "watches/watches.h"
 
 bool quorate_may_write(void)
 {
@@ -74,6 +75,7 @@ int quorate_on_commit(void *connection)
 		return 0;
 	}
 	client->transaction.deletes_database = false;
+	quorate_write_all(client);
 	char *pragma[4] = { NULL, "delete_database" };
 	int code = sqlite3_file_control(connection, "main", SQLITE_FCNTL_PRAGMA, pragma);
 	sqlite3_free(pragma[0]);

@@ -6,6 +6,7 @@
 #include "limits/limits.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
+#include "watches/watches.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -142,6 +143,7 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 	if ((count == 0 || quorate_has_quota()) && !quorate_claim_for_commit(connection->client, load->entry.len)) {
 		return lack_memory(connection);
 	}
+	quorate_write_all(connection->client);
 	load->awaits_commit = quorate_quota_admits(connection->client, ByteGetBe32(load->pages + 28), true);
 	return load->awaits_commit ? SQLITE_OK : OVER_LIMIT;
 }
