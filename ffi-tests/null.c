@@ -27,6 +27,7 @@ struct valid {
     quorate_endpoints *endpoints;
     quorate_notification *notification;
     quorate_pending *pending;
+    quorate_watch *watch;
     quorate_cursor *cursor;
     quorate_value *value;
     quorate_column *column;
@@ -184,6 +185,7 @@ int main(void)
     OK(quorate_connection_node(valid.connection, &valid.buffer, &error));
     OK(quorate_node_config_new(1, TEXT("127.0.0.1:1"), TEXT("/nowhere"), &valid.node_config, &error));
     OK(quorate_pool_endpoints(valid.pool, &valid.endpoints, &error));
+    OK(quorate_pool_watch(valid.pool, NULL, 0, QUORATE_TIMEOUT_DEFAULT, NULL, &valid.watch, &error));
     OK(quorate_pending_new(&valid.pending, &error));
     valid.cursor = kept_cursor(valid.connection);
     null_calls(&valid);
@@ -205,6 +207,7 @@ int main(void)
     quorate_cluster_free(valid.cluster);
     quorate_buffer_free(valid.buffer);
     quorate_node_config_free(valid.node_config);
+    quorate_watch_free(valid.watch);
     quorate_endpoints_free(valid.endpoints);
     printf("%d functions, %d calls, %d of them checked for their status\n", NULL_FUNCTIONS, NULL_CALLS, NULL_CHECKS);
     return 0;

@@ -19,7 +19,7 @@ HANDLES = {
     "quorate_config", "quorate_statement", "quorate_transaction", "quorate_params", "quorate_nodes",
     "quorate_store", "quorate_cluster", "quorate_buffer", "quorate_error", "quorate_dump",
     "quorate_node_config", "quorate_node", "quorate_app_config", "quorate_app", "quorate_sharding_key",
-    "quorate_endpoints", "quorate_notification", "quorate_pending", "quorate_cursor",
+    "quorate_endpoints", "quorate_notification", "quorate_pending", "quorate_cursor", "quorate_watch",
 }
 # Valid arguments that do not follow from the type alone.
 VALUES = {
@@ -69,6 +69,8 @@ for name in symbols:
 
     def valid(kind, type_name, own, name=name):
         bare = type_name.replace("const", "").replace("struct", "").replace("*", "").strip()
+        if name == "quorate_watch_wait" and own == "timeout_ms":
+            return "0"
         if kind == "value":
             if own.endswith("_len"):
                 return VALUES.get(own, "1")
@@ -94,6 +96,8 @@ for name in symbols:
             return "NULL"
         if bare in HANDLES and type_name.count("*") == 0:
             return f"valid->{bare[len('quorate_'):]}"
+        if own == "tables":
+            return '(const char *[]){"1"}'
         if bare == "char":
             # A directory is not a store, so no store is made.
             return '"."' if own == "path" else '"1"'
@@ -117,7 +121,7 @@ for name in symbols:
         optional = own == "out_error" or own in ("user_data", "destroy") or (
             own is not None and re.search(rf"`{own}`[^.]*may be NULL|NULL is allowed", comment) is not None
         )
-        if own == "params":
+        if own in ("params", "tables"):
             optional = False
         if hole is not None and optional and DESTRUCTIVE.search(name):
             continue

@@ -1161,6 +1161,11 @@ typedef struct quorate_store quorate_store;
 typedef struct quorate_transaction quorate_transaction;
 
 /**
+ * A watch of some tables. It keeps its pool open, as a clone of that does. Any thread may use it; if several wait, a change wakes one.
+ */
+typedef struct quorate_watch quorate_watch;
+
+/**
  * Receives a log message from the library: its `quorate_log_level`, and a string of `message_len` bytes, which is
  * valid during the call and is not NUL-terminated.
  *
@@ -5126,6 +5131,61 @@ int32_t quorate_notification_process_id(const struct quorate_notification *notif
  * Since 0.2.0.
  */
 void quorate_notification_free(struct quorate_notification *notification);
+
+/* =======
+ * Watches
+ * =======
+ *
+ * A watch waits until tables of a dqlite database have changed, whoever writes them. Begin the watch, then read, then wait: no
+ * change gets in between. All watches of a pool share one more connection and one thread.
+ */
+
+/**
+ * Begins to watch tables or views, whose names are NUL-terminated and not quoted. With a `tables_len` of 0, `tables` may be NULL,
+ * and the watch is for the whole database. The timeout and `cancel`, which may be NULL, are only for this call.
+ *
+ * An unknown table is SQLite's error. Returns `QUORATE_STATUS_UNSUPPORTED` with PostgreSQL and Picodata.
+ *
+ * Since 0.6.0.
+ */
+quorate_status quorate_pool_watch(const struct quorate_pool *pool,
+                                  const char *const *tables,
+                                  size_t tables_len,
+                                  int64_t timeout_ms,
+                                  const struct quorate_cancel *cancel,
+                                  struct quorate_watch **out_watch,
+                                  struct quorate_error **out_error);
+
+/**
+ * Sets `out_changed` to true as soon as the tables may have changed since the watch began or last said so, and to false after
+ * `timeout_ms`. The pool's next read sees the change. `cancel` may be NULL.
+ *
+ * Any doubt counts as a change: a failover, a restore, a changed schema, or some seconds without a leader. Each call asks the leader
+ * once, and gives it 100 ms even if the timeout is shorter. Returns `QUORATE_STATUS_CLOSED` once the watch or its pool is closed. No
+ * change is lost by an error.
+ *
+ * Since 0.6.0.
+ */
+quorate_status quorate_watch_wait(const struct quorate_watch *watch,
+                                  int64_t timeout_ms,
+                                  const struct quorate_cancel *cancel,
+                                  bool *out_changed,
+                                  struct quorate_error **out_error);
+
+/**
+ * Ends a watch, and the waits of other threads for it. Never blocks, and may be called more than once.
+ *
+ * Since 0.6.0.
+ */
+quorate_status quorate_watch_close(const struct quorate_watch *watch,
+                                   struct quorate_error **out_error);
+
+/**
+ * Closes a watch and frees it. NULL is allowed.
+ *
+ * Since 0.6.0.
+ */
+void quorate_watch_free(struct quorate_watch *watch);
 
 /* ================================
  * Per-row outcomes of a bulk write

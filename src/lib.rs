@@ -120,6 +120,7 @@ mod value;
 
 pub use crate::api::pool::Pool;
 pub use crate::api::sharding_key::ShardingKey;
+pub use crate::api::watch::Watch;
 pub use crate::config::builder::PoolBuilder;
 pub use crate::config::postgres::Credentials;
 pub use crate::config::{Config, Database};

@@ -7,6 +7,7 @@ pub(crate) mod pool;
 mod restore;
 mod servers;
 pub(crate) mod sharding_key;
+pub(crate) mod watch;
 
 #[cfg(test)]
 mod tests;

@@ -432,7 +432,10 @@ impl Pool {
     }
 
     /// Makes a call that concerns all endpoints.
-    fn on_all<R>(&self, f: impl FnOnce(&Arc<PoolInner>, &Call<'_>) -> Result<R>) -> Result<R> {
+    pub(super) fn on_all<R>(
+        &self,
+        f: impl FnOnce(&Arc<PoolInner>, &Call<'_>) -> Result<R>,
+    ) -> Result<R> {
         let (pool, cancel) = (self.inner(), self.cancel.as_ref());
         pool.check_open()?;
         let _running = cancel.and_then(CancelHandle::enter);

@@ -15,7 +15,7 @@ use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
     ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_SHARED_COMMIT, HAS_SNAPSHOT, HAS_STATE,
-    IN_TRANSACTION, IS_NATIVE, IS_PARKED, KNOWS_BATCHES, STATE_IS_PLAIN,
+    IN_TRANSACTION, IS_NATIVE, IS_PARKED, KNOWS_BATCHES, KNOWS_CHANGES, STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -95,6 +95,8 @@ pub(crate) struct Channel {
     session_id: Option<u64>,
     /// Whether the node skips the statements behind one that it has refused, if they are marked.
     pub(super) knows_batches: bool,
+    /// Whether it tells which tables were written.
+    pub(super) knows_changes: bool,
     broken: bool,
     /// The result that the node has parked last, until the session takes it, and whether the last response has said that.
     pub(super) parked: Option<u64>,
@@ -138,6 +140,7 @@ impl Channel {
             snapshot: None,
             session_id: None,
             knows_batches: false,
+            knows_changes: false,
             broken: false,
             parked: None,
             is_paused: false,
@@ -458,6 +461,7 @@ impl Channel {
             if header.kind == RESPONSE_DB {
                 self.session_id = self.take_word(HAS_SESSION_ID);
                 self.knows_batches = header.extra & KNOWS_BATCHES != 0;
+                self.knows_changes = header.extra & KNOWS_CHANGES != 0;
             }
             let parked = self.take_word(IS_PARKED);
             (self.parked, self.is_paused) = (parked.or(self.parked), parked.is_some());

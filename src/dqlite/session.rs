@@ -13,6 +13,7 @@
 
 mod abilities;
 mod batch;
+mod changes;
 mod consistency;
 mod draining;
 mod effects;
@@ -81,6 +82,7 @@ use crate::net::seats::Seat;
 use crate::net::socket::{Idle, Socket};
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::capabilities::{Pipeline, SingleWriter};
+use crate::pool::changes::Changes;
 use crate::pool::driver::{
     BatchStep, Description, ExecResult, NextRow, Recoveries, Results, Session, lacks,
 };
@@ -344,6 +346,10 @@ impl Session for DqliteSession {
         {
             seat.rest();
         }
+    }
+
+    fn into_changes(self: Box<Self>) -> Option<Box<dyn Changes>> {
+        Some(self.serve_watches())
     }
 
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description> {

@@ -91,6 +91,7 @@ mod tls;
 mod transaction;
 mod value;
 mod version;
+mod watch;
 
 #[cfg(test)]
 mod checked_allocator;

@@ -13,6 +13,7 @@ use crate::pool::capabilities::{
     Asynchronous, Copying, DeferredBegin, GatheredInserts, Instances, JoinedCommit, Parking,
     PicodataTexts, Pipeline, PostgresProtocol, SingleWriter, TypedParams,
 };
+use crate::pool::changes::Changes;
 use crate::pool::lookout::Silence;
 use crate::sql::{Facts, Text, Texts};
 use crate::value::ValueRef;
@@ -110,6 +111,17 @@ pub(crate) struct Target<'a> {
     /// Requests that the topology be read soon. Never blocks.
     pub(crate) refresh: &'a dyn Fn(),
     pub(crate) ask: AskIdle<'a>,
+}
+
+impl Target<'static> {
+    /// For a session that is no part of a pool.
+    pub(crate) const ANY: Self = Target {
+        avoid: &[],
+        load: &|_| 0,
+        hint: RoutingHint::Any,
+        refresh: &|| {},
+        ask: &|_, _| None,
+    };
 }
 
 /// Asks the server at an address, over an idle connection of the pool, whether calls may go to it. Returns `None` if
@@ -284,6 +296,11 @@ pub(crate) trait Session: Results {
 
     /// Lets that seat rest, unless a transaction, a request or a result needs the node. The caller answers for the session's state.
     fn rest(&self) {}
+
+    /// Gives a new session to the watches of a pool, if its database has any. No session that wraps another one is given.
+    fn into_changes(self: Box<Self>) -> Option<Box<dyn Changes>> {
+        None
+    }
 
     /// Prepares a statement, unless it is prepared already.
     fn prepare(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<Description>;

@@ -20,6 +20,7 @@ use crate::pool::multiplex::timings::Timings;
 use crate::pool::node_pool::{NodePool, Unavailable};
 use crate::pool::queue::Queue;
 use crate::pool::stats::Counters;
+use crate::pool::watches::Watches;
 use crate::pool::worker::Signal;
 use crate::process;
 use crate::system;
@@ -39,6 +40,7 @@ pub(crate) struct PoolInner {
     pub(crate) explained: Mutex<BTreeSet<&'static str>>,
     /// See `connection/dropped_settings`.
     pub(crate) dropped_foreign_keys: AtomicU8,
+    pub(super) watches: Watches,
     pub(super) endpoints: Mutex<Endpoints>,
     /// The threads that open connections or run groups.
     pub(super) connect_threads: Arc<Queue<()>>,
@@ -67,6 +69,7 @@ impl PoolInner {
             groups: Arc::default(),
             explained: Mutex::default(),
             dropped_foreign_keys: AtomicU8::default(),
+            watches: Watches::default(),
             endpoints: Mutex::default(),
             connect_threads: Arc::new(Queue::new(u32::MAX)),
             closing: CancelHandle::for_pool(),

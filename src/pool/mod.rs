@@ -22,6 +22,7 @@
 //! | `multiplex` | the calls that share a connection instead of waiting for one |
 //! | `ticket`, `answer` | one statement between its caller and either of these, and its result in memory |
 //! | `announcer` | how a host program that waits by itself learns of such results |
+//! | `watches` | the waits for changes of tables; `changes`: what they need of a connection |
 //! | `worker` | the thread that reads the topology and keeps the minimum number of connections |
 //! | `lookout` | ends the waits for a silent server that another one has replaced |
 //! | `timer` | the one thread that waits for the workers of all pools |
@@ -31,6 +32,7 @@ pub(crate) mod announcer;
 pub(crate) mod answer;
 pub(crate) mod capabilities;
 pub(crate) mod carried;
+pub(crate) mod changes;
 mod checkout;
 pub(crate) mod cluster;
 pub(crate) mod contenders;
@@ -52,5 +54,6 @@ pub(crate) mod shared_commits;
 pub(crate) mod stats;
 pub(crate) mod ticket;
 mod timer;
+mod watches;
 mod worker;
 pub(crate) mod writers;

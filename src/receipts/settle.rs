@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-use crate::pool::driver::{Attempt, Backend, Route, RoutingHint, Session, Target, read_rows};
+use crate::pool::driver::{Attempt, Backend, Route, Session, Target, read_rows};
 use crate::pool::inner::retry_backoff;
 use crate::pool::opening::run_on_connect;
 use crate::receipts::store::Owned;
@@ -243,15 +243,8 @@ pub(super) fn open_session(
     config: &Config,
     call: &Call<'_>,
 ) -> Result<(Arc<str>, Box<dyn Session>)> {
-    let target = Target {
-        avoid: &[],
-        load: &|_| 0,
-        hint: RoutingHint::Any,
-        refresh: &|| {},
-        ask: &|_, _| None,
-    };
     let none = || Error::new(ErrorKind::Connect, "no server can be reached");
-    let route = backend.route(&target, call)?.ok_or_else(none)?;
+    let route = backend.route(&Target::ANY, call)?.ok_or_else(none)?;
     open_at(backend, config, route, call)
 }
 

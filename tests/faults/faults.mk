@@ -22,12 +22,13 @@ faults-operator: faults-judge
 LIVENESS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:bindings/testing:tests/faults python3 tests/faults/liveness
 
 REPLICAS := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so PYTHONPATH=bindings/python/src:bindings/testing:tests/faults:tests/faults/operations \
-	python3 tests/faults/replicas/run.py
+	python3 tests/faults/replicas
 
 faults-replicas: faults-judge
 	$(DEBUG_BUILD)
-	$(REPLICAS) --seconds $(SECONDS) --seed $(SEED) --machines 1
-	$(REPLICAS) --seconds $(SECONDS) --seed $(SEED)
+	$(REPLICAS)/run.py --seconds $(SECONDS) --seed $(SEED) --machines 1
+	$(REPLICAS)/run.py --seconds $(SECONDS) --seed $(SEED)
+	$(REPLICAS)/watches.py --seconds $(SECONDS) --seed $(SEED)
 
 faults-liveness:
 	@scripts/install-deps.sh faults

@@ -58,6 +58,7 @@ PAGES = [
     Page("docs/logins.md", "python", "connected\n"),
     Page("docs/copy.md", "python", "apple,3\npear,5\n"),
     Page("docs/notifications.md", "python", "jobs apple\nthe pears are ripe\n"),
+    Page("docs/watches.md", "python", re.escape("['bake', 'peel', 'slice']\napple 3\napple 4\napple None\n")),
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
     Page("docs/python-porting.md", "python", re.escape("apple\n(1,)\n")),
     Page("docs/rust-porting.md", "rust", "1 item\n"),

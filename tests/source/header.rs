@@ -38,6 +38,7 @@ const SOURCES: &[&str] = &[
     "copy",
     "notice",
     "notification",
+    "watch",
     "row_outcomes",
     "cancel",
     "hook",

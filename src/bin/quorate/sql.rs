@@ -16,6 +16,7 @@ mod script;
 mod shell;
 mod terminal;
 mod text_reader;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};

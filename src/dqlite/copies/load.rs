@@ -182,11 +182,11 @@ impl Pages {
     ) -> Result<bool> {
         let (count, pages) = (self.count, &*self.bytes);
         channel.request(
-            &Request::Load {
+            &Request::CopyWith {
                 action,
                 first,
                 count,
-                pages,
+                words: pages,
             },
             call,
         )?;

@@ -86,13 +86,12 @@ pub(crate) enum Request<'a> {
         count: u64,
         name: &'a str,
     },
-    /// Gives this project's libdqlite `count` pages to commit, each behind its number.
-    #[cfg_attr(not(feature = "sqlite-store"), allow(dead_code))]
-    Load {
+    /// The same with words in place of the name: pages to commit, or the roots of tables.
+    CopyWith {
         action: u64,
         first: u64,
         count: u64,
-        pages: &'a [u8],
+        words: &'a [u8],
     },
 }
 
@@ -150,7 +149,7 @@ impl Request<'_> {
             Request::Transfer { .. } => REQUEST_TRANSFER,
             Request::Describe { .. } => REQUEST_DESCRIBE,
             Request::Weight { .. } => REQUEST_WEIGHT,
-            Request::Copy { .. } | Request::Load { .. } => REQUEST_COPY,
+            Request::Copy { .. } | Request::CopyWith { .. } => REQUEST_COPY,
         }
     }
 
@@ -233,16 +232,16 @@ impl Request<'_> {
                 Request::Dump { name } => writer.text(Place::Field("name"), name)?,
                 Request::Cluster { format } | Request::Describe { format } => writer.u64(format),
                 Request::Weight { weight } => writer.u64(weight),
-                Request::Load {
+                Request::CopyWith {
                     action,
                     first,
                     count,
-                    pages,
+                    words,
                 } => {
                     [action, first, count]
                         .into_iter()
                         .for_each(|word| writer.u64(word));
-                    writer.raw(pages);
+                    writer.raw(words);
                     writer.u64(0);
                 }
                 Request::Copy {

@@ -42,6 +42,7 @@ typedef struct {
 #define STATEMENT(c) (c)->text, (c)->text_len, (c)->values, (c)->count, (c)->timeout, (c)->cancel
 
 static quorate_pool *pool;
+static quorate_watch *watch;
 static quorate_batch *batch;
 static quorate_connection *occupied[16];
 static size_t occupied_count;
@@ -68,6 +69,7 @@ static size_t unhex(char *text)
 {
     size_t length = strlen(text) / 2;
     for (size_t i = 0; i < length; i++) text[i] = (char)strtol((char[]){text[2 * i], text[2 * i + 1], 0}, NULL, 16);
+    text[length] = 0;
     return length;
 }
 
@@ -386,6 +388,12 @@ static void run(scope on, call *c, quorate_error **error)
         const char *text = c->text_len ? c->text : token;
         if (quorate_pool_settle(pool, text, c->text_len ? c->text_len : strlen(token), c->timeout, NULL, &applied, error) == OK)
             fprintf(c->reply, "rows bool:%d ;", applied);
+    } else if (IS(c->verb, "watch")) {
+        quorate_watch_free(watch);
+        quorate_pool_watch(pool, &c->text, c->text_len > 0, c->timeout, NULL, &watch, error);
+    } else if (IS(c->verb, "changes")) {
+        bool changed;
+        if (quorate_watch_wait(watch, atoll(c->text), NULL, &changed, error) == OK) fprintf(c->reply, "rows bool:%d ;", changed);
     } else if (IS(c->verb, "outcomes")) {
         fputs("rows", c->reply);
         for (size_t i = 0; i < range_count; i++) {

@@ -121,6 +121,7 @@ def say(reply: str) -> None:
 
 class Runner:
     pool: quorate.Pool
+    watch: quorate.Watch
 
     def __init__(self) -> None:
         self.token = ""
@@ -209,6 +210,10 @@ class Runner:
             self.pool.ping(timeout=timeout)
         elif verb == "settle":
             return rows([(self.pool.settle(text or self.token, timeout=timeout),)])
+        elif verb == "watch":
+            self.watch = self.pool.watch(text.split(), timeout=timeout)
+        elif verb == "changes":
+            return rows([(self.watch.wait(int(text) / 1000),)])
         elif verb == "outcomes":
             ranges = self.outcomes.ranges if self.outcomes else ()
             return rows([(one.first, one.last, one.outcome.name.lower().replace("_", " ")) for one in ranges])

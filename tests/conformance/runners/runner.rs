@@ -281,6 +281,7 @@ fn take(kept: &Mutex<Vec<(String, Vec<Value>)>>, part: &str) -> Result<String> {
 #[derive(Default)]
 struct Runner {
     pool: Option<Pool>,
+    watch: Option<quorate::Watch>,
     occupied: Vec<Connection>,
     batch: Batch,
     /// That of the last error.
@@ -348,6 +349,15 @@ impl Runner {
             "settle" => {
                 let token = [&call.text, &self.token][usize::from(call.text.is_empty())];
                 Ok(format!("rows bool:{} ;", u8::from(pool.settle(token)?)))
+            }
+            "watch" => {
+                let tables: Vec<_> = call.text.split_whitespace().collect();
+                Ok(ok(self.watch.replace(pool.watch(&tables)?)))
+            }
+            "changes" => {
+                let limit = Duration::from_millis(call.text.parse().expect("milliseconds"));
+                let has_changed = self.watch.as_ref().expect("a watch").wait(limit)?;
+                Ok(format!("rows bool:{} ;", u8::from(has_changed)))
             }
             "outcomes" => Ok(self.outcomes.iter().fold("rows".into(), |rows, one| {
                 let outcome = hex(["not written", "written", "unknown"][one.outcome as usize]);

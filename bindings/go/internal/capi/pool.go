@@ -43,6 +43,8 @@ type Pool struct {
 	rowsInFlight int
 	// endLogins ends the contexts of the pool's BeforeConnect function.
 	endLogins func()
+	// watches has the *watchHandle of each open Watch.
+	watches sync.Map
 }
 
 // poolHandle is the handle of a pool. It has no reference to the Pool: the queue, which is part of the Pool, refers to
@@ -421,6 +423,7 @@ func (p *Pool) Reset() error {
 // more than once.
 func (p *Pool) Close(ctx context.Context) error {
 	p.queue.close(nil)
+	p.endWatches()
 	timeout := C.int64_t(C.QUORATE_TIMEOUT_NONE)
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = milliseconds(time.Until(deadline))
@@ -449,6 +452,7 @@ func (p *Pool) Close(ctx context.Context) error {
 // CloseBehind turns away all waiters and later callers, and closes the pool after the connections in use are
 // returned. They keep working until then. CloseBehind does not wait for them.
 func (p *Pool) CloseBehind() error {
+	p.endWatches()
 	last := func() { _ = p.Close(context.Background()) }
 	if p.queue.close(last) {
 		return nil

@@ -87,6 +87,7 @@ from quorate.types import (
     Timestamp,
     TimestampFromTicks,
 )
+from quorate.watching import Watch
 
 if TYPE_CHECKING:
     from sqlite3 import Row as Row
@@ -167,6 +168,7 @@ __all__ = [
     "TimestampFromTicks",
     "UncommittedWarning",
     "Warning",
+    "Watch",
     "adapt",
     "adapters",
     "apilevel",

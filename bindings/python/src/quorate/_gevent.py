@@ -37,7 +37,7 @@ T = TypeVar("T")
 # Of the functions that can fail, these never wait. Any other one is assumed to.
 _NEVER_WAITS = re.compile(
     r"quorate_((app_|node_)?config|sql|cancel|batch|params|error|nodes|dump|report|endpoints|callbacks)_\w+"
-    r"|quorate_(pool_(stat|endpoints)|arrow_stream_new)"
+    r"|quorate_(pool_(stat|endpoints)|arrow_stream_new|watch_close)"
     r"|quorate_(connection_(node|rows_again)|session_(inspect|query_local))"
 )
 _MOST_THREADS = 100_000

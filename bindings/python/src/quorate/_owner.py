@@ -81,6 +81,10 @@ class ShardingKeyHandle(Handle):
     _free = library.quorate_sharding_key_free
 
 
+class WatchHandle(Handle):
+    _free = library.quorate_watch_free
+
+
 class ClusterHandle(Handle):
     _free = library.quorate_cluster_free
 

@@ -45,6 +45,7 @@ from quorate.results import Result, Rows, answers_of
 from quorate.rows import RowFactory, tuple_row
 from quorate.sharding import ShardingKey
 from quorate.stats import EndpointStats, Stats, read_endpoints, read_stats
+from quorate.watching import Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -324,6 +325,14 @@ class Pool(Source, Closing):
             return self.connection(transaction_mode=mode, timeout=left, row_factory=row_factory)
 
         return run(connect, body, self._timeout if timeout is None else timeout)
+
+    def watch(self, tables: Iterable[str] | str | None = None, *, timeout: float | None = None) -> Watch:
+        """Begin to watch tables or views of a dqlite database, whose names are not quoted. Without any, watch the whole
+        database. All watches of a pool share one more connection and one thread.
+
+        Raise SQLite's error for an unknown table, and NotSupportedError on PostgreSQL and Picodata.
+        """
+        return Watch(self, tables, timeout)
 
     def ping(self, *, timeout: float | None = None) -> None:
         """Check that a server replies."""

@@ -8,7 +8,7 @@ use quorate::{Database, ValueRef};
 use super::fault::Fault;
 use super::output::Format;
 use super::shell::Shell;
-use super::{administration, catalog, export, import, script};
+use super::{administration, catalog, export, import, script, watch};
 use crate::common::suggestion;
 
 struct Command {
@@ -57,6 +57,7 @@ const COMMANDS: &[Command] = &[
     command!("timeout" "[TIME]" "show or set the statement timeout, such as 500ms or 5s; 0 for none" timeout),
     command!("timer" "[on|off]" "show how long each statement takes" timer),
     command!("transfer" "[NODE]" "transfer the leadership to NODE, or to any voter (dqlite)" administration::transfer),
+    command!("watch" "QUERY" "show the rows of a query whenever they change, until Ctrl-C (dqlite)" watch::run),
     command!("weight" "NODE NUMBER" "set the weight of a node (dqlite)" administration::weight),
 ];
 
@@ -113,10 +114,14 @@ pub(super) fn run(shell: &mut Shell, line: &str) -> Result<(), Fault> {
     if IGNORED.contains(&&*given) {
         return Ok(());
     }
-    let words = shell_words::split(rest)
-        .map_err(|_| Fault::Command("unterminated quoted string".into()))?;
+    let (command, rest) = (find(&given)?, rest.trim());
+    // The quotes of SQL stay, unless the whole query is in quotes.
+    let words = match command.arguments == "QUERY" && rest.starts_with(char::is_alphabetic) {
+        true => vec![rest.to_owned()],
+        false => shell_words::split(rest)
+            .map_err(|_| Fault::Command("unterminated quoted string".into()))?,
+    };
     let mut words: Vec<_> = words.iter().map(String::as_str).collect();
-    let command = find(&given)?;
     let most = command.arguments.split_whitespace();
     let least = most.clone().filter(|word| !word.starts_with('['));
     if words.len() < least.count() || words.len() > most.count() {

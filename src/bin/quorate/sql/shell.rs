@@ -536,7 +536,7 @@ fn is_vacuum_into(sql: &str) -> bool {
 }
 
 /// Reports whether a statement changes nothing, so that its outcome does not matter.
-fn is_reading(sql: &str) -> bool {
+pub(super) fn is_reading(sql: &str) -> bool {
     let mut words = sql.split(|c: char| !c.is_alphanumeric());
     let has_write = words.any(|word| begins_with(word, &["insert", "update", "delete", "replace"]));
     begins_with(sql, &["select", "values", "explain", "show"])

@@ -29,6 +29,7 @@ var (
 	db       *sql.DB
 	isDqlite bool
 	occupied []*sql.Conn
+	watcher  *quorate.Watcher
 	// token and outcomes are those of the last error.
 	token    string
 	outcomes quorate.RowOutcomes
@@ -302,6 +303,16 @@ func call(ctx context.Context, on target, verb, text string, words []string) (re
 		}
 		applied, err := quorate.Settle(ctx, db, text)
 		return "rows bool:" + bit(applied) + " ;", err
+	case "watch":
+		watcher, err = quorate.Watch(ctx, db, strings.Fields(text)...)
+		return "ok", err
+	case "changes":
+		ctx, stop := context.WithTimeout(ctx, time.Duration(number(text))*time.Millisecond)
+		defer stop()
+		if err = watcher.Wait(ctx); errors.Is(err, context.DeadlineExceeded) {
+			return "rows bool:0 ;", nil
+		}
+		return "rows bool:1 ;", err
 	case "outcomes":
 		reply := "rows"
 		for _, one := range outcomes {

@@ -1,0 +1,50 @@
+package quorate
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/quorate/quorate/bindings/go/internal/capi"
+	"github.com/quorate/quorate/bindings/go/internal/sqldriver"
+)
+
+// Watcher waits for changes of some tables of a dqlite database, whoever makes them. It is safe for concurrent use; if
+// several goroutines wait, a change wakes one of them.
+type Watcher struct{ native *capi.Watch }
+
+// Watch begins to watch tables or views, whose names are not quoted. Without any, it watches the whole database. db may
+// be of this driver, or of that for go-dqlite, as from App.Open. ctx is only for this call, which borrows a connection
+// of db for a moment; the waits need none.
+//
+// Begin the watch, then read, then wait: no change gets in between. An unknown table is SQLite's error. PostgreSQL and
+// Picodata give KindUnsupported.
+func Watch(ctx context.Context, db *sql.DB, tables ...string) (*Watcher, error) {
+	var pool *capi.Pool
+	err := withTarget(ctx, db, func(own *sqldriver.Conn) error {
+		pool = own.Native().Pool()
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	native, err := pool.Watch(ctx, tables)
+	if err != nil {
+		return nil, err
+	}
+	return &Watcher{native}, nil
+}
+
+// Wait returns nil as soon as the tables may have changed since the watch began or Wait last returned nil. The next read
+// of the database sees the change. Any doubt counts as one: a failover, a restore, a changed schema, or some seconds
+// without a leader.
+//
+// When ctx ends, errors.Is finds its error in the result; the timeout option does not apply. Each call asks the leader
+// once, and gives it 100 ms even if the deadline is earlier. KindClosed means that the watcher or its database is
+// closed. No change is lost by an error.
+func (w *Watcher) Wait(ctx context.Context) error { return w.native.Wait(ctx) }
+
+// Close ends the watch and its waits. It may be called more than once, and always returns nil.
+func (w *Watcher) Close() error {
+	w.native.Close()
+	return nil
+}
