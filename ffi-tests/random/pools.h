@@ -63,10 +63,25 @@ static void look_at_pool(struct pool *pool)
     FREE(quorate_pool_free, clone);
 }
 
+static void watch_pool(struct pool *pool)
+{
+    quorate_watch *watch = NULL;
+    bool changed;
+    may(S(CLOSED) | LATE | S(CANCELLED));
+    if (!WORKS(quorate_pool_watch, pool->handle, NULL, 0, BOUNDS_FOR(pool), &watch)) return;
+    if (one_in(2)) {
+        CHECK(WORKS(quorate_watch_close, watch));
+        must(S(CLOSED));
+    }
+    may(S(CLOSED) | S(CANCELLED));
+    TRY(quorate_watch_wait, watch, (int64_t)below(3), NULL, &changed);
+    FREE(quorate_watch_free, watch);
+}
+
 static void use_pool(void)
 {
     struct pool *pool = some_pool();
-    switch (below(20)) {
+    switch (below(21)) {
     case 0:
         if (!pool->own) break;
         if (one_in(2)) close_pool(pool);
@@ -101,6 +116,7 @@ static void use_pool(void)
     case 12:
     case 13:
     case 14: query_on_pool(); break;
+    case 15: watch_pool(pool); break;
     default: exec_on_pool();
     }
 }

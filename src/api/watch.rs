@@ -69,8 +69,8 @@ impl Watch {
     /// Returns true as soon as the tables may have changed since the watch began or last returned true, and false at the deadline,
     /// which may be a [`Duration`](std::time::Duration) or [`Deadline::NONE`]. The pool's next read sees the change.
     ///
-    /// Any doubt counts as a change: a failover, a restore, a changed schema, or some seconds without a leader. Each call asks the
-    /// leader once, and gives it 100 ms even if the deadline is earlier.
+    /// Any doubt counts as a change: a failover, a restore, a changed schema, or a leader that does not answer. At the deadline the
+    /// leader has 100 ms to confirm that nothing has changed.
     ///
     /// # Errors
     ///

@@ -45,8 +45,8 @@ pub unsafe extern "C" fn quorate_pool_watch(
 /// Sets `out_changed` to true as soon as the tables may have changed since the watch began or last said so, and to false after
 /// `timeout_ms`. The pool's next read sees the change. `cancel` may be NULL.
 ///
-/// Any doubt counts as a change: a failover, a restore, a changed schema, or some seconds without a leader. Each call asks the leader
-/// once, and gives it 100 ms even if the timeout is shorter. Returns `QUORATE_STATUS_CLOSED` once the watch or its pool is closed. No
+/// Any doubt counts as a change: a failover, a restore, a changed schema, or a leader that does not answer. At the timeout the leader
+/// has 100 ms to confirm that nothing has changed. Returns `QUORATE_STATUS_CLOSED` once the watch or its pool is closed. No
 /// change is lost by an error.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_watch_wait(

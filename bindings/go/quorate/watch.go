@@ -35,12 +35,12 @@ func Watch(ctx context.Context, db *sql.DB, tables ...string) (*Watcher, error) 
 }
 
 // Wait returns nil as soon as the tables may have changed since the watch began or Wait last returned nil. The next read
-// of the database sees the change. Any doubt counts as one: a failover, a restore, a changed schema, or some seconds
-// without a leader.
+// of the database sees the change. Any doubt counts as one: a failover, a restore, a changed schema, or a leader
+// that does not answer.
 //
-// When ctx ends, errors.Is finds its error in the result; the timeout option does not apply. Each call asks the leader
-// once, and gives it 100 ms even if the deadline is earlier. KindClosed means that the watcher or its database is
-// closed. No change is lost by an error.
+// When ctx ends, errors.Is finds its error in the result; the timeout option does not apply. At the deadline the leader
+// has 100 ms to confirm that nothing has changed. KindClosed means that the watcher or its database is closed, or that
+// go-dqlite's Driver.SetContextTimeout has replaced its pool. No change is lost by an error.
 func (w *Watcher) Wait(ctx context.Context) error { return w.native.Wait(ctx) }
 
 // Close ends the watch and its waits. It may be called more than once, and always returns nil.

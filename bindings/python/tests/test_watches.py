@@ -5,7 +5,7 @@ import signal
 import subprocess
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 
 import pytest
@@ -25,6 +25,10 @@ SCHEMA = """
     CREATE TRIGGER copy AFTER INSERT ON source BEGIN INSERT INTO job (name) VALUES (new.name); END;
     INSERT INTO other VALUES (1); INSERT INTO job VALUES (1, 1, 'first', zeroblob(10))"""
 CHANGES, AWAIT_CHANGES = 16, 17
+
+
+class Nodes(DqliteNodes):
+    first_port = 8921
 
 
 @pytest.fixture
@@ -89,7 +93,7 @@ def test_the_leader_answers_a_held_question_by_itself(pool, dqlite_cluster, tmp_
 
 @needs_engine
 @pytest.mark.parametrize("once", ["on", "off"])
-def test_what_changes_no_row_of_a_table_does_not_wake_its_watch(pool, once):
+def test_what_changes_no_row_of_a_table_does_not_wake_its_watch(pool, threads, once):
     with quorate.Pool(pool.url, exactly_once=once) as writer:
         # The first receipt creates a table.
         writer.exec("INSERT INTO other VALUES (2)")
@@ -103,9 +107,10 @@ def test_what_changes_no_row_of_a_table_does_not_wake_its_watch(pool, once):
                 "CREATE TEMP TABLE own AS SELECT * FROM job",
             ):
                 writer.exec(sql)
-                assert not watch.wait(0.15), sql
+            waiter = threads.submit(watch.wait, LONG)
+            assert not wait([waiter], 0.5).done
             writer.exec("DELETE FROM job")
-            assert watch.wait(LONG)
+            assert waiter.result()
 
 
 def test_a_watch_that_begins_amid_a_transaction_sees_its_commit(pool):
@@ -175,8 +180,9 @@ def test_closing_ends_a_wait(pool, threads, closed):
 
 
 def test_a_silent_leader_wakes_a_watch_and_so_does_its_return(tmp_path):
-    with DqliteNodes(tmp_path, loopback(), 1) as nodes, quorate.Pool(nodes.url()) as pool, pool.watch() as watch:
+    with Nodes(tmp_path, loopback(), 1) as nodes, quorate.Pool(nodes.url()) as pool, pool.watch() as watch:
         nodes.freeze(0)
+        assert watch.wait(0) and watch.wait(0.2)
         began = time.monotonic()
         assert watch.wait(LONG) and watch.wait(LONG)
         # No loop of waits spins meanwhile.
@@ -187,12 +193,34 @@ def test_a_silent_leader_wakes_a_watch_and_so_does_its_return(tmp_path):
         assert watch.wait(LONG)
 
 
+def test_a_leader_that_goes_silent_before_the_tables_are_looked_up_is_left(tmp_path):
+    with Nodes(tmp_path, loopback(), 3) as nodes, quorate.Pool(nodes.url(), timeout=0) as pool:
+        pool.exec("CREATE TABLE job (v)")
+        with pool.watch(["job"]) as watch:
+            pool.exec("CREATE TABLE other (v)")
+            assert watch.wait(LONG)
+            nodes.freeze(nodes.leader())
+            wait_for(lambda: not watch.wait(0.15))
+            pool.exec("INSERT INTO job VALUES (1)")
+            assert watch.wait(0)
+
+
+@needs_engine
+def test_a_view_that_needs_a_function_of_the_program_can_be_watched(tmp_path):
+    with closing(sqlite3.connect(f"dqlite://{tmp_path}/main", isolation_level=None)) as connection:
+        connection.create_function("twice", 1, lambda value: 2 * value)
+        connection.executescript("CREATE TABLE t (v); CREATE VIEW doubled AS SELECT twice(v) FROM t")
+        with quorate.Pool(f"dqlite://{tmp_path}/main") as pool, pool.watch(["Doubled"]) as watch:
+            connection.execute("INSERT INTO t VALUES (1)")
+            assert watch.wait(LONG)
+
+
 @needs_engine
 def test_the_next_read_of_a_follower_sees_the_change(tmp_path):
-    host = loopback()
-    with quorate.Pool(f"dqlite://{tmp_path}/leader/main", address=f"{host}:9301") as leader:
+    first = programs.address()
+    with quorate.Pool(f"dqlite://{tmp_path}/leader/main", address=first) as leader:
         leader.exec("CREATE TABLE counter AS SELECT 0 AS n")
-        joins = {"address": f"{host}:9302", "join": f"{host}:9301", "max_staleness": "1h"}
+        joins = {"address": programs.address(), "join": first, "max_staleness": "1h"}
         with quorate.Pool(f"dqlite://{tmp_path}/follower/main", **joins) as follower:
             wait_for(lambda: follower.query_row("SELECT n FROM counter") and follower.stats()["local_reads"], 60)
             with follower.watch(["counter"]) as watch:

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::dqlite::outcome::SQLITE_ERROR;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{self, COPY_AWAIT_CHANGES, COPY_CHANGES, REQUEST_COPY};
@@ -21,6 +22,8 @@ const _: () =
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The subquery makes SQLite follow the schema.
 const TREES: &str = "SELECT quorate_trees(?) FROM (SELECT count(*) FROM sqlite_master)";
+const EXISTS: &str =
+    "SELECT 1 FROM sqlite_master WHERE type IN ('table', 'view') AND name = ? COLLATE NOCASE";
 const DATA_VERSION: &str = "PRAGMA data_version";
 
 impl DqliteSession {
@@ -41,6 +44,26 @@ impl DqliteSession {
 fn words(bytes: &[u8]) -> impl Iterator<Item = u64> {
     let (words, _) = bytes.as_chunks::<WORD>();
     words.iter().copied().map(u64::from_le_bytes)
+}
+
+/// Returns the roots of a table that cannot be queried. It may only need a function or a collation of the program's other connections.
+fn after_failure(
+    session: &mut DqliteSession,
+    table: &str,
+    error: Error,
+    call: &Call<'_>,
+) -> Result<Vec<u64>> {
+    let (query, mut exists) = (Text::known(EXISTS, Facts::QUERY), false);
+    if error.code() == Some(SQLITE_ERROR) {
+        read_with(session, &query, &[ValueRef::Text(table)], call, |_| {
+            exists = true
+        })?;
+    }
+    if exists {
+        Ok(vec![ANY_TREE])
+    } else {
+        Err(error)
+    }
 }
 
 struct Asked(Box<DqliteSession>);
@@ -91,7 +114,7 @@ impl Asked {
 impl Changes for Asked {
     fn trees_of(&mut self, table: &str, call: &Call<'_>) -> Result<Vec<u64>> {
         let (query, mut roots) = (Text::known(TREES, Facts::QUERY), vec![ANY_TREE]);
-        read_with(
+        let read = read_with(
             &mut *self.0,
             &query,
             &[ValueRef::Text(table)],
@@ -101,8 +124,11 @@ impl Changes for Asked {
                     roots = words(listed).collect();
                 }
             },
-        )?;
-        Ok(roots)
+        );
+        read.map_or_else(
+            |error| after_failure(&mut self.0, table, error, call),
+            |()| Ok(roots),
+        )
     }
 
     fn ask(&mut self, question: &Question, call: &Call<'_>) -> Result<Report> {
@@ -130,8 +156,10 @@ struct Polled {
 impl Changes for Polled {
     fn trees_of(&mut self, table: &str, call: &Call<'_>) -> Result<Vec<u64>> {
         let query = format!("SELECT 1 FROM \"{}\" LIMIT 0", table.replace('"', "\"\""));
-        read_rows(&mut *self.session, &query, call, |_| {})?;
-        Ok(vec![ANY_TREE])
+        match read_rows(&mut *self.session, &query, call, |_| {}) {
+            Ok(()) => Ok(vec![ANY_TREE]),
+            Err(error) => after_failure(&mut self.session, table, error, call),
+        }
     }
 
     fn ask(&mut self, question: &Question, call: &Call<'_>) -> Result<Report> {

@@ -18,8 +18,9 @@ use crate::thread;
 
 /// How long the server may hold a question. The next one proves that it still leads.
 const LONGEST_HOLD: Duration = Duration::from_secs(1);
-/// How long it has for any other answer, before the connection is given up.
+/// How long it has for any other answer, before the connection is given up. That doubles for each in a row, for a slow server.
 const PATIENCE: Duration = Duration::from_secs(2);
+const MOST_DOUBLINGS: u32 = 4;
 /// How long the connection is kept without a watch, at least. A program may have one for each request that it serves.
 const LINGER: Duration = Duration::from_secs(5);
 /// SQLite's code for a name that it cannot resolve.
@@ -68,8 +69,8 @@ fn call_until(pool: &PoolInner, deadline: Deadline) -> Call<'_> {
 
 fn run(pool: &PoolInner) {
     let new_backoff = || Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
-    let (mut backoff, mut has_warned) = (new_backoff(), false);
-    while let Err(error) = connect_and_serve(pool) {
+    let (mut backoff, mut has_warned, mut timeouts) = (new_backoff(), false, 0);
+    while let Err(error) = connect_and_serve(pool, PATIENCE * (1 << timeouts)) {
         let mut state = pool.watches.0.lock();
         let has_served = state.failure.replace(error.copy()).is_none();
         state.lose_connection(&error);
@@ -81,7 +82,9 @@ fn run(pool: &PoolInner) {
         let is_missed = state.all.values().any(|one| has_begun(&one.stage));
         drop(state);
         if has_served {
-            (backoff, has_warned) = (new_backoff(), false);
+            (backoff, has_warned, timeouts) = (new_backoff(), false, 0);
+        } else if error.kind() == ErrorKind::Timeout {
+            timeouts = MOST_DOUBLINGS.min(timeouts + 1);
         }
         if is_missed && !is_passing(&error) && !std::mem::replace(&mut has_warned, true) {
             (pool.config.logger).warn(format_args!(
@@ -105,7 +108,7 @@ fn is_passing(error: &Error) -> bool {
 }
 
 /// Succeeds once no watch is left.
-fn connect_and_serve(pool: &PoolInner) -> Result<()> {
+fn connect_and_serve(pool: &PoolInner, patience: Duration) -> Result<()> {
     let call = call_until(pool, pool.config.deadline());
     call.check()?;
     let Route {
@@ -115,7 +118,7 @@ fn connect_and_serve(pool: &PoolInner) -> Result<()> {
         let connect = || backend(pool).connect(&endpoint, Attempt::ALONE, &call);
         let unable = || Error::new(ErrorKind::Unsupported, "the server reports no changes");
         let changes = session.map_or_else(connect, Ok)?.into_changes();
-        Link::open(pool, changes.ok_or_else(unable)?)?.serve()
+        Link::open(pool, changes.ok_or_else(unable)?, patience)?.serve()
     };
     serve().inspect_err(|error| {
         backend(pool).report(&endpoint, error);
@@ -126,6 +129,7 @@ fn connect_and_serve(pool: &PoolInner) -> Result<()> {
 struct Link<'a> {
     pool: &'a PoolInner,
     changes: Box<dyn Changes>,
+    patience: Duration,
     /// The roots of each table. They were read after the server had told `of_all`, and hold until it tells another.
     trees: BTreeMap<String, Vec<u64>>,
     of_all: u64,
@@ -140,13 +144,18 @@ struct Asked {
 }
 
 impl<'a> Link<'a> {
-    fn open(pool: &'a PoolInner, mut changes: Box<dyn Changes>) -> Result<Self> {
+    fn open(
+        pool: &'a PoolInner,
+        mut changes: Box<dyn Changes>,
+        patience: Duration,
+    ) -> Result<Self> {
         // The server follows the schema from the first question on.
-        let call = call_until(pool, Deadline::after(PATIENCE));
+        let call = call_until(pool, Deadline::after(patience));
         let of_all = changes.ask(&Question::default(), &call)?.of_all;
         Ok(Link {
             pool,
             changes,
+            patience,
             trees: BTreeMap::new(),
             of_all,
         })
@@ -208,7 +217,7 @@ impl<'a> Link<'a> {
             };
             report = self.changes.await_news(&question, &hold)?;
         }
-        let call = call_until(self.pool, Deadline::after(PATIENCE));
+        let call = call_until(self.pool, Deadline::after(self.patience));
         let report = report.map_or_else(|| self.changes.ask(&question, &call), Ok)?;
         if std::mem::replace(&mut self.of_all, report.of_all) != report.of_all {
             self.trees.clear();
@@ -231,8 +240,7 @@ impl<'a> Link<'a> {
                 asked.roots.extend(roots);
                 continue;
             }
-            // A new leader applies its log first.
-            let call = call_until(self.pool, self.pool.config.deadline());
+            let call = call_until(self.pool, Deadline::after(self.patience));
             let roots = match self.changes.trees_of(table, &call) {
                 Err(error) if error.primary_code() == Some(SQLITE_ERROR) && asked.is_new => {
                     self.pool.watches.0.lock().refuse(asked.id, error);

@@ -17,8 +17,8 @@ use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::pool::inner::PoolInner;
 
-/// How long a wait gives the answer to its first question, even if it has news or less time. That answer covers all earlier writes.
-const FIRST_ANSWER: Duration = Duration::from_millis(100);
+/// How long a wait gives the answer to a question of its own, even if it has news or no time left. That covers all earlier writes.
+const GRACE: Duration = Duration::from_millis(100);
 /// How long a wait blocks without an answer. It is more than a server that responds needs: see `asking`.
 const LONGEST_DOUBT: Duration = Duration::from_millis(2500);
 
@@ -139,26 +139,28 @@ impl PoolInner {
         call: &Call<'_>,
     ) -> Result<bool> {
         call.check()?;
-        let first_answer = Deadline::after(FIRST_ANSWER);
+        let (mut grace, mut is_last_question) = (Deadline::after(GRACE), deadline.has_passed());
         let mut state = self.watches.0.lock();
         state.ask_about(id)?;
         loop {
             let watched = state.get(id)?;
             let (need, has_news) = (watched.need, watched.has_news);
-            let limit = if watched.is_asking() && !first_answer.has_passed() {
-                first_answer
-            } else if has_news || watched.proved_until.has_passed() {
-                watched.has_news = false;
-                return Ok(true);
-            } else if deadline.has_passed() {
-                return Ok(watched.position.is_none());
-            } else if need == Need::Nothing {
-                // Another thread has taken the news.
-                state.ask_about(id)?;
-                continue;
-            } else {
-                deadline.min(watched.proved_until)
-            };
+            let limit =
+                if watched.is_asking() && (has_news || is_last_question) && !grace.has_passed() {
+                    grace
+                } else if has_news || watched.proved_until.has_passed() {
+                    watched.has_news = false;
+                    return Ok(true);
+                } else if is_last_question {
+                    return Ok(watched.is_asking() || watched.position.is_none());
+                } else if deadline.has_passed() || need == Need::Nothing {
+                    // In the second case, another thread has taken the news.
+                    (grace, is_last_question) = (Deadline::after(GRACE), deadline.has_passed());
+                    state.ask_about(id)?;
+                    continue;
+                } else {
+                    deadline.min(watched.proved_until)
+                };
             let waiters = Arc::clone(&watched.waiters);
             drop(state);
             let has_moved = || {

@@ -45,8 +45,8 @@ class Watch(Owner, Closing):
         """Return True as soon as the tables may have changed since the watch began or last returned True, and False after
         `timeout` seconds. None is no limit. The pool's next read sees the change.
 
-        Any doubt counts as a change: a failover, a restore, a changed schema, or some seconds without a leader. Each call
-        asks the leader once, and gives it 100 ms even if `timeout` is shorter.
+        Any doubt counts as a change: a failover, a restore, a changed schema, or a leader that does not answer. At the
+        timeout the leader has 100 ms to confirm that nothing has changed.
 
         Raise InterfaceError of kind `closed` once the watch or its pool is closed. No change is lost by an exception.
         """
