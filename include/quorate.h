@@ -2391,6 +2391,7 @@ quorate_status quorate_config_new(const char *url,
  * - `rewrite` (default on): whether statements are rewritten so that times and decimal numbers compare by their values; `off` sends SQL as it is written. See docs/types.md
  * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones have run
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
+ * - `early_answers` (default off): whether the statements of a write transaction may show commits that are not durable yet, so that concurrent transactions share their commits. Its COMMIT waits for them. See docs/dqlite.md
  * - `max_message` (default 67108864): the largest response that is accepted, in bytes
  * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name.
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
@@ -5160,8 +5161,8 @@ quorate_status quorate_pool_watch(const struct quorate_pool *pool,
  * Sets `out_changed` to true as soon as the tables may have changed since the watch began or last said so, and to false after
  * `timeout_ms`. The pool's next read sees the change. `cancel` may be NULL.
  *
- * Any doubt counts as a change: a failover, a restore, a changed schema, or some seconds without a leader. Each call asks the leader
- * once, and gives it 100 ms even if the timeout is shorter. Returns `QUORATE_STATUS_CLOSED` once the watch or its pool is closed. No
+ * Any doubt counts as a change: a failover, a restore, a changed schema, or a leader that does not answer. At the timeout the leader
+ * has 100 ms to confirm that nothing has changed. Returns `QUORATE_STATUS_CLOSED` once the watch or its pool is closed. No
  * change is lost by an error.
  *
  * Since 0.6.0.

@@ -1,4 +1,4 @@
-"""Three nodes of quorate or of rqlite, each with its defaults, for writers.py."""
+"""Three servers of quorate, of rqlite or of PostgreSQL, each with its defaults."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from servers import ROOT
 # `servers` has made these importable.
 from cluster import loopback
 from dqlite_testing import DqliteNodes
+from picodata_servers import PicodataServers
 from processes import Processes, wait_for
 
 NODES = 3
@@ -149,6 +150,28 @@ def keep_apart(cluster: Cluster, milliseconds: int, stack: ExitStack) -> None:
         rules += f"meta skgid {GROUP} tcp dport {cluster.port(index)} dnat to {relay}; "
     table = f"table ip {cluster.name} {{ chain out {{ type nat hook output priority -100; {rules}}}; }}"
     subprocess.run(["nft", "-f", "-"], input=table, text=True, check=True)
+
+
+def replicated_postgres(milliseconds: int, stack: ExitStack) -> str:
+    """Return the connection string of a primary whose commits wait for one of two standbys, which are so far away."""
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-standbys-")))
+    servers = PicodataServers(folder, loopback(), NODES)
+    stack.callback(servers.end)
+    servers.give_away(folder)
+    servers.run("initdb", "--auth=trust", "--username=postgres", "-D", folder / "0")
+    with (folder / "0/pg_hba.conf").open("a") as rules:
+        rules.write("host all all samenet trust\nhost replication all samenet trust\n")
+    primary, half = servers.address(0), milliseconds // 2
+    host, port = (stack.enter_context(delayed(primary, half, half)) if milliseconds else primary).split(":")
+    for index in range(NODES):
+        data = folder / str(index)
+        if index:
+            servers.run("pg_basebackup", "-h", host, "-p", port, "-U", "postgres", "-D", data, "-R", "-c", "fast")
+        with (data / "postgresql.conf").open("a") as settings:
+            settings.write(f"listen_addresses = '{servers.host}'\nport = {servers.port(index)}\n")
+            settings.write("unix_socket_directories = ''\nsynchronous_standby_names = 'ANY 1 (*)'\n")
+        servers.restart(index)
+    return f"postgres://postgres@{primary}/postgres?sslmode=disable"
 
 
 @contextmanager

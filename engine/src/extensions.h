@@ -132,7 +132,10 @@
 
 /* The native protocol (requests/PROTOCOL.md). A client asks for it with this value of `extra` in OPEN, which other servers ignore. */
 #define OPENS_NATIVE 0x4e31
-/* A bit of `extra` in the answer to that. Its body begins with the id of the session, behind any state. */
+/* "EARL" as the flags of such an OPEN, which other servers ignore too. Within a write transaction, an answer may show commits that are not
+ * applied (requests/WRITERS.md). */
+#define ANSWERS_EARLY 0x4541524c
+/* A bit of `extra` in the answer to a native OPEN. Its body begins with the id of the session, behind any state. */
 #define HAS_SESSION_ID 32
 /* Bits of `extra` in each answer from then on, as long as the database is open. The second says that a transaction is open, and the
  * third that a statement has failed and left changes. With the last, the body begins with last_insert_rowid(), behind any state. */

@@ -99,6 +99,7 @@ setters! {
     rewrite: bool,
     read_ahead: bool,
     convert_types: bool,
+    early_answers: bool,
     max_message: u32,
     refresh: bool,
     refresh_interval: Duration,

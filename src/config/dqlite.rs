@@ -30,6 +30,7 @@ pub(crate) struct DqliteConfig {
     /// Only Python looks at it.
     pub(crate) read_ahead: bool,
     pub(crate) convert_types: bool,
+    pub(crate) early_answers: bool,
     pub(crate) max_message: u32,
     /// Whether the list of nodes is read from the leader.
     pub(crate) refresh: bool,
@@ -113,6 +114,7 @@ impl fmt::Debug for DqliteConfig {
             .field("rewrite", &self.rewrite)
             .field("read_ahead", &self.read_ahead)
             .field("convert_types", &self.convert_types)
+            .field("early_answers", &self.early_answers)
             .field("max_message", &self.max_message)
             .field("refresh", &self.refresh)
             .field("store", &self.store_path)
@@ -203,6 +205,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     field!("rewrite", dqlite.rewrite, switch),
     field!("read_ahead", dqlite.read_ahead, switch),
     field!("convert_types", dqlite.convert_types, switch),
+    field!("early_answers", dqlite.early_answers, switch),
     field!("max_message", dqlite.max_message, message_size),
     field!("refresh", dqlite.refresh, switch),
     field!("refresh_interval", refresh_interval, positive),

@@ -263,6 +263,7 @@ impl Config {
                 rewrite: true,
                 read_ahead: false,
                 convert_types: true,
+                early_answers: false,
                 max_message: 64 * 1024 * 1024,
                 refresh: true,
                 store_path: None,

@@ -44,6 +44,7 @@ pub(crate) struct Prober {
     placeholders: Placeholders,
     rewrite: bool,
     convert_types: bool,
+    early_answers: bool,
     is_as_0_3: bool,
     is_embedded: bool,
     logger: Logger,
@@ -96,6 +97,7 @@ impl Prober {
             placeholders: config.placeholders,
             rewrite: config.dqlite.rewrite,
             convert_types: config.dqlite.convert_types,
+            early_answers: config.dqlite.early_answers,
             is_as_0_3: config.compatibility == Compatibility::V0_3,
             is_embedded: config.is_embedded(),
             logger: config.logger.clone(),
@@ -419,6 +421,7 @@ impl Prober {
         let reads = Reads {
             confirmations: self.confirmations.as_deref(),
             local: self.local_reads.as_ref(),
+            is_early: self.early_answers,
         };
         let mut session = DqliteSession::open(
             channel,

@@ -70,7 +70,7 @@ use crate::dqlite::session::stop_state::Stop;
 use crate::dqlite::session::tables::Tables;
 use crate::dqlite::session::transaction::Transaction;
 use crate::dqlite::wire::extensions::{
-    BEGINS_TURN, HAS_TURNS, OPENS_NATIVE, WANTS_FLOOR, WANTS_STATE,
+    ANSWERS_EARLY, BEGINS_TURN, HAS_TURNS, OPENS_NATIVE, WANTS_FLOOR, WANTS_STATE,
 };
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::Response;
@@ -135,12 +135,14 @@ pub(crate) struct DqliteSession {
     written: ExecResult,
 }
 
-/// How the sessions of a pool read, besides asking the leader.
+/// How the sessions of a pool read.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Reads<'a> {
     /// For `consistency=linearizable`.
     pub(crate) confirmations: Option<&'a Confirmations>,
     pub(crate) local: Option<&'a Arc<LocalReads>>,
+    /// For `early_answers`.
+    pub(crate) is_early: bool,
 }
 
 impl DqliteSession {
@@ -166,7 +168,7 @@ impl DqliteSession {
         };
         let open = Request::Open {
             name,
-            flags: 0,
+            flags: if reads.is_early { ANSWERS_EARLY } else { 0 },
             vfs: "volatile",
         };
         channel.queue_with(&client, BEGINS_TURN)?;

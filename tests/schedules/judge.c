@@ -9,6 +9,7 @@
 
 static struct {
 	enum outcome outcome;
+	bool has_sent_commit;
 	/* Where a client has seen it, or 0. */
 	uint64_t row;
 } writes[MOST_WRITES];
@@ -54,11 +55,21 @@ unsigned begin_write(void)
 	return write_count;
 }
 
-static void require_committed(unsigned id)
+void send_commit(unsigned id)
+{
+	writes[id].has_sent_commit = true;
+}
+
+static bool is_committed(unsigned id)
 {
 	char mark[32];
 	follow();
-	if (file == NULL || memmem(file, file_size, mark, (size_t)snprintf(mark, sizeof mark, MARK, id)) == NULL) {
+	return file != NULL && memmem(file, file_size, mark, (size_t)snprintf(mark, sizeof mark, MARK, id)) != NULL;
+}
+
+static void require_committed(unsigned id)
+{
+	if (!is_committed(id)) {
 		violated("an answer shows write %u, which raft has not committed", id);
 	}
 }
@@ -71,12 +82,18 @@ void end_write(unsigned id, enum outcome outcome)
 	}
 }
 
-void judge_row(uint64_t row, uint64_t id, uint64_t least)
+void judge_early_row(uint64_t row, uint64_t id, uint64_t least)
 {
 	if (row < least) {
 		violated("a request has seen row %u as the last, and had to see row %u", (unsigned)row, (unsigned)least);
 	}
-	REQUIRE(id > 0 && id <= write_count && IN(writes[id].row, 0, row));
+	REQUIRE(id > 0 && id <= write_count && IN(writes[id].row, 0, row) && writes[id].has_sent_commit);
+	count(EARLY_ANSWERS, writes[id].row == 0 && !is_committed((unsigned)id));
+}
+
+void judge_row(uint64_t row, uint64_t id, uint64_t least)
+{
+	judge_early_row(row, id, least);
 	if (writes[id].row == 0) {
 		require_committed((unsigned)id);
 	}

@@ -29,6 +29,7 @@ enum sight {
 	HANG_UPS,
 	PARKS,
 	CHECKPOINTS,
+	EARLY_ANSWERS,
 	SIGHTS
 };
 void count(enum sight sight, uint64_t times);
@@ -81,7 +82,7 @@ struct line {
 };
 void put_word(struct line *line, uint64_t word);
 void put_request(struct line *line, uint8_t type, uint16_t extra, uint64_t word, const char *text);
-void put_open(struct line *line, uint16_t extra);
+void put_open(struct line *line, uint16_t extra, uint64_t flags);
 void flush(struct line *line);
 struct answer receive(struct line *line);
 
@@ -89,11 +90,13 @@ struct answer receive(struct line *line);
 #define MARK "<write %u>"
 enum outcome { NOT_APPLIED, UNKNOWN, APPLIED };
 unsigned begin_write(void);
+void send_commit(unsigned id);
 void end_write(unsigned id, enum outcome outcome);
 /* The last row that any client has been shown. */
 extern uint64_t newest_row;
-/* A client was shown that `row` has this write. It had to be `least` or later. */
+/* A client was shown that `row` has this write. It had to be `least` or later. For the second, raft need not have committed it. */
 void judge_row(uint64_t row, uint64_t id, uint64_t least);
+void judge_early_row(uint64_t row, uint64_t id, uint64_t least);
 void judge_end(void);
 
 /* workload.c */

@@ -35,12 +35,12 @@ void put_request(struct line *line, uint8_t type, uint16_t extra, uint64_t word,
 	}
 }
 
-void put_open(struct line *line, uint16_t extra)
+void put_open(struct line *line, uint16_t extra, uint64_t flags)
 {
-	note("opens, %#x", extra);
+	note("opens, %#x, %#x", extra, (unsigned)flags);
 	put_header(line, 3, DQLITE_REQUEST_OPEN, extra);
 	put_word(line, 'd');
-	put_word(line, 0);
+	put_word(line, flags);
 	put_word(line, 0);
 }
 

@@ -10,11 +10,13 @@
 #define LONG_WAIT (LIMITS_WAIT | WAIT_IS_COARSE | WAIT_MASK)
 
 /* Those from RETURN on have rows. */
-enum step { END, BEGIN, LOCK, COMMIT, ROLLBACK, DEFINE, MISS, IGNORE, CONFLICT, APPEND, RETURN, READ, SCAN };
+enum step { END, BEGIN, LOCK, SAVE, COMMIT, RELEASE, ROLLBACK, DEFINE, MISS, IGNORE, CONFLICT, APPEND, RETURN, READ, SCAN };
 static const char *const texts[] = {
 	[BEGIN] = "BEGIN",
 	[LOCK] = "BEGIN IMMEDIATE",
+	[SAVE] = "SAVEPOINT s",
 	[COMMIT] = "COMMIT",
+	[RELEASE] = "RELEASE s",
 	[ROLLBACK] = "ROLLBACK",
 	[DEFINE] = TABLE,
 	[MISS] = "UPDATE log SET id = 0 WHERE n = 0",
@@ -46,6 +48,10 @@ static const enum step operations[][MOST_STEPS + 1] = {
 	{ BEGIN, DEFINE, READ, COMMIT },
 	{ BEGIN, READ, SCAN, COMMIT },
 	{ BEGIN, READ, APPEND, COMMIT },
+	{ LOCK, READ, COMMIT },
+	{ LOCK, READ, ROLLBACK },
+	{ LOCK, READ, CONFLICT },
+	{ SAVE, MISS, READ, RELEASE },
 };
 
 static struct {
@@ -53,11 +59,11 @@ static struct {
 	unsigned count, rounds;
 	uint64_t think_time;
 	/* One of so many operations or connections has that. */
-	uint64_t fault_rate, whim_rate, foreign_rate, large_rate;
+	uint64_t fault_rate, whim_rate, foreign_rate, early_rate, large_rate;
 } mix;
 
 struct user {
-	bool is_open, is_native;
+	bool is_open, is_native, is_early;
 	/* As they were before it has connected. */
 	struct faults faults;
 	uint64_t parked;
@@ -71,6 +77,8 @@ struct operation {
 	unsigned id, length;
 	/* The last row when it began, the one that it has read, and the one that it has written. */
 	uint64_t floor, read, written;
+	/* The write in the row that it has read, if that answer was allowed to be early. */
+	uint64_t unproved;
 	bool has_failed;
 	enum outcome outcome;
 };
@@ -135,10 +143,11 @@ static void connect_user(struct user *user)
 		user->faults = faults;
 		user->is_open = true;
 		user->is_native = !one_in(mix.foreign_rate);
+		user->is_early = user->is_native && one_in(mix.early_rate);
 		user->parked = user->line.size = user->line.received = 0;
 		user->line.socket = dial();
 		put_word(&user->line, DQLITE_PROTOCOL_VERSION);
-		put_open(&user->line, user->is_native ? OPENS_NATIVE : 0);
+		put_open(&user->line, user->is_native ? OPENS_NATIVE : 0, user->is_early ? ANSWERS_EARLY : 0);
 		flush(&user->line);
 		expect_success(user);
 	}
@@ -146,7 +155,7 @@ static void connect_user(struct user *user)
 
 static bool is_transaction(const struct operation *operation)
 {
-	return IN(operation->steps[0], BEGIN, LOCK);
+	return IN(operation->steps[0], BEGIN, LOCK, SAVE);
 }
 
 static bool has_step(const struct operation *operation, unsigned first, unsigned end, enum step step)
@@ -175,12 +184,15 @@ static void put_steps(struct user *user, struct operation *operation, unsigned f
 	}
 	enum step last = operation->steps[end - 1];
 	uint16_t extra = operation->whim == HURRIES ? LIMITS_WAIT | (uint16_t)some_time(20) : LONG_WAIT;
-	extra = last == BEGIN ? BEGINS_WHOLE : first > 0 && is_transaction(operation) ? extra | WAIT_NEEDS_TRANSACTION : extra;
+	extra = IN(last, BEGIN, SAVE) ? BEGINS_WHOLE : first > 0 && is_transaction(operation) ? extra | WAIT_NEEDS_TRANSACTION : extra;
 	put_request(&user->line, last >= RETURN ? DQLITE_REQUEST_QUERY_SQL : DQLITE_REQUEST_EXEC_SQL, user->is_native ? extra : 0, 0, text);
 	if (last == SCAN && user->is_native && user->parked == 0 && one_in(2)) {
 		put_request(&user->line, REQUEST_PARK, 0, 0, NULL);
 	}
-	operation->outcome = commits(operation, first, end) ? UNKNOWN : operation->outcome;
+	if (commits(operation, first, end)) {
+		operation->outcome = UNKNOWN;
+		send_commit(operation->id);
+	}
 }
 
 static bool is_own_doing(const struct user *user, const struct operation *operation, int code)
@@ -191,15 +203,24 @@ static bool is_own_doing(const struct user *user, const struct operation *operat
 	case BUSY_AMID_TEXT:
 		/* In dqlite's protocol, a client has not asked to wait. */
 		return (operation->whim == HURRIES || writes_after_reading || !user->is_native) &&
-		       (operation->id != 0 || IN(operation->steps[is_transaction(operation)], MISS, IGNORE, CONFLICT));
+		       (operation->id != 0 || operation->steps[0] == LOCK ||
+			IN(operation->steps[is_transaction(operation)], MISS, IGNORE, CONFLICT));
 	case SQLITE_BUSY_SNAPSHOT:
 		return writes_after_reading;
 	case SQLITE_CONSTRAINT_PRIMARYKEY:
-		return operation->steps[0] == CONFLICT;
+		return operation->steps[operation->length - 1] == CONFLICT;
 	case STATEMENT_STOPPED:
 		return operation->whim == INTERRUPTS;
 	default:
 		return code == TRANSACTION_ENDED && operation->has_failed;
+	}
+}
+
+/* For an answer that is never early. */
+static void prove_read(const struct operation *operation)
+{
+	if (operation->unproved != 0) {
+		judge_row(operation->read, operation->unproved, operation->floor);
 	}
 }
 
@@ -209,6 +230,9 @@ static void judge_failure(struct user *user, struct operation *operation, const 
 	count(REFUSALS, answer->code == SQLITE_BUSY);
 	count(STOPS, answer->code == STATEMENT_STOPPED);
 	operation->has_failed = true;
+	if (answer->code == SQLITE_CONSTRAINT_PRIMARYKEY) {
+		prove_read(operation);
+	}
 	bool may_follow_commit = operation->form == ONE_TEXT && !is_transaction(operation) && operation->length > 1;
 	if (would_commit && !IN(answer->code, CLOSED, SQLITE_IOERR, SQLITE_IOERR_LEADERSHIP_LOST, SQLITE_INTERRUPT) &&
 	    !(may_follow_commit && IN(answer->code, BUSY_AMID_TEXT, STATEMENT_STOPPED))) {
@@ -216,18 +240,23 @@ static void judge_failure(struct user *user, struct operation *operation, const 
 	}
 }
 
-static void judge_success(struct operation *operation, const struct answer *answer, unsigned first, unsigned end)
+static void judge_success(const struct user *user, struct operation *operation, const struct answer *answer, unsigned first, unsigned end)
 {
 	enum step last = operation->steps[end - 1];
 	REQUIRE(last != CONFLICT);
 	if (last >= READ) {
-		judge_row(answer->values[0], answer->values[1], operation->floor);
+		bool may_be_early = user->is_early && (has_step(operation, 0, end, LOCK) || has_step(operation, 0, end, MISS));
+		operation->unproved = may_be_early ? answer->values[1] : 0;
+		(may_be_early ? judge_early_row : judge_row)(answer->values[0], answer->values[1], operation->floor);
 		/* A transaction keeps its snapshot. */
 		REQUIRE(IN(operation->read, 0, answer->values[0]));
 		operation->read = answer->values[0];
 	} else if (has_step(operation, first, end, APPEND) || has_step(operation, first, end, RETURN)) {
 		operation->written = answer->values[0];
 		REQUIRE(IN(operation->read, 0, operation->written - 1));
+	}
+	if (IN(last, COMMIT, RELEASE, ROLLBACK)) {
+		prove_read(operation);
 	}
 	if (commits(operation, first, end)) {
 		operation->outcome = APPLIED;
@@ -257,7 +286,7 @@ static void exchange(struct user *user, struct operation *operation, unsigned fi
 	for (unsigned i = first; i < end; i += stride) {
 		answer = receive(&user->line);
 		if (answer.code == 0) {
-			judge_success(operation, &answer, i, i + stride);
+			judge_success(user, operation, &answer, i, i + stride);
 		} else {
 			judge_failure(user, operation, &answer, commits(operation, i, i + stride));
 		}
@@ -313,7 +342,7 @@ static void *run_client(void *user)
 
 static void calm_down(void)
 {
-	mix.fault_rate = mix.whim_rate = mix.foreign_rate = mix.large_rate = NEVER;
+	mix.fault_rate = mix.whim_rate = mix.foreign_rate = mix.early_rate = mix.large_rate = NEVER;
 }
 
 void run_workload(void)
@@ -333,6 +362,7 @@ void run_workload(void)
 	mix.fault_rate = one_in(2) ? NEVER : between(4, 20);
 	mix.whim_rate = one_in(2) ? NEVER : between(2, 8);
 	mix.foreign_rate = one_in(4) ? 2 : NEVER;
+	mix.early_rate = one_in(3) ? NEVER : between(1, 3);
 	mix.large_rate = one_in(50) ? 8 : NEVER;
 	pthread_t threads[MOST_CLIENTS];
 	for (unsigned i = 0; i < clients; i++) {

@@ -82,7 +82,7 @@ struct client {
 	struct writers *writers;
 	sqlite3_file *file;
 	pthread_t loop;
-	bool is_on_disk;
+	bool is_on_disk, answers_early;
 
 	/* The loop uses these at any time. */
 	struct {

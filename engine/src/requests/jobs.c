@@ -21,7 +21,7 @@ bool quorate_is_brief(const struct client *client, const char *text)
 		if (strncmp(verbs[i], text, strlen(verbs[i])) == 0) {
 			return strnlen(text, BRIEF_TEXT) < BRIEF_TEXT && quorate_memory_held(client) < BRIEF_MEMORY &&
 			       client->parking.first == NULL && !quorate_has_written_virtual_table(client->db) &&
-			       !(client->is_on_disk && quorate_has_auto_vacuum(client->file));
+			       !client->transaction.deletes_database && !(client->is_on_disk && quorate_has_auto_vacuum(client->file));
 		}
 	}
 	return false;
@@ -91,7 +91,7 @@ static void hand_back(struct client *client)
 		}
 	} else {
 		/* No answer leaves before all that it could have seen is applied. */
-		POST(client->job.awaited <= client->writers->applied && quorate_may_answer(client));
+		POST(client->job.is_early || (client->job.awaited <= client->writers->applied && quorate_may_answer(client)));
 	}
 	quorate_send_unsent(client);
 	gateway->work.cb(&gateway->work, client->job.result);

@@ -22,7 +22,8 @@ void quorate_settle(struct outbox *outbox)
 {
 	struct repeats *repeats = &outbox->client->repeats;
 	outbox->settled = quorate_now();
-	outbox->flow = outbox->output_size > 0 && !quorate_may_answer(outbox->client) ? IS_WITHHELD : FLOWS;
+	bool flows = outbox->output_size == 0 || quorate_may_answer_early(outbox->client) || quorate_may_answer(outbox->client);
+	outbox->flow = flows ? FLOWS : IS_WITHHELD;
 	if (outbox->output_size > 0 && outbox->flow == FLOWS) {
 		quorate_mailbox_dismiss(outbox->client->callbacks.mailbox);
 		ssize_t sent = quorate_repeats_answer(repeats, outbox->output, outbox->output_size)

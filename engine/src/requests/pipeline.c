@@ -49,7 +49,7 @@ static bool may_go_on(struct run *run)
 	/* The entry that such a client is told must not be older than what the answer has seen. */
 	bool needs_entry = (uint32_t)run->client->gateway->client_id == WANTS_FLOOR;
 	return !quorate_must_abort(run->client) && run->outbox.flow != IS_CONGESTED && run->outbox.output_size <= FULL_OUTPUT &&
-	       (!needs_entry || quorate_may_answer(run->client));
+	       (!needs_entry || quorate_may_answer_early(run->client) || quorate_may_answer(run->client));
 }
 
 /* Adds what is in the connection's buffer to the output, as an answer with `words` at its end. */

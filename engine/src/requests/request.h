@@ -110,6 +110,8 @@ struct job {
 	/* What it has left, and the last commit that it may have seen. */
 	enum { HAD_NO_LOCK, HAD_LOCK, MAY_SEAL, HAS_SEALED } write;
 	uint64_t awaited;
+	/* Whether its answer does not wait for that. */
+	bool is_early;
 	/* For a commit that shares no entry. */
 	struct raft_buffer entry;
 	bool has_entry;

@@ -11,12 +11,17 @@
 #include <sys/socket.h>
 
 #include "src/db.h"
+#include "src/request.h"
 
 void quorate_begin_session(struct gateway *gateway)
 {
 	struct client *client = quorate_client_of(gateway);
 	if (client != NULL) {
-		client->is_native = gateway->is_native = CONTAINER_OF(gateway, struct conn, gateway)->request.extra == OPENS_NATIVE;
+		const struct conn *connection = CONTAINER_OF(gateway, struct conn, gateway);
+		struct cursor body = { connection->read.data, connection->read.offset };
+		struct request_open open;
+		client->is_native = gateway->is_native = connection->request.extra == OPENS_NATIVE;
+		client->answers_early = client->is_native && request_open__decode(&body, &open) == 0 && open.flags == ANSWERS_EARLY;
 		pthread_mutex_init(&client->shared.session.lock, NULL);
 		client->shared.session.changed_at = quorate_now();
 		client->gateway = gateway;

@@ -31,6 +31,9 @@ void quorate_conclude_write(struct client *client)
 	struct writers *writers = client->writers;
 	bool goes_on = sqlite3_txn_state(client->db, NULL) == SQLITE_TXN_WRITE || sqlite3_stmt_busy(client->statement) ||
 		       quorate_is_loading(client->db);
+	/* A program may act on an error, such as that of a constraint, without a commit. */
+	job->is_early = quorate_may_answer_early(client) && client->gateway->leader->exec->status == RAFT_OK &&
+			IN(job->result, SQLITE_OK, SQLITE_DONE) && client->request.error.kind <= EXPLANATION;
 	quorate_enter(writers);
 	PRE(writers->owner == client->gateway->leader);
 	int loss = writers->loss;
@@ -49,7 +52,7 @@ void quorate_conclude_write(struct client *client)
 	}
 	if (loss != 0) {
 		fail(client, loss, false);
-	} else if (job->awaited == writers->applied) {
+	} else if (job->awaited == writers->applied || job->is_early) {
 		quorate_threads_finish(client);
 	} else {
 		quorate_move(client, AWAITS_COMMIT);

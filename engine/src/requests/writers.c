@@ -152,6 +152,13 @@ bool quorate_may_answer(struct client *client)
 	return is_applied;
 }
 
+/* Such a transaction keeps the lock until a statement ends it, which then waits like any other. */
+bool quorate_may_answer_early(const struct client *client)
+{
+	return client->answers_early && client->has_lock && client->writers->loss == 0 && !sqlite3_get_autocommit(client->db) &&
+	       sqlite3_txn_state(client->db, NULL) == SQLITE_TXN_WRITE && !sqlite3_stmt_busy(client->statement);
+}
+
 bool quorate_is_lock_free(struct writers *writers)
 {
 	quorate_enter(writers);

@@ -66,8 +66,10 @@ void quorate_review_waiting(uv_timer_t *timer);
 void quorate_bequeath_lock(struct leader *leader, struct leader *heir);
 /* Returns the milliseconds for which the lock has been held, by `leader` unless that is NULL, or else SESSION_HAS_NONE. */
 uint64_t quorate_lock_age(struct writers *writers, const struct leader *leader);
-/* For any thread. The first reports whether all that the client may have seen is applied. The others take and release the mutex. */
+/* For any thread. The first reports whether all that the client may have seen is applied. The second, for the owner of a client, reports
+ * whether the answers of statements that have succeeded may leave without that. The others take and release the mutex. */
 bool quorate_may_answer(struct client *client);
+bool quorate_may_answer_early(const struct client *client);
 void quorate_enter(struct writers *writers);
 void quorate_leave(struct writers *writers);
 /* These need the mutex. The last finishes a job with a VERDICT. */

@@ -275,6 +275,10 @@ static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *re
 	if (gateway->leader == NULL) {
 		return without_database(gateway);
 	}
+	/* The pages are checked against those that are applied. */
+	if (quorate_client_of(gateway)->answers_early) {
+		return SQLITE_MISUSE;
+	}
 	struct moment moment = { 0 };
 	int code = quorate_hold(&moment, gateway->leader->db);
 	uint64_t before = moment.snapshot.page_count;

@@ -251,6 +251,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("rewrite", "off"),
     ("read_ahead", "on"),
     ("convert_types", "off"),
+    ("early_answers", "on"),
     ("max_message", "8192"),
     ("refresh", "off"),
     ("refresh_interval", "1s"),

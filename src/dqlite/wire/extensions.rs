@@ -75,6 +75,7 @@ from_header! {
     SESSION_HAS_NONE: u64,
     SESSION_TEXT: usize,
     OPENS_NATIVE: u16,
+    ANSWERS_EARLY: u64,
     HAS_SESSION_ID: u16,
     IS_NATIVE: u16,
     IN_TRANSACTION: u16,

@@ -34,6 +34,7 @@ impl ReceiptSession {
         let mut answer = Answer::of_step(self.inner()?);
         // dqlite gives the error of a commit in place of rows that fit into one message.
         let mut is_withheld = self.dialect == Dialect::Sqlite;
+        let is_early = self.store.config.dqlite.early_answers;
         let ended = loop {
             let inner = self.inner()?;
             let received = match inner.next_row() {
@@ -49,7 +50,8 @@ impl ReceiptSession {
                     break Ok(());
                 }
                 Ok(NextRow::Wait) => {
-                    is_withheld = false;
+                    // Early rows may show commits that are lost, and the program has begun no transaction.
+                    is_withheld &= is_early;
                     inner.receive_rows(call)
                 }
                 Err(error) => Err(error),

@@ -20,6 +20,7 @@ INSERT = "INSERT INTO debit VALUES (?1, ?2, zeroblob(200))"
 # NULL violates a constraint.
 INSERT_UNLESS_GROWN = f"INSERT INTO debit VALUES (?1, ?2, CASE WHEN ({SIZE}) <= ?3 THEN zeroblob(200) END)"
 INSERT_RETURNING = f"INSERT INTO debit VALUES (?1, ?2, zeroblob(200 + ({SIZE}))) RETURNING length(filling) - 200"
+EARLY = "&early_answers=on"
 READ = "SELECT coalesce(group_concat(value, ' '), '') FROM debit WHERE key = ?"
 
 
@@ -36,6 +37,8 @@ class Write:
         self.found: int | None = None
         # Whether the write itself may have been sent.
         self.is_sent = True
+        # Whether `found` counts only if the transaction commits.
+        self.is_early = pool.url.endswith(EARLY) and call.form in ("batch", "interactive")
 
     def autocommit(self) -> None:
         self.pool.exec(INSERT, (self.key, self.value))
@@ -80,14 +83,26 @@ class Write:
         with self.pool.transaction("immediate") as connection:
             self.is_sent = False
             self.found = connection.execute(SIZE, (self.key,)).fetchall()[0][0]
-            self.tell(self.call._replace(end=time.monotonic_ns(), found=self.found))
+            if not self.is_early:
+                self.tell(self.call._replace(end=time.monotonic_ns(), found=self.found))
             connection.execute(INSERT, (self.key, self.value))
             self.is_sent = True
+
+    def aborted(self) -> None:
+        """A constraint that fails proves what its transaction has read, also with early answers."""
+        self.is_sent = False
+        with self.pool.transaction("immediate") as connection:
+            (size,) = connection.execute(SIZE, (self.key,)).fetchall()[0]
+            try:
+                connection.execute(INSERT_UNLESS_GROWN, (self.key, self.value, -1))
+            except quorate.IntegrityError:
+                self.found = size
+                raise
 
 
 FORMS: dict[str, Callable[[Write], None]] = {
     name: getattr(Write, name)
-    for name in ("autocommit", "after_nothing", "returning", "constraint", "string", "batch", "interactive")
+    for name in ("autocommit", "after_nothing", "returning", "constraint", "string", "batch", "interactive", "aborted")
 }
 
 
@@ -104,9 +119,10 @@ def write(pool: quorate.Pool, call: Call, tell: Callable[[Call], object] = lambd
     try:
         FORMS[call.form](attempt)
     except quorate.Error as error:
-        if call.form != "constraint" or not isinstance(error, quorate.IntegrityError):
+        if call.form not in ("constraint", "aborted") or not isinstance(error, quorate.IntegrityError):
             causes.note(error)
         outcome = outcome_of(error) if attempt.is_sent else "refused"
+        attempt.found = None if attempt.is_early else attempt.found
     return call._replace(outcome=outcome, end=time.monotonic_ns(), found=attempt.found)
 
 

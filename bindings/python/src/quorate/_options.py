@@ -39,6 +39,7 @@ class Options(TypedDict, total=False):
     dial_timeout: Duration
     disk_mode: bool | str
     dynamic_trailing: bool | str
+    early_answers: bool | str
     exactly_once: bool | str
     failure_domain: Value
     fallback_application_name: Value

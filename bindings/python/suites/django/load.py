@@ -120,6 +120,9 @@ def main() -> int:
         site.fill()
         leader, *others = site.serve_on_three("--preload", "--workers=2", CONN_MAX_AGE=None)
         served["quorate, three nodes, `exactly_once`"] = others
+        site.fill(NAME=f"{folder}/early")
+        early = site.serve_on_three("--preload", "--workers=2", folder="early", more="&early_answers=on", CONN_MAX_AGE=None)
+        served["the same with `early_answers`"] = early[1:]
         loads: dict[str, list[Load]] = {name: [] for name in served}
         # The first round warms up.
         for seconds in [1, *[options.seconds] * options.rounds]:

@@ -71,12 +71,15 @@ class Site(ExitStack):
         self.callback(machine.stop)
         return machine
 
-    def serve_on_three(self, *options: str, **database: Any) -> list[Machine]:
-        """Make the directory of the project a cluster, without a request. The machine of the leader is the first."""
+    def serve_on_three(self, *options: str, folder: str = "db", more: str = "", **database: Any) -> list[Machine]:
+        """Make the directory of the project a cluster, without a request. The machine of the leader is the first.
+
+        `more` has further options for the connection string.
+        """
         addresses = [programs.address() for _ in range(3)]
         machines, joins = {}, ""
-        for address, directory in zip(addresses, ("db", "db2", "db3")):
-            name = f"dqlite://{self.folder}/{directory}/main?address={address}{joins}&exactly_once=on"
+        for address, directory in zip(addresses, (folder, f"{folder}2", f"{folder}3")):
+            name = f"dqlite://{self.folder}/{directory}/main?address={address}{joins}&exactly_once=on{more}"
             machines[address], joins = self.serve(*options, NAME=name, **database), f"&join={addresses[0]}"
         for address, machine in machines.items():
             machine.wait_for_node(address)
