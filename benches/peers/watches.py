@@ -27,7 +27,7 @@ from clusters import Quorate, replicated_postgres, running
 
 os.environ.update(ENVIRONMENT)
 sys.path.insert(0, ENVIRONMENT["PYTHONPATH"])
-import quorate  # noqa: E402
+import quorate
 
 INSERT = "INSERT INTO event (who) VALUES (1)"
 COMMITS, WATCHES, WRITERS, ROUNDS = 2000, 1000, 16, 9

@@ -1,4 +1,4 @@
-"""Watches. tests/conformance has what all languages share, and tests/faults/replicas/watches.py generated writes under faults."""
+"""Watches. tests/conformance has what all languages share, and tests/faults generated writes under faults."""
 
 import os
 import signal

@@ -9,6 +9,9 @@ from typing import NamedTuple
 from disks import Piece, held
 from probe import Copy
 
+# The forms of a write whose answer is the error of a constraint.
+REFUSED_FORMS = ("constraint", "aborted")
+
 
 class Call(NamedTuple):
     """A line of a client's journal. The times are nanoseconds of the monotonic clock, which all processes share."""

@@ -18,7 +18,7 @@ import causes
 import history
 from clients import Clients
 from events import EVENTS, Event
-from ledger import Call, Failure, compare
+from ledger import REFUSED_FORMS, Call, Failure, compare
 from machines import Build, Cluster, Stuck
 from manual import Operator
 from probe import Copy
@@ -129,7 +129,8 @@ class Run:
         self.result.calls.update(f"{call.kind} {call.outcome}" for call in calls)
         for call in calls:
             if call.kind == "write":
-                self.result.answers[call.form] += call.found is not None if call.form == "constraint" else call.outcome == "ok"
+                is_meant_to_fail = call.form in REFUSED_FORMS
+                self.result.answers[call.form] += call.found is not None if is_meant_to_fail else call.outcome == "ok"
         acknowledged = {call.values[0] for call in calls if call.kind == "write" and call.outcome == "ok"}
         for loss in self.ledger.losses:
             self.result.excused[loss.reason] += len(loss.values & acknowledged)

@@ -9,7 +9,7 @@ from typing import Any
 
 import causes
 import quorate
-from ledger import Call
+from ledger import REFUSED_FORMS, Call
 
 # All clients use the same key for so many nanoseconds, which keeps the sets small.
 KEY_TIME = 500_000_000
@@ -119,7 +119,7 @@ def write(pool: quorate.Pool, call: Call, tell: Callable[[Call], object] = lambd
     try:
         FORMS[call.form](attempt)
     except quorate.Error as error:
-        if call.form not in ("constraint", "aborted") or not isinstance(error, quorate.IntegrityError):
+        if call.form not in REFUSED_FORMS or not isinstance(error, quorate.IntegrityError):
             causes.note(error)
         outcome = outcome_of(error) if attempt.is_sent else "refused"
         attempt.found = None if attempt.is_early else attempt.found

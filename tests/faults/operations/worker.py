@@ -71,7 +71,8 @@ class Worker:
                 pool.close()
             self.url = url
             url += "" if self.kind in ("write", "default") else f"&consistency={self.kind}"
-            self.pools = [quorate.Pool(url + work.EARLY * (index % 2)) for index in range(THREADS if self.kind == "write" else 1)]
+            count = THREADS if self.kind == "write" else 1
+            self.pools = [quorate.Pool(url + work.EARLY * (index % 2)) for index in range(count)]
         with self.changed:
             self.works, self.rushes = True, rushes
             self.changed.notify_all()

@@ -39,17 +39,22 @@ SCHEMA = """
     CREATE VIEW sizes AS SELECT length(bytes) FROM large;
     CREATE VIRTUAL TABLE words USING fts5 (body);
     CREATE VIRTUAL TABLE terms USING fts5vocab (words, row);
-    CREATE TABLE page (id INTEGER PRIMARY KEY, body); CREATE VIRTUAL TABLE pages USING fts5 (body, content=page, content_rowid=id);
+    CREATE TABLE page (id INTEGER PRIMARY KEY, body);
+    CREATE VIRTUAL TABLE pages USING fts5 (body, content=page, content_rowid=id);
     CREATE VIRTUAL TABLE boxes USING rtree (id, low, high);
     CREATE TABLE rebuilt (n)"""
-WATCHED = "parent child keyed audit indexed covered joined file sizes words terms pages boxes rebuilt sqlite_sequence".split()
+WATCHED = [
+    *("parent", "child", "keyed", "audit", "indexed", "covered", "joined", "file", "sizes"),
+    *("words", "terms", "pages", "boxes", "rebuilt", "sqlite_sequence"),
+]
 # Of a module that does not tell where its rows come from, so each commit wakes its watch.
 OPAQUE = "terms"
 # `{0}` and `{1}` are small numbers.
 ROWS = {
     "rows": "INSERT OR IGNORE INTO parent VALUES ({0}, {1}) | UPDATE parent SET n = {1} WHERE id = {0} | DELETE FROM audit"
-    " | INSERT INTO indexed VALUES ({0}, {1}) | UPDATE indexed SET other = {1} WHERE n = {0} | DELETE FROM indexed WHERE n = {0}"
-    " | INSERT INTO rebuilt VALUES ({0}) | DELETE FROM audit; INSERT INTO audit SELECT * FROM rebuilt",
+    " | INSERT INTO indexed VALUES ({0}, {1}) | UPDATE indexed SET other = {1} WHERE n = {0}"
+    " | DELETE FROM indexed WHERE n = {0} | INSERT INTO rebuilt VALUES ({0})"
+    " | DELETE FROM audit; INSERT INTO audit SELECT * FROM rebuilt",
     "cascade": "INSERT INTO child (parent) SELECT id FROM parent WHERE id = {0} | DELETE FROM parent WHERE id = {0}"
     " | UPDATE OR IGNORE parent SET id = {1} WHERE id = {0}",
     "replace": "REPLACE INTO keyed VALUES ({0}, {1}) | REPLACE INTO parent VALUES ({0}, {1})",
@@ -61,7 +66,8 @@ ROWS = {
     "large commit": "REPLACE INTO large (rowid, bytes) VALUES (1, randomblob(1200000 + {0}))",
 }
 DEFINITIONS = [
-    "BEGIN; CREATE TABLE new AS SELECT n + {0} AS n FROM rebuilt; DROP TABLE rebuilt; ALTER TABLE new RENAME TO rebuilt; COMMIT",
+    "BEGIN; CREATE TABLE new AS SELECT n + {0} AS n FROM rebuilt; DROP TABLE rebuilt;"
+    " ALTER TABLE new RENAME TO rebuilt; COMMIT",
     "BEGIN; DROP VIEW covered; CREATE VIEW covered AS SELECT n FROM indexed WHERE n > {0}; COMMIT",
     "BEGIN; DROP VIEW joined; CREATE VIEW joined AS SELECT * FROM audit WHERE n > {0}; COMMIT",
     "VACUUM",
