@@ -108,6 +108,7 @@ void quorate_engine_detach(struct patches *patches)
 	}
 	quorate_free_databases(&patches->node->vfs);
 	__wrap_uv_loop_close(&patches->node->loop);
+	free(patches->loadables.all);
 	free(patches);
 	quorate_trim_heap();
 }
@@ -256,9 +257,10 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	}
 	/* SQLite frees the client also if this fails. */
 	if (client == NULL || sqlite3_set_clientdata(leader->conn, CLIENT_DATA, client, free_client) != SQLITE_OK ||
-	    !quorate_memory_begin(client) || quorate_restrict(client, leader->conn) != SQLITE_OK || !quorate_join_writers(client, leader)) {
+	    !quorate_memory_begin(client) || !quorate_loadables_begin(patches, client, leader->conn) ||
+	    quorate_restrict(client, leader->conn) != SQLITE_OK || !quorate_join_writers(client, leader)) {
 		db->leaders--;
-		sqlite3_close(leader->conn);
+		sqlite3_close_v2(leader->conn);
 		return DQLITE_NOMEM;
 	}
 	leader->client = client;

@@ -5,6 +5,7 @@
 #include "disk/disk.h"
 #include "limits/limits.h"
 #include "raft/raft.h"
+#include "requests/loadable.h"
 #include "requests/threads.h"
 #include "requests/writers.h"
 #include "storage/storage.h"
@@ -36,6 +37,7 @@ struct patches {
 	struct limits limits;
 	struct quota quota;
 	struct on_disk disk;
+	struct loadables loadables;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
 	/* What is told if raft gives up while the node runs. */

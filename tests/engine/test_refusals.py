@@ -24,6 +24,7 @@ CAUSES = {
     "requests/callbacks.c": [SQL],
     "requests/errors.c": [MEMORY, LOST, EARLIER, LOST, PASSED_ON],
     "requests/gaps.c": [EARLIER],
+    "requests/loadable.c": [SQL, SQL],
     "requests/memory.c": [MEMORY, STOP, MEMORY],
     "requests/native.c": [PASSED_ON, EARLIER, PASSED_ON],
     "requests/native_rows.c": [SIZE, MEMORY],

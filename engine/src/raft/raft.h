@@ -96,4 +96,7 @@ extern size_t quorate_part_size;
 void quorate_send(struct raft *raft, const struct raft_message *message);
 void quorate_replication_tick(struct raft *raft);
 
+/* resources.c. As quorate_warn, with another cause. */
+void quorate_warn_of(struct raft_io *io, const char *what, const char *cause);
+
 #endif

@@ -53,11 +53,15 @@ void quorate_tell(const char *format, ...)
 
 void quorate_warn(struct raft_io *io, const char *what, int code)
 {
+	quorate_warn_of(io, what, io->errmsg[0] != '\0' ? io->errmsg : raft_strerror(code));
+}
+
+void quorate_warn_of(struct raft_io *io, const char *what, const char *cause)
+{
 	struct uv *files = io->impl;
 	if (on_warning != NULL && uv_now(files->loop) >= files->next_warning) {
 		files->next_warning = uv_now(files->loop) + WARNING_PAUSE;
 		char text[sizeof files->dir + 2 * RAFT_ERRMSG_BUF_SIZE];
-		const char *cause = io->errmsg[0] != '\0' ? io->errmsg : raft_strerror(code);
 		snprintf(text, sizeof text, "the node in %s cannot %s: %s", files->dir, what, cause);
 		on_warning(text);
 	}

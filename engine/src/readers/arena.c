@@ -234,6 +234,13 @@ struct arena *quorate_arena_open(struct patches *patches)
 	return arena;
 }
 
+/* A reader of any release uses only the pages of its own build. */
+void quorate_arena_refuse_readers(struct arena *arena)
+{
+	struct shared_node *node = quorate_arena_at(arena, 0);
+	snprintf(node->build, sizeof node->build, "with loadable extensions");
+}
+
 /* The C library's list is for robust mutexes, of which the loop has none. */
 void quorate_arena_own(struct arena *arena)
 {

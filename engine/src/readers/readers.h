@@ -66,6 +66,8 @@ struct arena *quorate_arena_open(struct patches *patches);
 void quorate_arena_close(struct arena *arena);
 struct arena *quorate_arena_use(struct arena *arena);
 void quorate_arena_release(struct arena *arena);
+/* For a node that is not started, whose queries may have other results than those of a reader. */
+void quorate_arena_refuse_readers(struct arena *arena);
 int quorate_arena_file(const struct arena *arena);
 /* Makes this thread the one whose end readers see. */
 void quorate_arena_own(struct arena *arena);

@@ -1,5 +1,6 @@
 /* Decides which statements a client may run, by the table in surface.h, and says why it refuses one. */
 #include "limits/limits.h"
+#include "requests/loadable.h"
 #include "requests/requests.h"
 
 #include <stdio.h>
@@ -64,6 +65,9 @@ static int authorize(void *client, int action, const char *first, const char *se
 	}
 	if (action == SQLITE_PRAGMA) {
 		return quorate_defers_pragma(client, first, second) ? SQLITE_DENY : judge_pragma(client, first, second, schema);
+	}
+	if (quorate_refuses_nested_control(client, action)) {
+		return SQLITE_DENY;
 	}
 	/* Each temporary object is a row in the schema of temp. */
 	((struct client *)client)->has_own_state |= action == SQLITE_INSERT && schema != NULL && sqlite3_stricmp(schema, "temp") == 0;

@@ -43,6 +43,8 @@ RULE(FUNCTION, ALLOWED, "quorate_blob_read quorate_blob_write", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "quorate_set_changes quorate_set_rowid quorate_trees", NULL, NULL)
 /* Ours, in node.c. It does a part of what PRAGMA foreign_keys does. */
 RULE(FUNCTION, ALLOWED, "quorate_keep_referring_rows", NULL, NULL)
+/* Ours, in loadable.c, on a node with loadable extensions. Its owner has decided on the functions and modules of those. */
+RULE(FUNCTION, ALLOWED, "quorate_extension", NULL, NULL)
 RULE(FUNCTION, REFUSED, "fts3_tokenizer", NULL, "would expose memory addresses of the node; use a built-in tokenizer")
 RULE(FUNCTION, REFUSED, "load_extension", NULL, "would run code from a file of the node")
 
