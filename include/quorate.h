@@ -2412,6 +2412,7 @@ quorate_status quorate_config_new(const char *url,
  * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP; it needs the engine
  * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the memory or the disk. It needs the engine
  * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new one has `memory`. `disk` needs the engine
+ * - `extensions`: the files of [loadable extensions](extensions.md), separated by commas; without it, those of `QUORATE_EXTENSIONS`. Their code is run, as that of `library` is. It needs the engine
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
  * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
  * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
@@ -5764,6 +5765,8 @@ quorate_status quorate_node_config_new(uint64_t id,
  * - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP (quorate's engine)
  * - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto` (quorate's engine)
  * - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode (quorate's engine)
+ * - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
+ *   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS` (quorate's engine)
  * - `moved`: allow an address that differs from the one recorded in the data directory
  * - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
  * - `failure_domain`: the number of the failure domain that the node reports

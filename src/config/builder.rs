@@ -118,6 +118,7 @@ setters! {
     monitor: &str,
     quota: &str,
     storage: &str,
+    extensions: &str,
     network_latency: Duration,
     fast_election: bool,
     snapshot_params: (u32, u32),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::config::entry::{
     switch, word, words,
 };
 use crate::config::text::fault_of_new_name;
-use crate::config::{GroupCommit, bad};
+use crate::config::{GroupCommit, bad, parse_extensions};
 use crate::error::Result;
 use crate::net::address::Address;
 use crate::node_store::NodeStore;
@@ -147,6 +148,15 @@ impl NodeOptions {
     /// Returns the name of one of the options, if any was given.
     pub(crate) fn any(&self) -> Option<&'static str> {
         self.0.keys().next().copied()
+    }
+
+    /// Returns the files of the option `extensions`, if it was given.
+    pub(crate) fn extensions(&self) -> Option<Vec<PathBuf>> {
+        parse_extensions(self.0.get("extensions")?)
+    }
+
+    pub(crate) fn has_extensions(&self) -> bool {
+        (self.0.get("extensions")).is_some_and(|list| !list.is_empty())
     }
 
     /// Returns the options under the names that an app and its node have for them.

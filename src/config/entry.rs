@@ -99,6 +99,7 @@ option_text! {
     u64 => |number| number.to_string(),
     usize => |number| number.to_string(),
     &str => |word| (*word).to_owned(),
+    String => |text| text.clone(),
     TlsMode => |mode| mode.to_string(),
     TransactionMode => |mode| mode.name().to_owned(),
 }

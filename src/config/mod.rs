@@ -4,6 +4,7 @@ pub(crate) mod builder;
 mod dqlite;
 mod duration;
 mod entry;
+mod extensions;
 #[cfg(feature = "postgres")]
 mod from_postgres;
 mod node;
@@ -19,6 +20,7 @@ mod url;
 pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, NodeProcess};
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
+pub(crate) use crate::config::extensions::{EXTENSIONS_FORM, locate_extension, parse_extensions};
 pub(crate) use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
 pub(crate) use crate::config::storage::{STORAGE_FORM, Storage, cache_of_tests, parse_storage};
 

@@ -3,6 +3,7 @@
 use crate::config::entry::{
     Fault, OptionEntry, OptionText, count, duration, entry, name, positive, switch,
 };
+use crate::config::extensions::{EXTENSIONS_FORM, extensions_text, parse_extensions};
 use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
 use crate::config::storage::{STORAGE_FORM, Storage, parse_storage};
 
@@ -25,6 +26,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("monitor", name),
     of_node!("quota", quota),
     of_node!("storage", storage),
+    of_node!("extensions", extensions),
     of_node!("network_latency", positive),
     of_node!("fast_election", switch),
     of_node!("snapshot_params", two_numbers),
@@ -79,6 +81,13 @@ impl OptionText for Storage {
 
 fn storage(value: &str) -> Result<Storage, Fault> {
     parse_storage(value).ok_or(Fault::Expected(STORAGE_FORM))
+}
+
+fn extensions(value: &str) -> Result<String, Fault> {
+    let files = parse_extensions(value).ok_or(Fault::Expected(EXTENSIONS_FORM))?;
+    extensions_text(&files).ok_or(Fault::Name(
+        "is relative to a working directory whose path is not UTF-8",
+    ))
 }
 
 fn two_numbers(value: &str) -> Result<(u32, u32), Fault> {

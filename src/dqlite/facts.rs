@@ -13,6 +13,17 @@ pub struct Facts {
     pub quota: String,
     /// `None` unless the node itself does TLS.
     pub trust: Option<Trust>,
+    /// In the order in which it loads them.
+    pub extensions: Vec<Extension>,
+}
+
+/// A loadable extension of SQLite that a node has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Extension {
+    /// The name of its file, without the folder and the suffix.
+    pub name: String,
+    /// The SHA-256 of that file, in hexadecimal.
+    pub digest: String,
 }
 
 impl Facts {
@@ -27,7 +38,9 @@ impl Facts {
             let entries: Vec<_> = trust.entries.iter().map(entry).collect();
             json!({ "entries": entries, "failure": trust.failure })
         });
-        json!({ "release": self.release, "quota": self.quota, "trust": trust }).to_string()
+        let extension = |one: &Extension| json!({ "name": one.name, "digest": one.digest });
+        let extensions: Vec<_> = self.extensions.iter().map(extension).collect();
+        json!({ "release": self.release, "quota": self.quota, "trust": trust, "extensions": extensions }).to_string()
     }
 
     /// Leaves out the sections of a kind that a later release has added.
@@ -43,8 +56,16 @@ impl Facts {
                 fault: text(&one["fault"][0]).zip(text(&one["fault"][1])),
             })
         };
+        let extension = |one: &Value| {
+            Some(Extension {
+                name: text(&one["name"])?,
+                digest: text(&one["digest"])?,
+            })
+        };
         let all: Value = serde_json::from_slice(bytes).ok()?;
+        let extensions = all["extensions"].as_array().into_iter().flatten();
         Some(Facts {
+            extensions: extensions.map(extension).collect::<Option<_>>()?,
             release: text(&all["release"])?,
             quota: text(&all["quota"])?,
             trust: all["trust"]["entries"].as_array().map(|entries| Trust {
@@ -72,6 +93,10 @@ mod tests {
         let facts = Facts {
             release: "0.6.0".into(),
             quota: "auto".into(),
+            extensions: vec![Extension {
+                name: "vec0".into(),
+                digest: "00ff".into(),
+            }],
             trust: Some(Trust {
                 entries: Kind::ALL.map(entry).into(),
                 failure: Some("no".into()),

@@ -31,6 +31,8 @@ const HOST_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(20));
 /// The pause after a host has found the directory locked, before the next one is started.
 const LAUNCH_PAUSE: Duration = Duration::from_millis(200);
+/// How long a process without extensions leaves the start of the node to one that has them.
+const EXTENSIONS_FIRST: Duration = Duration::from_secs(2);
 
 /// The process that runs a node.
 pub(super) enum Runner {
@@ -72,6 +74,12 @@ fn search(directory: &Path, config: &Config) -> Result<Found> {
         .then(|| "node_process is `caller`".to_owned());
     let (mut without_host, mut next_launch, mut pause) = (start, start, PAUSE.0);
     let (mut is_locked, mut was_killed) = (false, false);
+    let gives_way = || {
+        let is_claimed = |marks: &Marks| marks.is_set(Mark::Extensions);
+        !config.dqlite.node.has_extensions()
+            && start.elapsed() < EXTENSIONS_FIRST
+            && marks.as_ref().is_some_and(is_claimed)
+    };
     loop {
         if marks.as_ref().is_some_and(|marks| marks.is_set(Mark::Host)) {
             let time = config.timeout.unwrap_or(HOST_TIMEOUT).max(ANSWER_TIMEOUT);
@@ -100,6 +108,8 @@ fn search(directory: &Path, config: &Config) -> Result<Found> {
                 "it accepts no connections from other processes through the directory: connect to its address, or stop \
                  the process that runs it",
             ));
+        } else if gives_way() {
+            without_host = Instant::now();
         } else if let Some(reason) = &why_here {
             if let Some(found) = run_here(directory, config, reason)? {
                 return Ok(found);

@@ -84,6 +84,8 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP (quorate's engine)
 /// - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto` (quorate's engine)
 /// - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode (quorate's engine)
+/// - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
+///   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS` (quorate's engine)
 /// - `moved`: allow an address that differs from the one recorded in the data directory
 /// - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
 /// - `failure_domain`: the number of the failure domain that the node reports

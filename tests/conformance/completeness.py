@@ -18,7 +18,7 @@ NOT_PROVOKED = {
 
 # The options of a node that libdqlite 1.11 refuses, and the one that names another libdqlite.
 # tests/dqlite/directory.rs gives them to each engine; tests/program/monitor.rs has `monitor`,
-# and tests/limits `quota` and `storage`.
+# tests/limits `quota` and `storage`, and bindings/python/tests/test_extensions.py a file for `extensions`.
 NEED_NEWER_ENGINE = {
     "auto_recovery",
     "block_size",

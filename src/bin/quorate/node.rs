@@ -92,6 +92,10 @@ pub(crate) struct Options {
     /// keeps its mode; a new one has memory
     #[arg(long, value_name = "MODE", value_parser = ["memory", "disk"], ignore_case = true)]
     storage: Option<String>,
+    /// Give each connection this loadable extension of SQLite; may be repeated, and must be the same for all nodes. By
+    /// default those of QUORATE_EXTENSIONS
+    #[arg(long = "extension", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    extensions: Vec<OsString>,
     /// Accept an address other than the one recorded in --dir, because the node has moved
     #[arg(long)]
     moved: bool,
@@ -408,6 +412,7 @@ impl Options {
         node = set(node, self.monitor.as_deref(), NodeBuilder::monitor);
         node = set(node, self.quota.as_deref(), NodeBuilder::quota);
         node = set(node, self.storage.as_deref(), NodeBuilder::storage);
+        node = self.extensions.iter().fold(node, NodeBuilder::extension);
         node = set(node, millis(self.stop_timeout), NodeBuilder::stop_timeout);
         node = set(node, self.failure_domain, NodeBuilder::failure_domain);
         node = set(

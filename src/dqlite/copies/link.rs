@@ -66,7 +66,7 @@ impl Link {
     }
 
     /// Lets the channel learn whether the node runs this project's libdqlite.
-    fn greet(address: String, channel: Channel, patience: Duration) -> Result<Link> {
+    pub(super) fn greet(address: String, channel: Channel, patience: Duration) -> Result<Link> {
         let mut link = Link {
             address,
             channel,

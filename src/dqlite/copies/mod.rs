@@ -38,9 +38,10 @@ pub use crate::dqlite::copies::engine::Limits;
 pub use crate::dqlite::copies::image::Images;
 #[cfg(feature = "sqlite-store")]
 pub use crate::dqlite::copies::integrity::{Verified, verify};
-pub use crate::dqlite::facts::Facts;
+pub use crate::dqlite::facts::{Extension, Facts};
 pub use crate::net::tls::contents::Trust;
 
+use crate::dqlite::channel::Channel;
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::image::Image;
 use crate::dqlite::copies::link::Link;
@@ -57,6 +58,15 @@ pub struct Restoring {
     pub replaces: bool,
     /// Whether it is a copy of a database of dqlite, and no import. The engine then gets it unchanged.
     pub is_backup: bool,
+}
+
+/// As [`Copies::facts`], on a new connection to the node.
+pub(crate) fn facts_of(
+    address: &str,
+    channel: Channel,
+    patience: Duration,
+) -> Result<Option<Facts>> {
+    engine::facts(&mut Link::greet(address.to_owned(), channel, patience)?)
 }
 
 /// The databases of a cluster. The client's timeout holds for finding the leader, and not for a whole call.

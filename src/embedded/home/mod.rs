@@ -6,6 +6,7 @@
 //! still uses the directory starts it again.
 
 mod checks;
+mod extensions;
 mod members;
 mod shared;
 mod upgrade;
@@ -24,8 +25,10 @@ pub(crate) use crate::embedded::home::checks::check_not_sqlite_file;
 use crate::embedded::home::checks::{
     check_address, check_not_data_directory, check_staleness, check_tls_is_on,
 };
+use crate::embedded::home::extensions::Claim;
 use crate::embedded::home::members::Members;
 use crate::embedded::home::shared::Home;
+use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{Directory, PRIVATE};
@@ -37,7 +40,6 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::{Call, closed};
 use crate::net::deadline::Deadline;
-use crate::net::dial::Shortcut;
 use crate::net::tls::TlsMode;
 use crate::node_store::YamlNodeStore;
 use crate::pool::cluster::Cluster;
@@ -64,22 +66,55 @@ pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBa
     check_not_data_directory(config)?;
     check_tls_is_on(config)?;
     check_staleness(config)?;
+    let completed = extensions::with_environment(config)?;
+    let config = completed.as_deref().unwrap_or(config);
     // Each step is a function with a small frame, since the thread of the program may have only 64 KiB of stack.
     match (&config.dqlite.throwaway, &config.dqlite.directory) {
         (Some(name), _) => {
             let throwaway = Throwaway::named(name)?;
             let config = of_throwaway(config, &throwaway);
-            let mut user = DirectoryUser::enter(&config, throwaway.path())?;
+            let (mut user, client) = enter_with_extensions(&config, throwaway.path())?;
             *user.throwaway = Some(throwaway);
-            let client = user.client(&config)?;
             with_user(&client, cluster, user)
         }
         (None, Some(directory)) => {
-            let user = DirectoryUser::enter(config, Path::new(directory))?;
-            let client = user.client(config)?;
+            let (user, client) = enter_with_extensions(config, Path::new(directory))?;
             with_user(&client, cluster, user)
         }
         (None, None) => DqliteBackend::new(config, cluster),
+    }
+}
+
+/// Also returns the configuration of a client. Fails if the node runs without an extension of `config`.
+fn enter_with_extensions(
+    config: &Config,
+    directory: &Path,
+) -> Result<(DirectoryUser, Box<Config>)> {
+    // Dropped after the node has started, which keeps archivers away until then.
+    let mut marks = None;
+    loop {
+        let mut user = DirectoryUser::enter(config, directory)?;
+        let client = user.client(config)?;
+        let Some(home) = user
+            .home
+            .as_ref()
+            .filter(|_| config.dqlite.node.has_extensions())
+        else {
+            return Ok((user, client));
+        };
+        let Some(refusal) = extensions::refusal(&client, &user.address, &home.path)? else {
+            (home.state.lock().claim).get_or_insert_with(|| Claim::new(config, &home.path));
+            return Ok((user, client));
+        };
+        // An archiver knows no extensions, and may be the only one that keeps the node running.
+        let has_guest = |marks: &Marks| marks.is_set(Mark::Guest);
+        let Some(own) = Marks::open(directory).filter(|own| marks.is_none() && has_guest(own))
+        else {
+            return Err(refusal);
+        };
+        user.linger = Duration::ZERO;
+        drop((client, user));
+        marks.insert(own).dismiss_guests();
     }
 }
 
@@ -224,12 +259,7 @@ impl DirectoryUser {
         replicas.retain(|one| one.strong_count() > 0);
         replicas.push(Arc::downgrade(&replica));
         client.replica = Some(replica);
-        let (home, anchor, config) = (Arc::clone(home), Arc::clone(&self.anchor), config.clone());
-        client.shortcut = Some(Shortcut {
-            address: Arc::clone(&self.address),
-            hurry: Arc::clone(&home.hurry),
-            dial: Arc::new(move |call| home.dial(&config, &anchor, call)),
-        });
+        client.shortcut = Some(home.shortcut(config, &self.address, &self.anchor));
         Ok(client)
     }
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::config::{Config, NodeOptions};
+use crate::embedded::home::extensions::{self, Claim};
 use crate::embedded::home::upgrade::Upgrade;
 use crate::embedded::home::watch::{Watch, removed};
 use crate::embedded::host;
@@ -18,6 +19,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::call::{Call, closed};
 use crate::net::deadline::Deadline;
+use crate::net::dial::Shortcut;
 use crate::net::seats::Hurry;
 use crate::net::socket::Socket;
 use crate::net::tls::TlsMode;
@@ -62,12 +64,14 @@ pub(super) struct State {
     pub(super) left: Option<Instant>,
     pub(super) reopenings: u32,
     pub(super) upgrade: Upgrade,
+    pub(super) claim: Option<Claim>,
 }
 
 impl State {
     /// Ends this process's use of the node.
     pub(super) fn release(&mut self, linger: Duration) -> Result<()> {
         (self.node, self.failure, self.upgrade.config) = (None, None, None);
+        self.claim = None;
         match self.runner.take() {
             Some(Runner::Here(app)) => stop(&app),
             Some(Runner::Host(link)) => link.leave(linger),
@@ -84,6 +88,8 @@ impl Home {
         config: &Config,
     ) -> Result<(Arc<str>, Arc<Anchor>)> {
         state.runner = None;
+        let claimed = state.claim.as_ref().map(|claim| claim.config.clone());
+        let config = claimed.as_deref().unwrap_or(config);
         let found = runner::find(&self.path, config)?;
         let anchor = match state.node.take() {
             Some((_, anchor)) if anchor.is_in_place() => anchor,
@@ -115,6 +121,39 @@ impl Home {
         let replicas = self.replicas.lock().clone();
         for replica in replicas.iter().filter_map(Weak::upgrade) {
             replica.free_if_dead(&Call::until(Deadline::after(RESTART_INTERVAL)));
+        }
+    }
+
+    pub(super) fn shortcut(
+        self: &Arc<Self>,
+        config: &Config,
+        address: &Arc<str>,
+        anchor: &Arc<Anchor>,
+    ) -> Shortcut {
+        let (home, anchor, config) = (Arc::clone(self), Arc::clone(anchor), config.clone());
+        Shortcut {
+            address: Arc::clone(address),
+            hurry: Arc::clone(&self.hurry),
+            dial: Arc::new(move |call| home.dial(&config, &anchor, call)),
+        }
+    }
+
+    /// Warns if another process has started the node again, and without the extensions of this one.
+    fn check_extensions(self: &Arc<Self>) {
+        let state = self.state.lock();
+        let (Some(claim), Some((address, anchor)), Some(_)) =
+            (&state.claim, state.node.clone(), &state.runner)
+        else {
+            return;
+        };
+        let mut client = claim.config.clone();
+        client.shortcut = Some(self.shortcut(&claim.config, &address, &anchor));
+        drop(state);
+        match extensions::refusal(&client, &address, &self.path) {
+            Ok(None) => {}
+            Ok(Some(error)) => client.logger.warn(format_args!("{error}")),
+            // The node has ended again, and this follows its next start too.
+            Err(error) => client.logger.debug(format_args!("{error}")),
         }
     }
 
@@ -210,7 +249,8 @@ impl Home {
                 .node
                 .as_ref()
                 .is_some_and(|(_, anchor)| anchor.is_in_place());
-            if state.users > 0 && is_gone && has_files {
+            let starts = state.users > 0 && is_gone && has_files;
+            if starts {
                 state.failure = home.find_node(&mut state, &config).err();
                 if let Some(error) = &state.failure {
                     config
@@ -219,6 +259,10 @@ impl Home {
                 }
             }
             home.is_starting.store(false, Ordering::Release);
+            drop(state);
+            if starts {
+                home.check_extensions();
+            }
         };
         start_thread("quorate-takeover", "that starts the node", start)
             .map(drop)

@@ -99,7 +99,7 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
                     );
                     return Ok(Launched::Killed(Error::new(ErrorKind::Node, message)));
                 }
-                Err(failed_start(error, directory, &host.report))
+                Err(failed_start(error, directory, config, &host.report))
             }
         };
     }
@@ -117,7 +117,7 @@ pub(crate) fn can_launch(directory: &Path) -> bool {
     !linux::has_gained_privileges() && programs().iter().any(answers)
 }
 
-fn failed_start(error: Error, directory: &Path, report: &Report) -> Error {
+fn failed_start(error: Error, directory: &Path, config: &Config, report: &Report) -> Error {
     let what = match error.kind() {
         ErrorKind::Disconnected => format!("has {} at its start", report.end().0),
         ErrorKind::Timeout if Link::is_own_timeout(&error) => {
@@ -126,10 +126,14 @@ fn failed_start(error: Error, directory: &Path, report: &Report) -> Error {
         _ => return error,
     };
     let directory = directory.display();
+    let other_cause = match config.dqlite.node.has_extensions() {
+        true => "an extension may be at fault, or ",
+        false => "",
+    };
     Error::new(
         ErrorKind::Node,
         format!(
-            "the process of the node in {directory} {what}: its files may be damaged{}",
+            "the process of the node in {directory} {what}: {other_cause}its files may be damaged{}",
             report.backtrace()
         ),
     )

@@ -2,12 +2,14 @@
 
 use std::ffi::{c_int, c_uint};
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use crate::config::{QUOTA_FORM, Quota, STORAGE_FORM, Storage, parse_quota, parse_storage};
+use crate::config::{
+    QUOTA_FORM, Quota, STORAGE_FORM, Storage, locate_extension, parse_quota, parse_storage,
+};
 use crate::embedded::node::Node;
 use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::consensus::outdated::Peers;
@@ -15,6 +17,7 @@ use crate::embedded::node::directory::Directory;
 use crate::embedded::node::engine::library::{Library, Optional, Setter};
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::lifecycle::bounded::start_within;
+use crate::embedded::node::loadable::{self, Loadable};
 use crate::embedded::node::monitor;
 use crate::embedded::node::options::OptionValue;
 use crate::embedded::node::transport::address::{Address, check_text};
@@ -45,6 +48,8 @@ pub struct NodeBuilder {
     pub(super) monitor: Option<String>,
     quota: Option<String>,
     storage: Option<String>,
+    /// `None` leaves them to the environment.
+    extensions: Option<Vec<PathBuf>>,
     pub(super) tls: TlsConfig,
     pub(super) dial: Option<Arc<DialFn>>,
     /// Whether other processes of the machine can connect through a socket in the data directory.
@@ -88,6 +93,7 @@ impl NodeBuilder {
             monitor: None,
             quota: None,
             storage: None,
+            extensions: None,
             tls: TlsConfig::new(TlsMode::Disable),
             dial: None,
             is_shared: false,
@@ -160,6 +166,28 @@ impl NodeBuilder {
             parse_storage(value).ok_or_else(|| OptionValue { option, value }.bad(STORAGE_FORM))
         };
         self.storage.as_deref().map(parse).transpose()
+    }
+
+    /// Adds a loadable extension of SQLite, which each connection gets; see `docs/extensions.md`. Without any, the node has those of the
+    /// environment variable `QUORATE_EXTENSIONS`. It needs quorate's engine.
+    pub fn extension(mut self, file: impl AsRef<Path>) -> Self {
+        let file = locate_extension(file.as_ref());
+        self.extensions.get_or_insert_default().push(file);
+        self
+    }
+
+    pub(super) fn only_extensions(mut self, files: Vec<PathBuf>) -> Self {
+        self.extensions = Some(files);
+        self
+    }
+
+    /// Loads the extensions, and tries them on a connection.
+    pub(super) fn loadables(&self, library: &Library) -> Result<Vec<&'static Loadable>> {
+        let files = match &self.extensions {
+            Some(files) => files.clone(),
+            None => loadable::of_environment()?.unwrap_or_default().1,
+        };
+        library.patches.load(&files)
     }
 
     /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
@@ -334,8 +362,8 @@ impl NodeBuilder {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Config`] if the id is 0, an address or an option is malformed or out of range, or the data
-    /// directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] if the installed
+    /// [`ErrorKind::Config`] if the id is 0, an address or an option is malformed or out of range, an extension does not
+    /// load, or the data directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] if the installed
     /// libdqlite does not support an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used,
     /// is in use by another node or contains a file that libdqlite would mistake for its own, the address cannot be
     /// bound, or libdqlite could not start the node; the message then gives the reason.
@@ -387,6 +415,7 @@ impl NodeBuilder {
                  `quorate check --prometheus`",
             ));
         }
+        self.loadables(library)?;
         Ok(library)
     }
 

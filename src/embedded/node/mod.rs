@@ -68,6 +68,7 @@ pub(crate) mod directory;
 pub(crate) mod engine;
 mod functions;
 pub(crate) mod lifecycle;
+pub(crate) mod loadable;
 pub(crate) mod mailbox;
 mod monitor;
 mod options;

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::config::{parse_duration, parse_switch, word};
+use crate::config::{EXTENSIONS_FORM, parse_duration, parse_extensions, parse_switch, word};
 use crate::embedded::node::NodeBuilder;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::{TlsConfig, TlsMode};
@@ -48,6 +48,10 @@ impl NodeBuilder {
             "monitor" => self.monitor(value),
             "quota" => self.quota(value),
             "storage" => self.storage(value),
+            "extensions" => {
+                let files = parse_extensions(value).ok_or_else(|| written.bad(EXTENSIONS_FORM))?;
+                self.only_extensions(files)
+            }
             "moved" => self.moved(written.boolean()?),
             "stop_timeout" => self.stop_timeout(written.duration()?),
             "failure_domain" => self.failure_domain(written.number()?),

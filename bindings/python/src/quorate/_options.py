@@ -41,6 +41,7 @@ class Options(TypedDict, total=False):
     dynamic_trailing: bool | str
     early_answers: bool | str
     exactly_once: bool | str
+    extensions: Value
     failure_domain: Value
     fallback_application_name: Value
     fast_election: bool | str
@@ -152,6 +153,7 @@ class NodeOptions(TypedDict, total=False):
     busy_timeout: Duration
     disk_mode: bool | str
     dynamic_trailing: bool | str
+    extensions: Value
     failure_domain: int | str
     fast_election: bool | str
     library: Value
@@ -184,6 +186,7 @@ class AppOptions(TypedDict, total=False):
     disk_mode: bool | str
     dynamic_trailing: bool | str
     early_standby: bool | str
+    extensions: Value
     fast_election: bool | str
     initial_cluster: Value
     library: Value

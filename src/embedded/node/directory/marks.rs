@@ -31,6 +31,8 @@ pub(crate) enum Mark {
     Starter = 4,
     /// An archiver uses the node, and leaves it to a process that wants the directory.
     Guest = 5,
+    /// A process uses the node with extensions, and starts it again with them. From 0.6.0 on.
+    Extensions = 6,
 }
 
 /// From this byte on, there is one for each id of a process. It says that the process is ready to leave a node of an older release.

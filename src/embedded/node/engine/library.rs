@@ -272,12 +272,12 @@ fn default_name() -> PathBuf {
 }
 
 /// The dynamic linker looks for a bare name among the system's libraries, and not in the current directory.
-fn is_bare(path: &Path) -> bool {
+pub(crate) fn is_bare(path: &Path) -> bool {
     path.parent() == Some(Path::new(""))
 }
 
 /// Tells whether `path` is a 64-bit ELF file that ends before its table of sections, which is last. Loading it would raise SIGBUS.
-fn is_cut(path: &Path) -> bool {
+pub(crate) fn is_cut(path: &Path) -> bool {
     let mut header = [0; 64];
     let size = File::open(path).and_then(|mut file| {
         file.read_exact(&mut header)?;
@@ -390,7 +390,7 @@ fn shares_libc() -> bool {
 }
 
 /// Returns the message of the dynamic linker. libloading's own message only says that it failed.
-fn cause(error: &libloading::Error) -> String {
+pub(crate) fn cause(error: &libloading::Error) -> String {
     std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
 }
 

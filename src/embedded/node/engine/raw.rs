@@ -30,6 +30,7 @@ use crate::embedded::node::engine::library::{
 };
 use crate::embedded::node::engine::{exit, sqlite};
 use crate::embedded::node::lifecycle::periodic::Periodic;
+use crate::embedded::node::loadable::Loadable;
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::watch::Watcher;
 use crate::embedded::node::patches::{NodePatches, SnapshotParams};
@@ -364,6 +365,14 @@ impl RawNode {
     pub(crate) fn set_quota(&mut self, quota: Option<Quota>) {
         // SAFETY: the node is not started.
         unsafe { self.patches.set_quota(quota) };
+    }
+
+    /// For a node that is patched and not started.
+    pub(crate) fn set_loadables(&mut self, all: &[&'static Loadable]) -> Result<()> {
+        // SAFETY: the node is not started.
+        let is_set = all.is_empty() || unsafe { self.patches.set_loadables(all) };
+        (is_set.then_some(()))
+            .ok_or_else(|| Error::new(ErrorKind::Node, "cannot create the node: out of memory"))
     }
 
     /// What is taken from the patches may be used only by a thread that is given to [`keep`](Self::keep).

@@ -44,12 +44,14 @@ impl NodeBuilder {
             files::check_disk_mode(directory.path())?;
         }
         identity::check(&directory, self.id, &self.address, self.moved)?;
+        let loadables = self.loadables(library)?;
         let subject = Subject {
             id: self.id,
             address: self.address.clone(),
             directory: directory.path().to_owned(),
             tls: self.tls.clone(),
             quota: self.parsed_quota()?,
+            extensions: loadables.iter().map(|one| one.describe()).collect(),
         };
         let monitor = Starting::new(subject, self.monitor.as_deref())?;
         let own = NodeInfo::voter(self.id, &self.address);
@@ -115,6 +117,7 @@ impl NodeBuilder {
                 raw.use_disk(startup.known_commit()?)?;
             }
             raw.set_quota(self.parsed_quota()?);
+            raw.set_loadables(&loadables)?;
             raw.patches().withhold(self.is_withheld);
             raw.set_watcher(monitor.watcher(), self.monitor.is_some());
             startup.watch(raw.patches().failure());

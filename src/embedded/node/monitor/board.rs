@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::config::Quota;
-use crate::dqlite::facts::Facts;
+use crate::dqlite::facts::{Extension, Facts};
 use crate::embedded::node::monitor::health::{Progress, Status};
 use crate::embedded::node::monitor::journal::is_slow;
 use crate::embedded::node::patches::watch::{Flush, Report, Standing, Watcher};
@@ -30,6 +30,7 @@ pub(crate) struct Subject {
     pub(crate) directory: PathBuf,
     pub(crate) tls: TlsConfig,
     pub(crate) quota: Option<Quota>,
+    pub(crate) extensions: Vec<Extension>,
 }
 
 pub(super) enum News {
@@ -161,6 +162,7 @@ impl Watcher for Board {
                 Some(Quota::Automatic) => "auto".into(),
                 Some(Quota::Bytes(bytes)) => bytes.to_string(),
             },
+            extensions: self.subject.extensions.clone(),
             trust: acceptor.map(TlsAcceptor::known_trust),
         }
     }

@@ -11,11 +11,15 @@ use std::time::Duration;
 use crate::config::{Quota, cache_of_tests};
 use crate::dqlite::wire::extensions::AUTOMATIC_QUOTA;
 use crate::embedded::node::engine::version::Version;
+use crate::embedded::node::loadable::{Loadable, RawLoadable};
 use crate::embedded::node::patches::failure::Failure;
 use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
 use crate::embedded::node::patches::watch::{self, Watcher};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
+
+/// That of `engine/src/requests/loadable.c`.
+const FAULT_SIZE: usize = 512;
 
 type Tell = unsafe extern "C" fn(*const Failure, *const c_char);
 
@@ -82,6 +86,9 @@ pub(crate) struct Functions {
     use_disk: Option<unsafe extern "C" fn(*mut c_void, u64, u64) -> bool>,
     set_kept_log: Option<unsafe extern "C" fn(*mut c_void, usize)>,
     withhold: Option<unsafe extern "C" fn(*mut c_void, bool)>,
+    try_loadables:
+        Option<unsafe extern "C" fn(*const RawLoadable, usize, *mut [u8; FAULT_SIZE]) -> usize>,
+    set_loadables: Option<unsafe extern "C" fn(*mut c_void, *const RawLoadable, usize) -> bool>,
     detach: unsafe extern "C" fn(*mut c_void),
     set_snapshot_params: unsafe extern "C" fn(*mut c_void, c_uint, c_uint),
     advance_clock: unsafe extern "C" fn(*mut c_void, u64),
@@ -127,6 +134,10 @@ impl Functions {
                 set_kept_log: (library.get(b"quorate_engine_set_kept_log\0").ok())
                     .map(|found| *found),
                 withhold: (library.get(b"quorate_engine_withhold\0").ok()).map(|found| *found),
+                try_loadables: (library.get(b"quorate_engine_try_loadables\0").ok())
+                    .map(|found| *found),
+                set_loadables: (library.get(b"quorate_engine_set_loadables\0").ok())
+                    .map(|found| *found),
                 detach: *library.get(b"quorate_engine_detach\0").ok()?,
                 set_snapshot_params: *library.get(b"quorate_engine_set_snapshot_params\0").ok()?,
                 advance_clock: *library.get(b"quorate_engine_advance_clock\0").ok()?,
@@ -142,6 +153,25 @@ impl Functions {
 
     pub(super) fn has_disk(&self) -> bool {
         self.use_disk.is_some() && cfg!(target_pointer_width = "64")
+    }
+
+    pub(super) fn has_loadables(&self) -> bool {
+        self.try_loadables.is_some()
+    }
+
+    /// Calls the entry points on a connection without a database.
+    pub(super) fn try_loadables(&self, all: &[&'static Loadable]) -> Result<()> {
+        let raw: Vec<_> = all.iter().map(|one| one.raw()).collect();
+        let mut fault = [0; FAULT_SIZE];
+        // SAFETY: the list has this length, and its pointers stay valid.
+        let index = self
+            .try_loadables
+            .map(|function| unsafe { function(raw.as_ptr(), raw.len(), &raw mut fault) });
+        let fault = CStr::from_bytes_until_nul(&fault).unwrap_or_default();
+        match index.and_then(|index| all.get(index)) {
+            Some(failed) => Err(failed.refusal(&fault.to_string_lossy())),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn can_watch(&self) -> bool {
@@ -240,6 +270,16 @@ impl Node {
             unsafe { set(self.patches.as_ptr(), bytes) };
         }
         is_used
+    }
+
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn set_loadables(self, all: &[&'static Loadable]) -> bool {
+        let raw: Vec<_> = all.iter().map(|one| one.raw()).collect();
+        // SAFETY: guaranteed by the caller. The list is copied, and its pointers stay valid.
+        (self.functions.set_loadables)
+            .is_some_and(|set| unsafe { set(self.patches.as_ptr(), raw.as_ptr(), raw.len()) })
     }
 
     pub(super) fn can_filter(self) -> bool {

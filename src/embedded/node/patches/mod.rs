@@ -14,7 +14,7 @@ use std::env;
 use std::ffi::c_void;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,10 +23,12 @@ pub(super) use crate::embedded::node::patches::failure::Failure;
 
 use crate::config::{Quota, parse_switch};
 use crate::embedded::node::engine::version::Version;
+use crate::embedded::node::loadable::{self, EXTENSIONS_VARIABLE, Loadable};
 use crate::embedded::node::patches::messages::Filter;
 use crate::embedded::node::patches::system::{clock, memory};
 use crate::embedded::node::patches::watch::Watcher;
 use crate::error::{Error, ErrorKind, Result};
+use crate::thread::with_signals_blocked;
 
 /// The environment variable that turns all patches off.
 pub(crate) const PATCHES_VARIABLE: &str = "QUORATE_PATCHES";
@@ -67,6 +69,24 @@ impl Patches {
     /// Reports whether a node knows `storage=disk`.
     pub(super) fn has_disk(&self) -> bool {
         matches!(self, Patches::Linked(functions) if functions.has_disk())
+    }
+
+    /// Loads extensions of SQLite, and fails unless a connection can be given them.
+    pub(super) fn load(&self, files: &[PathBuf]) -> Result<Vec<&'static Loadable>> {
+        match self {
+            _ if files.is_empty() => Ok(Vec::new()),
+            // A thread that an extension starts inherits the mask.
+            Patches::Linked(functions) if functions.has_loadables() => with_signals_blocked(|| {
+                let all = loadable::load_all(files)?;
+                functions.try_loadables(&all).map(|()| all)
+            }),
+            _ => Err(Error::new(
+                ErrorKind::Unsupported,
+                format!(
+                    "the option extensions, and {EXTENSIONS_VARIABLE}, need the engine of this version of quorate, with its patches"
+                ),
+            )),
+        }
     }
 
     /// Runs `create`, which creates a node, and returns the patches for that node.
@@ -181,6 +201,16 @@ impl NodePatches {
             // SAFETY: guaranteed by the caller.
             unsafe { node.set_quota(quota) };
         }
+    }
+
+    /// Reports whether the node will have the extensions, which [`Patches::load`] has returned.
+    ///
+    /// # Safety
+    ///
+    /// The node must not be started.
+    pub(super) unsafe fn set_loadables(&mut self, all: &[&'static Loadable]) -> bool {
+        // SAFETY: guaranteed by the caller.
+        matches!(self, NodePatches::Linked(node, _) if unsafe { node.set_loadables(all) })
     }
 
     /// Reports whether the node will keep its databases on disk.

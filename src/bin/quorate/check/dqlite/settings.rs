@@ -1,4 +1,4 @@
-//! Compares what the nodes of a dqlite cluster say of themselves: their releases, their quotas, and whom they trust.
+//! Compares what the nodes of a dqlite cluster say of themselves: their releases, their quotas, their extensions, and whom they trust.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate::Config;
 use quorate::dqlite::ClusterClient;
-use quorate::dqlite::copies::{Copies, Facts, Trust};
+use quorate::dqlite::copies::{Copies, Extension, Facts, Trust};
 use quorate::tls_contents::{self, Entry, Kind, digest_of};
 
 use crate::check::Report;
@@ -58,7 +58,41 @@ pub(super) fn check(
         );
         report.warning("quota", "cluster", text, "give all nodes the same --quota");
     }
+    check_extensions(&nodes, report);
     check_trust(config, &nodes, report);
+}
+
+/// Compares all nodes, since each may become a voter. Those of another processor have other files, so that is only a warning.
+fn check_extensions(nodes: &[Answer<'_>], report: &mut Report) {
+    /// The digits of a digest that are shown.
+    const DIGITS: usize = 12;
+    let listed = |facts: Option<&Facts>, text: fn(&Extension) -> String| {
+        let all: Vec<_> = facts
+            .iter()
+            .flat_map(|facts| &facts.extensions)
+            .map(text)
+            .collect();
+        (!all.is_empty()).then(|| all.join(" and "))
+    };
+    let names = |facts: Option<&Facts>| listed(facts, |one| one.name.clone());
+    let files = |facts: Option<&Facts>| {
+        listed(facts, |one| {
+            format!("{} (SHA-256 {:.DIGITS$})", one.name, one.digest)
+        })
+    };
+    if let Some(list) = differences(nodes, |facts| names(facts).or(Some("none".into()))) {
+        let text = format!(
+            "its nodes have different extensions, so a statement may fail or differ after a failover: {list}"
+        );
+        let advice = "give all nodes the same --extension options in the same order, and restart them one by one";
+        report.problem("extensions", "cluster", text, advice);
+    } else if let Some(list) = differences(nodes, files) {
+        let text = format!("its nodes have different files of their extensions: {list}");
+        let advice = "install the same versions everywhere, and restart the nodes one by one";
+        report.warning("extensions", "cluster", text, advice);
+    } else if let Some(list) = nodes.first().and_then(|(_, facts)| files(facts.as_ref())) {
+        report.ok("extensions", format!("each node has {list}"));
+    }
 }
 
 /// Returns each value with its nodes, if there are several.

@@ -1,0 +1,279 @@
+//! Loads the libraries of the option `extensions`. `engine/src/requests/loadable.c` gives them to each connection.
+//!
+//! Files and entry points are found by the rules of `sqlite3_load_extension`, which itself cannot load through dqlite's VFS.
+#![allow(unsafe_code)]
+
+use std::ffi::{CStr, CString, OsStr, c_char, c_void};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::{env, fs, mem};
+
+use libloading::os::unix::{Library, RTLD_LOCAL, RTLD_NOW};
+use ring::digest::{SHA256, digest};
+
+use crate::config::{EXTENSIONS_FORM, parse_extensions};
+use crate::dqlite::facts::Extension;
+use crate::embedded::linux::has_gained_privileges;
+use crate::embedded::node::engine::library::{cause, is_bare, is_cut};
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock::Mutex;
+
+/// The environment variable that stands for the option where that is not given.
+pub(crate) const EXTENSIONS_VARIABLE: &str = "QUORATE_EXTENSIONS";
+const SUFFIX: &str = ".so";
+
+/// `struct loadable` of `loadable.h`.
+#[repr(C)]
+pub(super) struct RawLoadable {
+    entry: usize,
+    symbol: *const c_char,
+    name: *const c_char,
+    digest: *const c_char,
+}
+
+/// An extension in this process. It is never unloaded, since it may have started threads.
+pub(crate) struct Loadable {
+    path: PathBuf,
+    entry: usize,
+    symbol: CString,
+    name: CString,
+    digest: CString,
+}
+
+static LOADED: Mutex<Vec<&'static Loadable>> = Mutex::new(Vec::new());
+
+impl Loadable {
+    pub(super) fn raw(&'static self) -> RawLoadable {
+        RawLoadable {
+            entry: self.entry,
+            symbol: self.symbol.as_ptr(),
+            name: self.name.as_ptr(),
+            digest: self.digest.as_ptr(),
+        }
+    }
+
+    pub(super) fn describe(&self) -> Extension {
+        Extension {
+            name: self.name.to_string_lossy().into_owned(),
+            digest: self.digest.to_string_lossy().into_owned(),
+        }
+    }
+
+    /// Returns the error of a start for which this extension has failed.
+    pub(super) fn refusal(&self, fault: &str) -> Error {
+        let cure =
+            "correct that and start the process again, or take it out of the option extensions";
+        cannot_load(&self.path, &format!("{fault}; {cure}"))
+    }
+}
+
+/// Returns the value of [`EXTENSIONS_VARIABLE`], unless it is empty.
+pub(crate) fn of_environment() -> Result<Option<(String, Vec<PathBuf>)>> {
+    let Some(value) = env::var_os(EXTENSIONS_VARIABLE).filter(|value| !value.is_empty()) else {
+        return Ok(None);
+    };
+    // As with LD_PRELOAD, whoever starts a setuid program must not choose code that it runs.
+    if has_gained_privileges() {
+        log::warn!(target: "quorate", "a program with setuid, setgid or file capabilities ignores {EXTENSIONS_VARIABLE}");
+        return Ok(None);
+    }
+    let read = |text: &str| Some((text.to_owned(), parse_extensions(text)?));
+    value.to_str().and_then(read).map(Some).ok_or_else(|| {
+        let message = format!("{EXTENSIONS_VARIABLE} is {value:?}, which is not {EXTENSIONS_FORM}");
+        Error::new(ErrorKind::Config, message)
+    })
+}
+
+/// Loads the files in their order, and leaves out those that repeat an earlier one. No entry point is called.
+pub(super) fn load_all(files: &[PathBuf]) -> Result<Vec<&'static Loadable>> {
+    let mut all: Vec<&Loadable> = Vec::new();
+    for file in files {
+        let one = load(file)?;
+        if !(all.iter()).any(|other| (&other.digest, &other.symbol) == (&one.digest, &one.symbol)) {
+            all.push(one);
+        }
+    }
+    Ok(all)
+}
+
+/// Reports whether a node with these extensions has `file`: its content or, for a library of the system, its name.
+pub(crate) fn is_among(file: &Path, extensions: &[Extension]) -> Result<bool> {
+    if is_bare(file) {
+        return Ok(extensions.iter().any(|one| one.name == name_of(file)));
+    }
+    let digest = digest_of(&spellings(file)[0])?;
+    Ok(extensions.iter().any(|one| one.digest == digest))
+}
+
+fn load(file: &Path) -> Result<&'static Loadable> {
+    let mut loaded = LOADED.lock();
+    let (path, library) = open(file, &loaded)?;
+    let symbols = entry_points(&path);
+    let found = symbols.iter().find_map(|symbol| {
+        // SAFETY: only the address is taken.
+        let entry = unsafe { library.get::<*const c_void>(symbol.as_bytes()) };
+        Some((symbol, *entry.ok()? as usize))
+    });
+    let Some((symbol, entry)) = found else {
+        let fault = format!(
+            "it has no entry point {}; if that is sqlite3_NAME_init, name the file or a link to it NAME.so",
+            symbols.join(" or ")
+        );
+        return Err(cannot_load(&path, &fault));
+    };
+    mem::forget(library);
+    let digest = digest_of(&file_with(entry).unwrap_or_else(|| path.clone()));
+    if let Some(known) = loaded.iter().find(|known| known.entry == entry) {
+        if !digest.is_ok_and(|digest| digest.as_bytes() == known.digest.as_bytes()) {
+            log::warn!(
+                target: "quorate",
+                "the extension {} has changed since this process loaded it: the node has the earlier one until the process ends",
+                path.display()
+            );
+        }
+        return Ok(known);
+    }
+    // The dynamic linker has accepted the path, so it has no NUL.
+    let text = |text: &str| CString::new(text).unwrap_or_default();
+    let new = Box::leak(Box::new(Loadable {
+        entry,
+        symbol: text(symbol),
+        name: text(&name_of(&path)),
+        digest: text(&digest?),
+        path,
+    }));
+    loaded.push(new);
+    Ok(new)
+}
+
+/// Opens the first spelling that loads. The error is that of a file that exists, if one does.
+fn open(file: &Path, loaded: &[&Loadable]) -> Result<(PathBuf, Library)> {
+    let mut faults = Vec::new();
+    for path in spellings(file) {
+        if is_cut(&path) {
+            return Err(cannot_load(
+                &path,
+                "the file is incomplete; install it again",
+            ));
+        }
+        if is_of_another_sqlite(&path, loaded) {
+            let fault = "another SQLite of this process has loaded an extension, and a library serves only one; run the node in a \
+                 process of its own, as with node_process=separate";
+            return Err(cannot_load(&path, fault));
+        }
+        // SAFETY: this runs the initialisers of a library that the owner of the node has named. Unlike in SQLite, its names
+        // stay local, so that no extension of another SQLite binds to its `sqlite3_api`.
+        match unsafe { Library::open(Some(&path), RTLD_NOW | RTLD_LOCAL) } {
+            Ok(library) => return Ok((path, library)),
+            Err(error) => faults.push(cause(&error)),
+        }
+    }
+    let cure = match is_bare(file) {
+        true => {
+            "a name without a slash is looked for among the system's libraries, so write ./NAME for a file of the working directory"
+        }
+        false => {
+            "check that the node's user can read it, that it is built for this machine, and that the libraries are installed which it needs"
+        }
+    };
+    if !is_bare(file) {
+        faults.truncate(1);
+    }
+    Err(cannot_load(file, &format!("{}; {cure}", faults.join("; "))))
+}
+
+/// An extension keeps the table of SQLite's functions in its variable `sqlite3_api`. SQLite makes that name global, so a library
+/// that is loaded later shares the variable.
+fn is_of_another_sqlite(path: &Path, loaded: &[&Loadable]) -> bool {
+    // SAFETY: the name ends with a NUL, and only the address is looked at.
+    let is_shared = !unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"sqlite3_api".as_ptr()) }.is_null();
+    // SAFETY: with this flag no library is loaded, and only addresses are taken.
+    let is_foreign = unsafe {
+        Library::open(Some(path), RTLD_NOW | libc::RTLD_NOLOAD).is_ok_and(|library| {
+            let address =
+                |symbol: &[u8]| Some(*library.get::<*const c_void>(symbol).ok()? as usize);
+            let is_ours = |one: &&Loadable| address(one.symbol.as_bytes()) == Some(one.entry);
+            address(b"sqlite3_api").is_some() && !loaded.iter().any(is_ours)
+        })
+    };
+    is_shared || is_foreign
+}
+
+/// Returns the path as it is written and with the suffix. One that is no file comes last.
+fn spellings(file: &Path) -> [PathBuf; 2] {
+    let mut suffixed = file.as_os_str().to_owned();
+    suffixed.push(SUFFIX);
+    let mut both = [file.to_owned(), suffixed.into()];
+    both.sort_by_key(|path| !is_bare(path) && !path.is_file());
+    both
+}
+
+fn name_of(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.strip_suffix(SUFFIX).unwrap_or(&name).to_owned()
+}
+
+/// Returns the names that SQLite 3.53 tries, in its order (`sqlite3LoadExtension`).
+fn entry_points(path: &Path) -> Vec<String> {
+    let name = name_of(path).to_ascii_lowercase();
+    let stem = name.strip_prefix("lib").unwrap_or(&name);
+    let stem = stem.split('.').next().unwrap_or_default();
+    let kept = |is_kept: fn(&char) -> bool| stem.chars().filter(is_kept).collect::<String>();
+    let middles = [
+        "extension".into(),
+        kept(char::is_ascii_alphabetic),
+        kept(char::is_ascii_alphanumeric),
+    ];
+    let mut names = Vec::from(middles.map(|middle| format!("sqlite3_{middle}_init")));
+    names.dedup();
+    names
+}
+
+/// Returns the library that has the code at `address`.
+fn file_with(address: usize) -> Option<PathBuf> {
+    // SAFETY: the structure has only pointers. Its name is that of a library that stays loaded, and ends with a NUL.
+    unsafe {
+        let mut found: libc::Dl_info = mem::zeroed();
+        let is_found = libc::dladdr(address as *const c_void, &raw mut found) != 0
+            && !found.dli_fname.is_null();
+        is_found.then(|| OsStr::from_bytes(CStr::from_ptr(found.dli_fname).to_bytes()).into())
+    }
+}
+
+fn digest_of(path: &Path) -> Result<String> {
+    let bytes =
+        fs::read(path).map_err(|error| cannot_load(path, &error.to_string()).with_source(error))?;
+    let sum = digest(&SHA256, &bytes);
+    Ok(sum
+        .as_ref()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect())
+}
+
+fn cannot_load(path: &Path, fault: &str) -> Error {
+    let message = format!("cannot load the extension {}: {fault}", path.display());
+    Error::new(ErrorKind::Config, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_point_is_named_after_the_file() {
+        for (file, middles) in [
+            ("/a.b/LibGeo_Hash2.1.so", &["geohash", "geohash2"][..]),
+            ("vec0.so", &["vec", "vec0"]),
+            ("/lib/mod_größe", &["modgre"]),
+        ] {
+            let wanted = middles
+                .iter()
+                .map(|middle| format!("sqlite3_{middle}_init"));
+            assert_eq!(
+                entry_points(Path::new(file))[1..],
+                wanted.collect::<Vec<_>>()
+            );
+        }
+    }
+}
