@@ -122,12 +122,22 @@ def set_option(config: c_void_p, name: str, value: object, setter: Any = library
         value = "true" if value else "false"
     elif isinstance(value, float) and value >= 0 and name != "compatibility":
         value = f"{min(value, _FOREVER):.9f}s"
+    elif name == "extensions":
+        value = extensions_text(value)
     elif isinstance(value, os.PathLike):
         value = os.fspath(value)
     elif isinstance(value, (list, tuple)):
         value = ",".join(map(str, value))
     option, text = name.encode(), _encode(str(value))
     invoke(setter, config, option, len(option), text, len(text))
+
+
+def extensions_text(value: object) -> str:
+    """Return the option `extensions` for a path or a list of paths. A str is such a value already."""
+    if not isinstance(value, (os.PathLike, list, tuple)):
+        return str(value)
+    files = value if isinstance(value, (list, tuple)) else [value]
+    return ",".join(os.fsdecode(file).replace("\\", "\\\\").replace(",", "\\,") for file in files)
 
 
 def _encode(text: str) -> bytes:

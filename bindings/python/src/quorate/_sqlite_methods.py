@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from quorate._dump import dump
 from quorate._errors import NotSupportedError, ProgrammingError
+from quorate._extensions import require_extension
 from quorate._library import shown
 from quorate._settings import Settings
 from quorate.cluster import Cluster
@@ -40,7 +42,6 @@ class SqliteMethods(Settings):
     create_collation = _refused("create_collation", f"{_IN_MODULE}, or store a sort key in a column of its own")
     set_authorizer = _refused("set_authorizer", "run PRAGMA query_only = 1 to refuse writes")
     set_progress_handler = _refused("set_progress_handler", "set `timeout`, or call `interrupt` from another thread")
-    load_extension = _refused("load_extension", "build the extension into the SQLite of every node")
     blobopen = _refused("blobopen", "use the module quorate.sqlite3, or read a part with substr(column, start, length)")
     getlimit = _refused("getlimit", "read PRAGMA compile_options")
     setlimit = _refused("setlimit", "check the sizes in your application")
@@ -48,8 +49,16 @@ class SqliteMethods(Settings):
     setconfig = _refused("setconfig", "set the corresponding pragma, such as PRAGMA foreign_keys")
 
     def enable_load_extension(self, enable: bool, /) -> None:
-        """Do nothing. Only `load_extension` is refused."""
+        """Do nothing. Only the owner of a node can make it load code."""
         self._check()
+
+    def load_extension(self, name: str | os.PathLike[str], /, *, entrypoint: str | None = None) -> None:
+        """Do nothing if the dqlite node has this file among its `extensions`. Otherwise raise NotSupportedError, which says
+        what to set."""
+        self._check()
+        if not self.pool._is_dqlite:
+            raise NotSupportedError("load_extension is for dqlite: install an extension in the server")
+        require_extension(self._plain_rows, os.fsdecode(name), entrypoint)
 
     def interrupt(self) -> None:
         """The same as `cancel`, under the name that sqlite3 uses."""
