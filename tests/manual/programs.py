@@ -77,8 +77,8 @@ QUOTED = {
     "docs/go-dqlite.md": ["bindings/go/quorate/example_rebuild_test.go"],
     "docs/go-reference.md": ["examples/go/app/main.go", "bindings/go/dqlite/client/client_test.go"],
 }
-# Blocks that test_sqlalchemy.py and Django's test_settings.py read from the page and run.
-RUN_ELSEWHERE = {"docs/libraries.md", "docs/django.md"}
+# Blocks that test_sqlalchemy.py, test_real_extensions.py and Django's test_settings.py read from the page and run.
+RUN_ELSEWHERE = {"docs/libraries.md", "docs/django.md", "docs/extensions.md"}
 
 # What stands for the connection string, so that one build serves both databases.
 FROM_ENVIRONMENT = {

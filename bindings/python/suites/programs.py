@@ -15,6 +15,7 @@ class Program(NamedTuple):
     begins_with_file: bool = False
     """Whether each database begins as an empty file, because the tests delete it with `os.unlink`."""
     is_from_debian: bool = False
+    loads_sqlite_vec: bool = False
 
     def __str__(self) -> str:
         return f"{self.package}=={self.version}"
@@ -36,7 +37,9 @@ PROGRAMS = [
     Program("coverage.py", "coverage", "7.18.1", ("tests/test_data.py", "tests/test_sqlitedb.py")),
     # The tests of its database and its library.
     Program("beets", "beets", "2.14.1", ("test/dbcore", "test/library", "test/test_library.py")),
-    Program("langgraph's checkpointer", "langgraph-checkpoint-sqlite", "3.2.0", ("tests", "-p", "no:flaky")),
+    Program(
+        "langgraph's checkpointer", "langgraph-checkpoint-sqlite", "3.2.0", ("tests", "-p", "no:flaky"), loads_sqlite_vec=True
+    ),
 ]
 
 # By the name of a test and the text of its failure. The first match counts.
@@ -49,7 +52,6 @@ CAUSES = {
         r"::test_(skipping_duplicates|debug_output_with_debug_option|reading_\w*with_hostile_journal|open_fails_on_bad_db)"
     ),
     "a connection with functions has a thread": r"::test_dead_thread_dbs_are_reaped\n(?s:.*)active_count",
-    "`load_extension`": r"load_extension is not supported",
     # Its authors mark these as flaky.
     "it races with the clock": r"test_ttl::\w+\nfailure: (assert|AssertionError)",
     "`set_authorizer`": r"set_authorizer is not supported",

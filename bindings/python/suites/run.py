@@ -20,6 +20,7 @@ from collections import Counter
 from pathlib import Path
 from xml.etree import ElementTree
 
+import sqlite_vec
 from programs import CAUSES, PROGRAMS, Program
 
 HERE = Path(__file__).resolve().parent
@@ -78,6 +79,8 @@ def run_tests(program: Program, source: Path, report: Path, is_ours: bool, packa
     environment["CI"] = "1"
     if program.begins_with_file:
         environment["SUITE_BEGINS_WITH_FILE"] = "1"
+    if program.loads_sqlite_vec:
+        environment["QUORATE_EXTENSIONS"] = sqlite_vec.loadable_path()
     # Flask and sqlite-utils ask for their own version.
     for metadata in source.glob("PKG-INFO"):
         (installed := source / f"{program.package.replace('-', '_')}-{program.version}.dist-info").mkdir()
@@ -100,6 +103,7 @@ def compare(program: Program) -> bool:
         causes[cause or "unknown"] += 1
         unknown += [f"{name}: {fault.splitlines()[0][:200]}"] * (cause is None)
     change = "the swap" + ", and an empty file first" * program.begins_with_file
+    change += ", and `QUORATE_EXTENSIONS`" * program.loads_sqlite_vec
     rest = "; ".join(f"{cause} ({count})" for cause, count in causes.most_common())
     passed = len(wanted) - sum(causes.values())
     row = f"| {program.name} {program.version} | {passed:,} of {len(wanted):,} | {change} | {rest} |"
