@@ -2,8 +2,6 @@
 
 use std::path::{self, Path, PathBuf};
 
-use crate::config::text::fault_of_name;
-
 /// What the value has to be, for an error.
 pub(crate) const EXTENSIONS_FORM: &str = "a list of files such as /lib/one.so,./two.so";
 
@@ -23,7 +21,7 @@ pub(crate) fn parse_extensions(text: &str) -> Option<Vec<PathBuf>> {
     }
     names.push(name);
     let file = |name: &String| {
-        let is_fit = fault_of_name(name).is_none() && !name.trim().is_empty();
+        let is_fit = !name.contains(char::is_control) && !name.trim().is_empty();
         is_fit.then(|| locate_extension(Path::new(name.trim())))
     };
     names.iter().map(file).collect()

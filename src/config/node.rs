@@ -84,7 +84,7 @@ fn storage(value: &str) -> Result<Storage, Fault> {
 }
 
 fn extensions(value: &str) -> Result<String, Fault> {
-    let files = parse_extensions(value).ok_or(Fault::Expected(EXTENSIONS_FORM))?;
+    let files = parse_extensions(name(value)?).ok_or(Fault::Expected(EXTENSIONS_FORM))?;
     extensions_text(&files).ok_or(Fault::Name(
         "is relative to a working directory whose path is not UTF-8",
     ))
