@@ -408,6 +408,7 @@ ffi)
     ;;
 python)
     need_compiler
+    pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
     need_libdqlite
     need_test_servers
     need_packages
