@@ -338,3 +338,12 @@ def test_load_extension_compares_the_content(url: str, library: Path, tmp_path: 
         assert pool.query_row("SELECT upper('a')") == ("A",)
     with quorate.Node(1, address := f"{loopback()}:9001", tmp_path / "node"), quorate.Pool(f"dqlite://{address}/main") as pool:
         assert pool.query_row("SELECT upper('a')") == ("<a>",)
+
+
+def test_a_watch_wakes_for_what_an_extension_may_read(url: str, library: Path) -> None:
+    with quorate.Pool(url, extensions=[library]) as pool:
+        pool.exec(f"{SCHEMA}; CREATE VIEW hidden AS SELECT run('SELECT * FROM plain')")
+        for name in ("hidden", "stored"):
+            with pool.watch([name]) as watch:
+                pool.exec("INSERT INTO plain VALUES ('new')")
+                assert watch.wait(30), name

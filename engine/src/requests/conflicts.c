@@ -215,6 +215,8 @@ int quorate_survey(struct survey *survey, int action, const char *first, const c
 	}
 	survey->is_recursive |= action == SQLITE_RECURSIVE;
 	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types quorate_blob_read rtreecheck", second);
+	/* An extension may have replaced any function by one that runs queries. */
+	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_running->patches->loadables.count > 0;
 	/* A pragma takes effect when it is prepared. */
 	return action == SQLITE_PRAGMA ? SQLITE_DENY : SQLITE_OK;
 }
