@@ -3833,7 +3833,7 @@ quorate_status quorate_rows_is_null(const struct quorate_rows *rows,
 
 /**
  * Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
- * false unless the database is embedded; see `quorate_rows_is_null`.
+ * false unless the database is embedded; see `quorate_rows_is_null`. A count above 1 is true, unless AS has renamed it.
  */
 quorate_status quorate_rows_get_bool(const struct quorate_rows *rows,
                                      size_t column,

@@ -24,6 +24,8 @@
 //!
 //! It runs no async runtime, and works only with PostgreSQL and Picodata.
 
+mod generic;
+
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -31,6 +33,7 @@ use std::sync::Arc;
 use postgres_types::{FromSql, Kind, ToSql, Type};
 
 use crate::api::pool::Pool;
+pub use crate::client::generic::{GenericClient, Scope};
 use crate::connection::copy_streams::{CopyIn, CopyOut};
 use crate::connection::notifications::Notifications;
 use crate::connection::{Connection, Statement, transaction};

@@ -46,13 +46,14 @@
 //! | `f32`, `f64` | REAL | float4, float8 |
 //! | `&str`, `String`, `Box<str>`, `Arc<str>`, `Cow<str>` | TEXT | text, varchar, char, name, xml, time |
 //! | `&[u8]`, `Vec<u8>`, `[u8; N]`, `Box<[u8]>`, … | BLOB | bytea |
-//! | [`chrono::DateTime`] of `Utc` or `FixedOffset`, [`chrono::NaiveDateTime`] (in UTC), [`SystemTime`](std::time::SystemTime) | text; read from columns declared TIMESTAMP, DATETIME or DATE, and from text | timestamptz, timestamp |
+//! | [`chrono::DateTime`] of `Utc`, `Local` or `FixedOffset`, [`chrono::NaiveDateTime`] (in UTC), [`SystemTime`](std::time::SystemTime) | text; read from columns declared TIMESTAMP, DATETIME or DATE, and from text | timestamptz, timestamp |
 //! | [`chrono::NaiveDate`] | the same | date |
 //! | [`chrono::NaiveTime`] | text | time |
 //! | [`uuid::Uuid`] | text; read from a blob of 16 bytes too | uuid |
 //! | [`serde_json::Value`] | text | json, jsonb, arrays |
 //! | `rust_decimal::Decimal` | text; a float in columns declared DECIMAL or NUMERIC, not in TEXT ones | numeric |
 //! | `time::OffsetDateTime`, `PrimitiveDateTime`, `Date` | as chrono's | as chrono's |
+//! | [`Array<T>`] | JSON text | arrays |
 //! | `Option<T>` | NULL, or as `T` | NULL, or as `T` |
 //! | [`Value`], [`ValueRef`] | any | any |
 //!
@@ -151,6 +152,7 @@ pub use crate::topology::{
     BalanceStrategy, Candidate, Instance, InstanceState, LeastBusy, LowestLatency, RandomChoice,
     RoundRobin,
 };
+pub use crate::value::array::Array;
 pub use crate::value::convert::{FromRow, FromValue};
 pub use crate::value::params::{BoundValue, Params, ParamsRef, ToValue};
 pub use crate::value::row::{ColumnIndex, Columns, Row};

@@ -278,6 +278,12 @@ impl<'t> Savepoint<'t> {
         })
     }
 
+    /// Sets a savepoint where the depth is not known. SQL takes a name for the last savepoint that has it.
+    #[cfg(feature = "postgres")]
+    pub(crate) fn innermost(connection: &'t mut Connection) -> Result<Self> {
+        Savepoint::set(connection, 0)
+    }
+
     /// Sets a savepoint within this one.
     ///
     /// # Errors

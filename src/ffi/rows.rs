@@ -433,7 +433,7 @@ unsafe fn get<T: for<'a> FromValue<'a>>(rows: *const quorate_rows, column: usize
 }
 
 /// Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
-/// false unless the database is embedded; see `quorate_rows_is_null`.
+/// false unless the database is embedded; see `quorate_rows_is_null`. A count above 1 is true, unless AS has renamed it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_bool(
     rows: *const quorate_rows,

@@ -16,7 +16,16 @@ use crate::value::{Value, ValueRef, decimal, json, time};
 ///
 /// Conversions lose nothing: a number that does not fit is an error. So is NULL, unless it is read as an `Option`, a
 /// [`Value`] or a [`ValueRef`]. Only a number in a `serde_json::Value` is rounded to the nearest float.
+#[diagnostic::on_unimplemented(note = "an array is read as `quorate::Array<T>`")]
 pub trait FromValue<'a>: Sized {
+    /// Whether the type takes an element of an array as JSON, so that a string keeps its quotes.
+    #[doc(hidden)]
+    const IS_DOCUMENT: bool = false;
+
+    /// Whether the type may take a count as true.
+    #[doc(hidden)]
+    const IS_BOOL: bool = false;
+
     /// Converts a value.
     ///
     /// # Errors
@@ -81,6 +90,8 @@ macro_rules! from_int {
 from_int!(i8, i16, i32, i64, u8, u16, u32, u64, isize, usize);
 
 impl<'a> FromValue<'a> for bool {
+    const IS_BOOL: bool = true;
+
     #[inline]
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
         match value {
@@ -109,18 +120,24 @@ impl<'a> FromValue<'a> for f64 {
     }
 }
 
+/// Reads a number that is an `f32`, or that the nearest one prints as, such as 19.99.
 impl<'a> FromValue<'a> for f32 {
     #[inline]
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
         let wide = f64::from_value(value)?;
         let narrow = wide as f32;
-        match f64::from(narrow) == wide || wide.is_nan() {
+        match f64::from(narrow) == wide || wide.is_nan() || prints_as(narrow, wide) {
             true => Ok(narrow),
             false => Err(conversion_error(format!(
                 "{wide} does not fit f32 without loss"
             ))),
         }
     }
+}
+
+#[inline(never)]
+fn prints_as(narrow: f32, wide: f64) -> bool {
+    format!("{narrow:e}").parse() == Ok(wide)
 }
 
 impl<'a> FromValue<'a> for &'a str {
@@ -188,6 +205,8 @@ impl<'a, const N: usize> FromValue<'a> for [u8; N] {
 }
 
 impl<'a> FromValue<'a> for serde_json::Value {
+    const IS_DOCUMENT: bool = true;
+
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
         match value {
             ValueRef::Json(text) | ValueRef::Text(text) => json::parse(text),
@@ -199,23 +218,25 @@ impl<'a> FromValue<'a> for serde_json::Value {
     }
 }
 
-impl<'a> FromValue<'a> for DateTime<FixedOffset> {
+/// Reads a time with its own offset, in UTC, or in `Local`.
+impl<'a, Zone: TimeZone> FromValue<'a> for DateTime<Zone>
+where
+    Self: From<DateTime<FixedOffset>>,
+{
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
-        match value {
-            ValueRef::Timestamp(time) => Ok(time),
-            ValueRef::Date(date) => Ok(Utc
-                .from_utc_datetime(&date.and_time(NaiveTime::MIN))
-                .fixed_offset()),
-            ValueRef::Text(text) => time::parse_timestamp(text)
-                .ok_or_else(|| conversion_error(format!("the text {text:?} is not a timestamp"))),
-            other => mismatch(other, "timestamp"),
-        }
+        timestamp(value).map(Self::from)
     }
 }
 
-impl<'a> FromValue<'a> for DateTime<Utc> {
-    fn from_value(value: ValueRef<'a>) -> Result<Self> {
-        DateTime::<FixedOffset>::from_value(value).map(|time| time.to_utc())
+fn timestamp(value: ValueRef<'_>) -> Result<DateTime<FixedOffset>> {
+    match value {
+        ValueRef::Timestamp(time) => Ok(time),
+        ValueRef::Date(date) => Ok(Utc
+            .from_utc_datetime(&date.and_time(NaiveTime::MIN))
+            .fixed_offset()),
+        ValueRef::Text(text) => time::parse_timestamp(text)
+            .ok_or_else(|| conversion_error(format!("the text {text:?} is not a timestamp"))),
+        other => mismatch(other, "timestamp"),
     }
 }
 
@@ -292,6 +313,9 @@ impl<'a> FromValue<'a> for Value {
 }
 
 impl<'a, T: FromValue<'a>> FromValue<'a> for Option<T> {
+    const IS_DOCUMENT: bool = T::IS_DOCUMENT;
+    const IS_BOOL: bool = T::IS_BOOL;
+
     #[inline]
     fn from_value(value: ValueRef<'a>) -> Result<Self> {
         match value {
@@ -343,7 +367,7 @@ pub trait FromRow<'a>: Sized {
 }
 
 #[inline]
-fn check_width(row: &Row<'_>, wanted: usize) -> Result<()> {
+pub(super) fn check_width(row: &Row<'_>, wanted: usize) -> Result<()> {
     if row.len() == wanted {
         return Ok(());
     }
@@ -425,7 +449,8 @@ mod tests {
         let stored = f64::from(0.1f32);
         assert_eq!(f32::from_value(ValueRef::Float(stored)).unwrap(), 0.1);
         assert!(f32::from_value(ValueRef::Float(f64::NAN)).unwrap().is_nan());
-        for wide in [0.1, 1e300] {
+        assert_eq!(f32::from_value(ValueRef::Float(19.99)).unwrap(), 19.99);
+        for wide in [0.123_456_789, 16_777_217.0, 1e300, 1e-300] {
             let error = f32::from_value(ValueRef::Float(wide)).unwrap_err();
             assert!(error.message().contains("without loss"), "{error}");
         }

@@ -5,9 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use chrono::{
-    DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc,
-};
+use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc};
 use uuid::Uuid;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -43,6 +41,7 @@ use crate::value::{Value, ValueRef};
 ///     }
 /// }
 /// ```
+#[diagnostic::on_unimplemented(note = "an array is bound as `quorate::Array(vector)`")]
 pub trait ToValue {
     /// Returns the value to send, either borrowed or created for the call.
     ///
@@ -113,8 +112,6 @@ to_value! {
     String => |value| ValueRef::Text(value),
     [u8] => |value| ValueRef::Blob(value),
     Vec<u8> => |value| ValueRef::Blob(value),
-    DateTime<FixedOffset> => |value| ValueRef::Timestamp(*value),
-    DateTime<Utc> => |value| ValueRef::Timestamp(value.fixed_offset()),
     NaiveDateTime => |value| ValueRef::Timestamp(Utc.from_utc_datetime(value).fixed_offset()),
     NaiveDate => |value| ValueRef::Date(*value),
     Uuid => |value| ValueRef::Uuid(*value),
@@ -143,6 +140,13 @@ impl<const N: usize> ToValue for [u8; N] {
     #[inline]
     fn to_value(&self) -> Result<BoundValue<'_>> {
         Ok(BoundValue::Borrowed(ValueRef::Blob(self)))
+    }
+}
+
+impl<Zone: TimeZone> ToValue for DateTime<Zone> {
+    #[inline]
+    fn to_value(&self) -> Result<BoundValue<'_>> {
+        Ok(ValueRef::Timestamp(self.fixed_offset()).into())
     }
 }
 

@@ -354,7 +354,18 @@ impl<'a> Row<'a> {
     fn get_coerced<T: FromValue<'a>>(&self, index: usize, error: Error) -> Result<T> {
         let applies = self.coerces_null || self.cell(index) != Some(Cell::Null);
         let coerced = self.coerced(index).filter(|_| applies);
+        let coerced = coerced.or_else(|| self.as_truth(index).filter(|_| T::IS_BOOL));
         (coerced.and_then(|one| T::from_value(one).ok())).ok_or_else(|| self.at(index, error))
+    }
+
+    /// Returns true for a count above 1, in a column with the name that PostgreSQL or SQLite gives it. Any other such integer does
+    /// not fit `bool`, which released programs rely on.
+    #[cold]
+    fn as_truth(&self, index: usize) -> Option<ValueRef<'a>> {
+        let function = self.columns.name(index)?.split('(').next()?.trim_end();
+        let is_count =
+            function.eq_ignore_ascii_case("count") && matches!(self.cell(index)?, Cell::Int(2..));
+        is_count.then_some(ValueRef::Bool(true))
     }
 
     /// Same as [`get`](Row::get), for values other than numbers and texts. It is separate so that the conversions of
@@ -434,10 +445,14 @@ impl<'a> Row<'a> {
     }
 
     #[cold]
-    fn at(&self, index: usize, error: Error) -> Error {
+    pub(super) fn at(&self, index: usize, error: Error) -> Error {
         let name = self.columns.name(index).unwrap_or("?");
-        let error = error.with_run_outcome(self.outcome);
-        error.context(format_args!("column {index} ({name:?})"))
+        (self.failed(error)).context(format_args!("column {index} ({name:?})"))
+    }
+
+    /// Gives the error of a conversion the outcome of the statement.
+    pub(super) fn failed(&self, error: Error) -> Error {
+        error.with_run_outcome(self.outcome)
     }
 
     /// Returns the column at `index` as it was decoded.

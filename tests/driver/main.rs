@@ -5,6 +5,7 @@ mod beside_postgres;
 mod cancelled_rows;
 mod children;
 mod connecting;
+mod conversions;
 mod discarded_connections;
 mod exactly_once;
 mod first_rows;
@@ -22,6 +23,7 @@ mod receipts;
 mod released;
 mod retryable_transactions;
 mod secrets;
+mod servers;
 mod slow_readers;
 
 use quorate_testing as common;
