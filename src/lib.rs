@@ -72,6 +72,8 @@
 //!   parameters and columns can have any type that implements its `ToSql` and `FromSql`. It adds tokio to the
 //!   dependencies, but never starts it.
 //! - `r2d2`: `r2d2::ConnectionManager` provides the connections of this driver to an `r2d2::Pool`.
+//! - `serde`: reads rows as structs (`Rows::deserialize`), and binds structs as named parameters (`Fields`).
+//! - `refinery`: runs the migrations of that crate on a [`Pool`] or a [`Connection`].
 //! - `portable-switch`: only for this crate's own tests, which use it to run the macOS code paths on Linux.
 //!
 //! Any thread may use a pool, a cancel handle or a statement at any time. A connection, and whatever borrows it, is
@@ -101,6 +103,8 @@ pub mod fuzzing;
 mod hook;
 mod lock;
 mod logging;
+#[cfg(feature = "refinery")]
+mod migrations;
 mod net;
 pub mod node_store;
 mod picodata;
@@ -156,4 +160,6 @@ pub use crate::value::array::Array;
 pub use crate::value::convert::{FromRow, FromValue};
 pub use crate::value::params::{BoundValue, Params, ParamsRef, ToValue};
 pub use crate::value::row::{ColumnIndex, Columns, Row};
+#[cfg(feature = "serde")]
+pub use crate::value::structs::Fields;
 pub use crate::value::{Value, ValueRef, ValueType};

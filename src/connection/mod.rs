@@ -526,7 +526,7 @@ impl Connection {
     }
 
     /// Returns the SQL dialect of the server.
-    fn dialect(&self) -> Dialect {
+    pub(crate) fn dialect(&self) -> Dialect {
         self.session.pool.config.dialect()
     }
 }

@@ -134,6 +134,16 @@ impl<'c> Rows<'c> {
         }
     }
 
+    /// Returns an iterator that converts the remaining rows by serde, as [`Row::deserialize`] does: `rows.deserialize::<Item>()`.
+    /// It ends after the first error.
+    #[cfg(feature = "serde")]
+    pub fn deserialize<T: serde::de::DeserializeOwned>(
+        self,
+    ) -> impl Iterator<Item = Result<T>> + use<'c, T> {
+        let mut plan = crate::value::structs::row::Plan::Undecided;
+        self.mapped(move |row| plan.read(row))
+    }
+
     /// Closes the result set, whether or not all rows were read.
     ///
     /// # Errors

@@ -8,6 +8,8 @@ pub(crate) mod external;
 mod json;
 pub(crate) mod params;
 pub(crate) mod row;
+#[cfg(feature = "serde")]
+pub(crate) mod structs;
 pub(crate) mod terminated;
 pub(crate) mod text;
 pub(crate) mod time;

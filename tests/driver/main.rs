@@ -12,6 +12,8 @@ mod first_rows;
 mod hook;
 mod long_durations;
 mod lost_transaction;
+#[cfg(feature = "refinery")]
+mod migrations;
 #[cfg(feature = "postgres")]
 mod moving_from_postgres;
 mod moving_from_rusqlite;
@@ -24,6 +26,10 @@ mod released;
 mod retryable_transactions;
 mod secrets;
 mod servers;
+#[cfg(all(feature = "refinery", feature = "serde"))]
+mod service;
 mod slow_readers;
+#[cfg(all(feature = "rust_decimal", feature = "serde", feature = "time"))]
+mod structs;
 
 use quorate_testing as common;

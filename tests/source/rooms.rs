@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders, from the bottom up.
-const ROOMS: [&str; 25] = [
+const ROOMS: [&str; 26] = [
     "error",
     "platform",
     "process",
@@ -31,6 +31,7 @@ const ROOMS: [&str; 25] = [
     "api",
     "client",
     "r2d2",
+    "migrations",
     "ffi",
 ];
 

@@ -25,7 +25,7 @@ FIRST_RUST = [program for program, stage in BUILT_BY.items() if stage != "later-
 MAKE = "make --no-print-directory DEBUG_BUILD=true ENGINE_BUILD=true"
 GO = f"{MAKE} --assume-old=go-compile go-own"
 # Those that `make test` runs.
-EXAMPLES = "--example picodata --example standin --example conformance_runner"
+EXAMPLES = "--example picodata --example service --example standin --example conformance_runner"
 CONFORMANCE = "python3 tests/conformance/run.py"
 
 

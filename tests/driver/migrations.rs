@@ -1,0 +1,199 @@
+//! Migrations by refinery.
+
+use std::sync::Barrier;
+use std::thread;
+
+use quorate::{Pool, TransactionMode};
+use refinery::{Migration, Report, Runner, Target};
+
+use crate::common::database::TestDatabase;
+use crate::common::picodata::PicodataCluster;
+use crate::servers::{assert_says, on_dqlite, on_postgres};
+
+fn runner(texts: &[&str]) -> Runner {
+    let named = |(sql, version): (&&str, _)| {
+        Migration::unapplied(&format!("V{version}__step"), sql).unwrap()
+    };
+    Runner::new(&texts.iter().zip(1..).map(named).collect::<Vec<_>>())
+}
+
+fn versions(report: &Report) -> Vec<i32> {
+    report
+        .applied_migrations()
+        .iter()
+        .map(Migration::version)
+        .collect()
+}
+
+fn column(pool: &Pool, sql: &str) -> Vec<i32> {
+    pool.query(sql, ())
+        .unwrap()
+        .typed()
+        .map(Result::unwrap)
+        .collect()
+}
+
+const HISTORY: &str = "SELECT version FROM refinery_schema_history ORDER BY 1";
+const RESET: &str = "DROP TABLE t; DROP TABLE refinery_schema_history";
+
+fn check_three_instances(url: &str) {
+    let inserts: Vec<_> = (2..=8)
+        .map(|n| format!("INSERT INTO t VALUES ({n})"))
+        .collect();
+    let mut texts = vec!["CREATE TABLE t (n int); INSERT INTO t VALUES (1);"];
+    texts.extend(inserts.iter().map(String::as_str));
+    let (all, pool): (Vec<_>, _) = ((1..=8).collect(), Pool::open(url).unwrap());
+    for grouped in [false, true, false] {
+        let start = Barrier::new(3);
+        let instance = || {
+            let mut connection = Pool::open(url).unwrap();
+            connection.ping().unwrap();
+            start.wait();
+            versions(
+                &runner(&texts)
+                    .set_grouped(grouped)
+                    .run(&mut connection)
+                    .unwrap(),
+            )
+        };
+        let mut applied = thread::scope(|scope| {
+            [(); 3]
+                .map(|()| scope.spawn(instance))
+                .map(|one| one.join().unwrap())
+                .concat()
+        });
+        applied.sort_unstable();
+        assert_eq!(applied, all);
+        assert_eq!(column(&pool, "SELECT n FROM t ORDER BY n"), all);
+        assert_eq!(column(&pool, HISTORY), all);
+        pool.exec(RESET, ()).unwrap();
+    }
+}
+
+fn check_failures_and_targets(url: &str) {
+    let pool = Pool::open(url).unwrap();
+    let connection = &mut pool.acquire().unwrap();
+    let create = "CREATE TABLE t (n int)";
+    let failing = [
+        create,
+        "INSERT INTO t VALUES (1); INSERT INTO absent VALUES (1)",
+    ];
+    let grouped = runner(&failing).set_grouped(true).run(connection);
+    assert_says(grouped, &["migration V2__step", "absent"]);
+    assert!(pool.exec("SELECT * FROM t", ()).is_err());
+
+    let error = runner(&failing).run(connection).unwrap_err();
+    assert_eq!(versions(error.report().unwrap()), [1]);
+    let ending = runner(&[create, "BEGIN; INSERT INTO t VALUES (1); COMMIT"]);
+    assert_says(ending.run(connection), &["V2__step", "remove its BEGIN"]);
+    assert_says(runner(&["SELECT 1"]).run(connection), &["is different"]);
+    let texts = [
+        create,
+        "-- nothing",
+        "INSERT INTO t VALUES (3)",
+        "INSERT INTO t VALUES (4)",
+    ];
+    assert_says(
+        runner(&texts).run_iter(connection).next().unwrap(),
+        &["call run"],
+    );
+    let mut twice = runner(&texts).get_migrations().clone();
+    twice.push(Migration::unapplied("V3__other", "SELECT 1").unwrap());
+    assert_says(Runner::new(&twice).run(connection), &["the same version"]);
+    let mut open = connection.begin(TransactionMode::Deferred).unwrap();
+    assert_says(runner(&texts).run(&mut *open), &["outside of one"]);
+    drop(open);
+    assert!(column(&pool, "SELECT n FROM t").is_empty());
+    assert_eq!(column(&pool, HISTORY), [1]);
+
+    let mut run = |target| versions(&runner(&texts).set_target(target).run(connection).unwrap());
+    assert_eq!(run(Target::Version(2)), [2]);
+    assert!(run(Target::FakeVersion(3)).is_empty());
+    assert_eq!(run(Target::Latest), [4]);
+    assert!(run(Target::Latest).is_empty());
+    assert_eq!(column(&pool, "SELECT n FROM t"), [4]);
+    let last = runner(&texts).get_last_applied_migration(connection);
+    assert_eq!(last.unwrap().unwrap().version(), 4);
+    pool.exec("UPDATE refinery_schema_history SET checksum = 'x'", ())
+        .unwrap();
+    assert_says(runner(&texts).run(connection), &["checksum \"x\""]);
+    pool.exec(RESET, ()).unwrap();
+}
+
+#[test]
+fn dqlite_applies_each_migration_once_and_whole() {
+    on_dqlite(3, |url| {
+        check_three_instances(url);
+        check_failures_and_targets(url);
+    });
+}
+
+#[test]
+fn postgres_applies_each_migration_once_and_whole() {
+    on_postgres(|url| {
+        check_three_instances(&format!(
+            "{url}on_connect=SET default_transaction_isolation TO 'repeatable read'"
+        ));
+        check_failures_and_targets(url);
+        #[cfg(feature = "postgres")]
+        {
+            let block = "DO $$ BEGIN CREATE TABLE t (n int); END $$; CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; END";
+            let mut client = quorate::client::Client::connect(url).unwrap();
+            assert_eq!(versions(&runner(&[block]).run(&mut client).unwrap()), [1]);
+        }
+    });
+}
+
+#[test]
+fn picodata_is_refused() {
+    let servers = PicodataCluster::builder().instances(1).start();
+    let mut pool = Pool::open(&servers.url(0)).unwrap();
+    let refused = runner(&["CREATE TABLE t (n int)"]).run(&mut pool);
+    assert_says(refused, &["picodata has no transactions"]);
+}
+
+const TABLES: &str = "
+    CREATE TABLE box (id INTEGER PRIMARY KEY);
+    CREATE TABLE item (box INTEGER REFERENCES box ON DELETE CASCADE);
+    CREATE TRIGGER checked AFTER UPDATE ON item BEGIN SELECT 1; END;
+    INSERT INTO box VALUES (1), (2);
+    INSERT INTO item VALUES (1), (2);";
+const REBUILD: &str = "
+    CREATE TABLE new (id INTEGER PRIMARY KEY, label TEXT NOT NULL);
+    INSERT INTO new SELECT id, '' FROM box;
+    DROP TABLE box;
+    ALTER TABLE new RENAME TO box;";
+
+#[test]
+fn a_rebuilt_table_keeps_the_rows_that_refer_to_it() {
+    let with_pragmas = format!("PRAGMA foreign_keys = OFF; {REBUILD} PRAGMA foreign_keys = ON;");
+    for grouped in [false, true] {
+        let db = TestDatabase::new("");
+        let connection = &mut db.acquire().unwrap();
+        let mut texts = vec![TABLES, &with_pragmas, REBUILD];
+        runner(&texts).set_grouped(grouped).run(connection).unwrap();
+        assert_eq!(column(&db, "SELECT box FROM item"), [1, 2]);
+
+        texts.push("DELETE FROM box WHERE id = 1");
+        assert_says(
+            runner(&texts).run(connection),
+            &["V4__step", "1 in item, to box"],
+        );
+        assert_eq!(column(&db, "SELECT id FROM box"), [1, 2]);
+        // The keys are on again.
+        connection.exec(texts[3], ()).unwrap();
+        assert_eq!(column(&db, "SELECT box FROM item"), [2]);
+    }
+}
+
+#[test]
+fn rows_that_had_no_parent_before_stop_no_migration() {
+    let db = TestDatabase::new("");
+    let mut lax = db.pool_with("on_connect=PRAGMA foreign_keys = off");
+    let mut texts = vec![TABLES, "DELETE FROM box WHERE id = 1"];
+    runner(&texts).run(&mut lax).unwrap();
+    assert_eq!(column(&lax, "PRAGMA foreign_keys"), [0]);
+    texts.push(REBUILD);
+    runner(&texts).run(&mut db.clone()).unwrap();
+    assert_eq!(column(&db, "SELECT box FROM item"), [1, 2]);
+}
