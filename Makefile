@@ -48,6 +48,7 @@ lint:
 	@scripts/install-deps.sh check
 	cargo fmt --check
 	cargo clippy --all-targets --all-features -- -D warnings
+	cargo check --package quorate-client
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --lib --all-features
 	scripts/check-links.sh
 	PATH="$$PATH:$(CURDIR)/target/cargo-deny/bin" cargo-deny check licenses bans sources

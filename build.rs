@@ -6,6 +6,8 @@ use std::process::{self, Command};
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    // The package quorate-client has the same sources, and no build script.
+    println!("cargo::rustc-cfg=with_node");
     name_shared_library();
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     if let Err(why) = is_engine_wanted(&out).and_then(|wanted| match wanted {

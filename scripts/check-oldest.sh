@@ -21,3 +21,4 @@ fi
 cargo "+$toolchain" check --lib --bins --all-features
 # The least that a program can ask for.
 cargo "+$toolchain" check --lib --no-default-features
+cargo "+$toolchain" check --package quorate-client --all-features

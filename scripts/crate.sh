@@ -16,6 +16,8 @@ mkdir "$work/crate"
     while read -r file; do
         [ ! -e "$file" ] || echo "$file"
     done | tar -cf - -T - | tar -C "$work/crate" --no-same-owner -xf -
+# It also reads each member of the workspace.
+cp -RP quorate-client "$work/crate"
 cp -R "$sources" "$work/crate/engine/sources"
 
 cd "$work/crate"

@@ -76,6 +76,8 @@
 //! - `refinery`: runs the migrations of that crate on a [`Pool`] or a [`Connection`].
 //! - `portable-switch`: only for this crate's own tests, which use it to run the macOS code paths on Linux.
 //!
+//! The crate `quorate-client` is this library without embedded databases, nodes, `cli` and `sqlite-store`.
+//!
 //! Any thread may use a pool, a cancel handle or a statement at any time. A connection, and whatever borrows it, is
 //! used by one thread at a time, which the borrow checker enforces.
 //! The library installs no signal handler, and none of its writes raises SIGPIPE. After a fork, the
@@ -87,8 +89,10 @@ pub mod client;
 mod config;
 mod connection;
 pub mod dqlite;
+#[cfg(with_node)]
 mod embedded;
 mod error;
+#[cfg(with_node)]
 #[allow(
     unsafe_code,
     unreachable_pub,

@@ -1,9 +1,13 @@
 //! The calls of dqlite's types that open a pool, or may start the node of a directory.
 
 use crate::api::pool::Pool;
+#[cfg(not(with_node))]
+use crate::api::without_node as home;
 use crate::config::Config;
 use crate::dqlite::ClusterClient;
+#[cfg(with_node)]
 use crate::embedded::app::App;
+#[cfg(with_node)]
 use crate::embedded::home;
 use crate::error::Result;
 
@@ -28,6 +32,7 @@ impl ClusterClient {
     }
 }
 
+#[cfg(with_node)]
 impl App {
     /// Opens a pool on the database `name`.
     ///

@@ -8,6 +8,8 @@ mod restore;
 mod servers;
 pub(crate) mod sharding_key;
 pub(crate) mod watch;
+#[cfg(not(with_node))]
+mod without_node;
 
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::api::servers::Servers;
+#[cfg(not(with_node))]
+use crate::api::without_node as home;
 use crate::config::builder::PoolBuilder;
 use crate::config::{Config, Database};
 use crate::connection::batch::{Batch, BatchResults};
@@ -12,6 +14,7 @@ use crate::connection::copy_streams::{CopyIn, CopyOut};
 use crate::connection::rows::{Held, Rows};
 use crate::connection::transaction::Transaction;
 use crate::connection::{Connection, dispatch};
+#[cfg(with_node)]
 use crate::embedded::home;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
@@ -109,6 +112,7 @@ impl Pool {
         let cluster = Cluster::of(&config);
         let backend = match config.database() {
             Database::Dqlite => {
+                #[cfg(with_node)]
                 home::check_not_sqlite_file(&config)?;
                 Box::new(home::backend(&config, Arc::clone(&cluster))?) as Box<dyn Backend>
             }

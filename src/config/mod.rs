@@ -16,6 +16,7 @@ mod storage;
 mod tests;
 mod text;
 mod url;
+mod without_effect;
 
 pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, NodeProcess};
 pub(crate) use crate::config::duration::parse_duration;

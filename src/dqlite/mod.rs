@@ -33,7 +33,9 @@ pub mod store {
 
 pub use crate::dqlite::cluster::{ClusterClient, DatabaseFile, NodeMetadata, NodeView};
 // For the program `quorate` alone.
+#[cfg(with_node)]
 #[doc(hidden)]
 pub use crate::embedded::host;
+#[cfg(with_node)]
 #[doc(inline)]
 pub use crate::embedded::{app, node};

@@ -84,10 +84,30 @@ def serve_as_mirror(site, archives):
         site.put(f"debian/{folder}/{file}", (archives / file).read_bytes())
 
 
+def test_the_client_builds_from_vendored_crates_and_refuses_an_embedded_database(packages, environment, tmp_path):
+    (crate,) = packages.glob("quorate-client-*.crate")
+    with tarfile.open(crate) as archive:
+        assert not [name for name in archive.getnames() if re.search(r"/(build\.rs|src/embedded|src/ffi)|\.c$", name)]
+        archive.extractall(tmp_path)
+    project = tmp_path / "program"
+    (project / "src").mkdir(parents=True)
+    (project / ".cargo").mkdir()
+    shutil.copy(ROOT / "Cargo.lock", project)
+    (project / "Cargo.toml").write_text(
+        '[package]\nname = "client"\nedition = "2024"\n'
+        f'[dependencies]\nquorate = {{ package = "quorate-client", path = "{tmp_path / crate.stem}" }}\n'
+    )
+    (project / "src/main.rs").write_text('fn main() { println!("{}", quorate::Pool::open("dqlite://./data/main").unwrap_err()) }')
+    run("cargo", "vendor", cwd=project, env=environment)
+    (project / ".cargo/config.toml").write_text('source.crates-io.replace-with = "here"\nsource.here.directory = "vendor"\n')
+    assert "has no embedded databases" in run("cargo", "run", "--quiet", "--frozen", cwd=project, env=environment)
+    assert not (project / "data").exists()
+
+
 @pytest.mark.parametrize("origin", ["crate", "git"])
 def test_a_rust_program_has_the_engine_inside(origin, request, environment, site, archives, tmp_path):
     if origin == "crate":
-        (crate,) = request.getfixturevalue("packages").glob("*.crate")
+        (crate,) = request.getfixturevalue("packages").glob("quorate-[0-9]*.crate")
         assert crate.stat().st_size < 10 * 2**20, "the registry takes no more"
         with tarfile.open(crate) as archive:
             archive.extractall(tmp_path)

@@ -1,4 +1,4 @@
-//! The library alone depends on no async runtime, and on no other pool.
+//! The library alone depends on no async runtime, and on no other pool. The package quorate-client depends on less.
 
 use std::process::Command;
 
@@ -36,7 +36,7 @@ fn only_the_feature_postgres_depends_on_a_runtime() {
     let other = [
         "--no-default-features",
         "--features",
-        "rust_decimal,time,sqlite-store",
+        "refinery,rust_decimal,serde,time,sqlite-store",
     ];
     for features in [&[][..], &["--no-default-features"], &other] {
         let found = dependencies(features);
@@ -50,4 +50,28 @@ fn only_the_feature_postgres_depends_on_a_runtime() {
     }
     let found = dependencies(&["--features", "postgres,r2d2"]);
     assert!(found.iter().any(|name| name == "tokio"));
+}
+
+#[test]
+fn the_client_has_nothing_of_a_node() {
+    let found = dependencies(&["--package", "quorate-client", "--all-features"]);
+    assert!(found.iter().any(|name| name == "rustls"), "{found:?}");
+    for name in ["libsqlite3_sys", "libloading", "jiff", "clap"] {
+        assert!(!found.iter().any(|one| one == name), "it brings {name}");
+    }
+}
+
+#[test]
+fn the_client_has_the_versions_and_the_features_of_the_library() {
+    let whole: Vec<_> = include_str!("../../Cargo.toml").lines().collect();
+    let client = include_str!("../../quorate-client/Cargo.toml");
+    let (package, rest) = client.split_once("[features]").unwrap();
+    let (shared, _) = rest.split_once("[lints").unwrap();
+    let is_shared = |line: &&str| {
+        let keys = ["version", "edition", "rust-version", "license"];
+        keys.iter().any(|key| line.starts_with(key))
+    };
+    for line in package.lines().filter(is_shared).chain(shared.lines()) {
+        assert!(whole.contains(&line), "Cargo.toml lacks {line}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::config::{Config, Consistency};
+use crate::config::Config;
 use crate::embedded::app::files::has_node;
 use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::is_sqlite_file;
@@ -60,43 +60,8 @@ pub(crate) fn check_not_sqlite_file(config: &Config) -> Result<()> {
     refuse_unless_in_use(config, directory, message)
 }
 
-/// Fails if the program has given certificates, and the network would carry plain text because it has named no `sslmode`.
 pub(super) fn check_tls_is_on(config: &Config) -> Result<()> {
-    let Some(option) = config.tls.option_without_mode() else {
-        return Ok(());
-    };
-    let has_port = config.dqlite.address.is_some();
-    let is_plain = match &config.dqlite.directory {
-        Some(directory) => has_port && tls_record::options(Path::new(directory))?.is_none(),
-        None => has_port || config.dqlite.throwaway.is_none(),
-    };
-    match is_plain {
-        true => Err(Error::new(
-            ErrorKind::Config,
-            format!(
-                "{option} has no effect, since dqlite uses plain text unless sslmode is set: set it to `verify-ca` or \
-                 `verify-full`, or to `disable` if you want plain text"
-            ),
-        )),
-        false => Ok(()),
-    }
-}
-
-/// Fails if `max_staleness` could have no effect, or contradicts `consistency`.
-pub(super) fn check_staleness(config: &Config) -> Result<()> {
-    let dqlite = &config.dqlite;
-    let is_member = config.is_embedded() || config.replica.is_some();
-    let fault = match dqlite.max_staleness {
-        Some(_) if !is_member => {
-            "max_staleness needs a replica on this machine: open the directory of a node, as in \
-             dqlite:///var/lib/app/main, or omit the option"
-        }
-        Some(_) if config.pool.consistency == Consistency::Linearizable => {
-            "max_staleness allows stale reads, and consistency=linearizable rules them out: omit one of the two"
-        }
-        _ => return Ok(()),
-    };
-    Err(Error::new(ErrorKind::Config, fault))
+    config.check_tls_is_on(|directory| Ok(tls_record::options(directory)?.is_some()))
 }
 
 /// Fails if the node already runs, at an address other than the requested one.

@@ -22,9 +22,7 @@ use crate::config::{Config, NodeProcess};
 use crate::dqlite::backend::{DqliteBackend, LocalNode};
 use crate::embedded::app::files::store_path;
 pub(crate) use crate::embedded::home::checks::check_not_sqlite_file;
-use crate::embedded::home::checks::{
-    check_address, check_not_data_directory, check_staleness, check_tls_is_on,
-};
+use crate::embedded::home::checks::{check_address, check_not_data_directory, check_tls_is_on};
 use crate::embedded::home::extensions::Claim;
 use crate::embedded::home::members::Members;
 use crate::embedded::home::shared::Home;
@@ -65,7 +63,7 @@ struct DirectoryUser {
 pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
     check_not_data_directory(config)?;
     check_tls_is_on(config)?;
-    check_staleness(config)?;
+    config.check_staleness()?;
     let completed = extensions::with_environment(config)?;
     let config = completed.as_deref().unwrap_or(config);
     // Each step is a function with a small frame, since the thread of the program may have only 64 KiB of stack.
