@@ -166,10 +166,12 @@ def replicated_postgres(milliseconds: int, stack: ExitStack) -> str:
     for index in range(NODES):
         data = folder / str(index)
         if index:
-            servers.run("pg_basebackup", "-h", host, "-p", port, "-U", "postgres", "-D", data, "-R", "-c", "fast")
+            servers.run("pg_basebackup", "-d", f"postgres://postgres@{primary}", "-D", data, "-c", "fast")
+            (data / "standby.signal").touch()
         with (data / "postgresql.conf").open("a") as settings:
             settings.write(f"listen_addresses = '{servers.host}'\nport = {servers.port(index)}\n")
             settings.write("unix_socket_directories = ''\nsynchronous_standby_names = 'ANY 1 (*)'\n")
+            settings.write(f"primary_conninfo = 'host={host} port={port} user=postgres'\n")
         servers.restart(index)
     return f"postgres://postgres@{primary}/postgres?sslmode=disable"
 
