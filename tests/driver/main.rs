@@ -19,6 +19,8 @@ mod moving_from_postgres;
 mod moving_from_rusqlite;
 mod multiplexing;
 mod new_connections;
+#[cfg(feature = "postgres")]
+mod porting_guide;
 #[cfg(feature = "r2d2")]
 mod r2d2;
 mod receipts;
