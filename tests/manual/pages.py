@@ -33,7 +33,7 @@ def chapters() -> list[Path]:
 def all_pages() -> Iterator[Path]:
     for folder, folders, files in os.walk(ROOT):
         folders[:] = [name for name in folders if name != "target" and not name.startswith(".")]
-        yield from (Path(folder, name) for name in files if name.endswith(".md"))
+        yield from (Path(folder, name) for name in files if name.endswith(".md") and not Path(folder, name).is_symlink())
 
 
 def faults_of(page: Path) -> Iterator[str]:
