@@ -109,6 +109,7 @@ class Callbacks:
         self._socket: socket.socket | None = None
         self._mailbox: Mailbox | None = None
         self._reader: threading.Thread | None = None
+        self._process = os.getpid()
         self._code: int | None = None
         self._was_called = self._is_of_collation = False
         self._raised: BaseException | None = None
@@ -252,7 +253,8 @@ class Callbacks:
     def _hang_up(self) -> None:
         link, self._socket, self.is_cut_off = self._socket, None, True
         self._mailbox = None
-        if link is not None:
+        # A forked child shares the socket with its parent.
+        if link is not None and self._process == os.getpid():
             with suppress(OSError):
                 link.shutdown(socket.SHUT_RDWR)
 
@@ -329,9 +331,24 @@ def _next_call(reference: weakref.ref[Callbacks], link: socket.socket) -> _Call 
     return None
 
 
+def _await_call_in(process: int, link: socket.socket) -> None:
+    """Wait for a call without taking it. Unlike a thread, a greenlet goes on in a forked child, where this never returns."""
+    with suppress(OSError):
+        link.recv(1, socket.MSG_PEEK)
+    # `threading` has forgotten the greenlet there, and would print an error at its end.
+    while process != os.getpid():
+        link.close()
+        _gevent.gevent.sleep(3600)
+
+
 def _serve(reference: weakref.ref[Callbacks], turn: ConnectionLock, link: socket.socket) -> None:
+    process = os.getpid()
     with link:
-        while call := _next_call(reference, link):
+        while True:
+            if _gevent.gevent:
+                _await_call_in(process, link)
+            if not (call := _next_call(reference, link)):
+                return
             reply = partial(_reply, reference, turn, link, call)
             if call[0] == _DEFINED or _gevent.gevent:
                 reply()
