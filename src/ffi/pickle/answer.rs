@@ -57,10 +57,12 @@ enum Class {
     StoredTime,
     /// The same for a date in a column of dates.
     StoredDay,
+    /// Makes the bytes of a text that is not UTF-8, which a reader can thus tell from a blob.
+    Bytes,
 }
 
 /// The module and the name of each [`Class`].
-const NAMES: [(&str, &str); 10] = [
+const NAMES: [(&str, &str); 11] = [
     ("datetime", "datetime"),
     ("datetime", "date"),
     ("datetime", "timezone"),
@@ -71,6 +73,7 @@ const NAMES: [(&str, &str); 10] = [
     ("json", "loads"),
     ("quorate._stored_time", "stored_time"),
     ("quorate._stored_time", "stored_day"),
+    ("builtins", "bytes"),
 ];
 
 /// PostgreSQL's number for the type `numeric[]`, in its `pg_type`.
@@ -203,6 +206,11 @@ impl<'b> Pickle<'b> {
             ValueRef::Float(real) => self.out.real(real),
             ValueRef::Text(text) | ValueRef::Typed(_, text) => {
                 self.out.sized(TEXT, text.as_bytes())
+            }
+            ValueRef::Blob(bytes) if matches!(row.cell(column), Some(Cell::Text(_))) => {
+                self.class(Class::Bytes);
+                self.out.sized(BYTES, bytes);
+                self.out.put([TUPLE1, REDUCE]);
             }
             ValueRef::Blob(bytes) => self.out.sized(BYTES, bytes),
             ValueRef::Timestamp(time) => {

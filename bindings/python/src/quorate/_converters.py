@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from quorate._adapters import PARSE_COLNAMES, PARSE_DECLTYPES, converters
@@ -24,6 +25,19 @@ def as_sqlite_text(value: Any) -> str:
     return f"{digits}{'' if '.' in digits else '.0'}{mark}{exponent}"
 
 
+class RawText:
+    """A TEXT value that is not UTF-8, until its row is made."""
+
+    __slots__ = ("stored",)
+
+    def __init__(self, stored: bytes) -> None:
+        self.stored = stored
+
+
+def _with_bytes(make: Callable[[Row], Any], row: Row) -> Any:
+    return make(tuple(one.stored if type(one) is RawText else one for one in row) if RawText in map(type, row) else row)
+
+
 class Converters:
     """The state of `detect_types` and `text_factory` on one connection."""
 
@@ -35,6 +49,17 @@ class Converters:
         """Whether the program has asked for neither."""
         self.derived: DerivedTypes | None = None
         """Finds the declared types, if they are needed and the server of the last result has not sent them."""
+        self.has_raw_texts = False
+        """Whether rows may have a RawText."""
+
+    def raw_text(self, stored: bytes) -> RawText:
+        """Make the value of a TEXT that is not UTF-8. The program may still choose its `text_factory`."""
+        self.has_raw_texts, self.are_idle = True, False
+        return RawText(stored)
+
+    def plain(self, make: Callable[[Row], Any]) -> Callable[[Row], Any]:
+        """Like `before`, for rows to which neither converters nor the factory apply."""
+        return partial(_with_bytes, make) if self.has_raw_texts else make
 
     def learn(self, sent: Sequence[str] | None) -> None:
         """Record whether a result had declared types. The next leader may be another kind of server."""
@@ -66,14 +91,17 @@ class Converters:
             if (found := _IN_NAME.match(name)) and found[2].upper() in known:
                 chosen[index] = known[found[2].upper()]
         if not chosen and text is str:
-            return make
+            return self.plain(make)
+        make = self.plain(make) if text is str else make
         places = [index for index in range(len(names)) if index in chosen or text is not str]
 
         def convert(row: Row) -> Any:
             values = list(row)
             for index in places:
                 value = values[index]
-                if index in chosen:
+                if type(value) is RawText:
+                    values[index] = chosen.get(index, text)(value.stored)
+                elif index in chosen:
                     stored = value if value is None or isinstance(value, bytes) else self._spell(value).encode()
                     # sqlite3 takes an empty value for NULL here.
                     values[index] = chosen[index](stored) if stored else None

@@ -62,6 +62,8 @@ MAKERS: Makers = {
     ("decimal", "Decimal"): decimal.Decimal,
     ("uuid", "UUID"): uuid.UUID,
     ("json", "loads"): json.loads,
+    # Unlike the class, it takes no number for a size.
+    ("builtins", "bytes"): b"".__add__,
     ("quorate._stored_time", "stored_time"): stored_time,
     ("quorate._stored_time", "stored_day"): stored_time,
 }

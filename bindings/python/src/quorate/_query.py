@@ -7,6 +7,7 @@ finalizer or a signal handler may run another statement at any step of it.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from ctypes import addressof, byref, c_void_p, sizeof
 from marshal import dumps, loads
 from typing import Any
@@ -107,7 +108,11 @@ class Query:
 
     def keep_documents(self) -> None:
         """Leave the JSON of later results unparsed."""
-        self._makers, self.calls, self._spare = {**self._makers, ("json", "loads"): Unparsed}, [], []
+        self.replace_maker("json", "loads", Unparsed)
+
+    def replace_maker(self, module: str, name: str, make: Callable[[Any], Any]) -> None:
+        """Have later results call another function for a kind of values."""
+        self._makers, self.calls, self._spare = {**self._makers, (module, name): make}, [], []
 
     def run(self, session: Any, operation: str, values: Any, begin: int) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number

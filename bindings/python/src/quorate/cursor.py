@@ -305,6 +305,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
                 found = reader.fetch(rows)
                 self._check_reader(reader)
                 self._rows = found
+                if (converters := self._session._converters) is not None and converters.has_raw_texts:
+                    self._make = None
         except Error:
             self._check_reader(reader)
             raise
@@ -324,6 +326,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         if converters is not None and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
             assert self._reader is not None
             make = converters.before(make, self._reader.names, self._declared)
+        elif converters is not None:
+            make = converters.plain(make)
         if self._session._parse_json is not None and self._reader is not None:
             make = parsing(make, self._reader.layout.numbers, self._session._parse_json)
         self._make = make

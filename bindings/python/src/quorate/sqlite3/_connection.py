@@ -92,6 +92,7 @@ class Connection(Functions, errors.HasExceptions):
                     [(session._uncounted_changes,)] = first.execute("SELECT total_changes()")
                     session._converters.learn(first._type_names())
             native._converters, native._follow_up = session._converters, WeakMethod(session._follow)
+            native._query.replace_maker("builtins", "bytes", session._converters.raw_text)
             session._native = native
             session._keep_open()
         except BaseException:
