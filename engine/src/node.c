@@ -270,6 +270,7 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	patches->client_count++;
 	quorate_callbacks_begin(client, leader->conn);
 	quorate_blobs_begin(leader->conn);
+	quorate_blob_rows_begin(leader->conn);
 	quorate_trees_begin(leader->conn);
 	sqlite3_create_function(leader->conn, "quorate_set_rowid", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL, NULL);
 	sqlite3_create_function(leader->conn, "quorate_keep_referring_rows", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, keep_referring_rows,
@@ -278,6 +279,7 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	sqlite3_create_function(leader->conn, "dqlite_version", 0, SQLITE_UTF8 | SQLITE_DIRECTONLY, patches->version, dqlite_version, NULL,
 				NULL);
 	sqlite3_commit_hook(leader->conn, quorate_on_commit, leader->conn);
+	sqlite3_rollback_hook(leader->conn, quorate_on_rollback, leader->conn);
 	sqlite3_busy_handler(leader->conn, wait_for_recovery, NULL);
 	return 0;
 }

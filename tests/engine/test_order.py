@@ -8,7 +8,7 @@ from pathlib import Path
 FOLDER = Path(__file__).resolve().parents[2] / "engine/src/requests"
 # From the bottom up.
 ORDER = [
-    *("text", "blobs", "mailbox", "repeats", "request", "errors", "stops", "turns", "gaps"),
+    *("text", "blobs", "blob_rows", "mailbox", "repeats", "request", "errors", "stops", "turns", "gaps"),
     *("threads", "writers", "sessions", "outbox", "answers"),
     *("statements", "memory", "schema", "writes", "native_rows", "rows", "closing"),
     *("nameless", "temporary", "spool", "results", "conflicts", "parked"),

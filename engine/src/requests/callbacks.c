@@ -342,7 +342,6 @@ static bool misleads_reader(struct definition one)
 void quorate_callbacks_define(struct client *client, sqlite3 *db)
 {
 	struct callbacks *callbacks = &client->callbacks;
-	sqlite3_rollback_hook(db, quorate_on_rollback, db);
 	client->has_own_state = client->has_own_state || misleads_reader(callbacks->next);
 	/* The program gets SQLite's code in the place of a run. */
 	int code = create(db, callbacks->next);

@@ -75,7 +75,6 @@ int quorate_park(struct client *client, struct exec *exec)
 	result->request = connection->read;
 	connection->read = fresh;
 	parking->request_bytes += result->request.n_pages * result->request.page_size;
-	sqlite3_rollback_hook(client->db, quorate_on_rollback, client->db);
 	result->id = client->request.parked = ++parking->last_id;
 	result->next = parking->first;
 	parking->first = result;

@@ -39,6 +39,8 @@ RULE(FUNCTION, ALLOWED, "quorate_callback quorate_callback_socket rand regexp re
 RULE(FUNCTION, ALLOWED, "sha384 sha512 stddev_pop stddev_samp uuidv4 uuidv7 var_pop var_samp", NULL, NULL)
 /* Ours, in blobs.c. They read and write values of the own database, the second only within a write. */
 RULE(FUNCTION, ALLOWED, "quorate_blob_read quorate_blob_write", NULL, NULL)
+/* Ours, in blob_rows.c. They follow rows that the own connection changes. */
+RULE(FUNCTION, ALLOWED, "quorate_blob_follow quorate_blob_keep quorate_blob_state", NULL, NULL)
 /* Ours, in blobs.c and node.c. Each sets a counter of the own connection. */
 RULE(FUNCTION, ALLOWED, "quorate_set_changes quorate_set_rowid quorate_trees", NULL, NULL)
 /* Ours, in node.c. It does a part of what PRAGMA foreign_keys does. */

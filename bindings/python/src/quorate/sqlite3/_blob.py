@@ -5,6 +5,9 @@ parked on the engine, any part is read through its blob of SQLite: see `blobs.c`
 
 Other servers, and values that SQLite does not open, need `substr` and an UPDATE of the whole value. A table on which that would
 have other effects is refused.
+
+The node tells whether the rowid has passed to another row: see `_blob_row`. Older nodes do not, nor does a new leader.
+For these, a blob also looks for its row after a DELETE; that learns no further case.
 """
 
 from __future__ import annotations
@@ -16,10 +19,13 @@ import sys
 import weakref
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import Any, NoReturn, SupportsIndex, TypeVar, overload
+from zlib import crc32
 
 from quorate._errors import Error, mark_unknown
-from quorate._statements import quoted, read
+from quorate._statements import Statement, quoted, read
+from quorate.sqlite3._blob_row import GONE, UNSURE, BlobRow
 from quorate.sqlite3._exceptions import NotSupportedError, OperationalError, ProgrammingError, translated
 from quorate.sqlite3._session import Session
 
@@ -46,6 +52,14 @@ def _bytes_of(data: Any) -> bytes:
     if not view.c_contiguous:
         raise BufferError("the buffer is not C-contiguous; pass bytes(buffer)")
     return bytes(view)
+
+
+def _may_move_rows(text: Statement, table: str) -> bool:
+    """Return whether a statement may free the name of a table for another, or number its rows anew. No hook reports that."""
+    if text.command not in ("DROP TABLE", "ALTER TABLE"):
+        return text.command == "VACUUM"
+    words = set(re.findall(r"\w+", text.sql.lower()))
+    return words.issuperset(re.findall(r"\w+", table.lower())) and (text.command == "DROP TABLE" or "rename" in words)
 
 
 class Blob:
@@ -97,6 +111,11 @@ class Blob:
     """Whether that was in the current transaction."""
     _savepoints: list[str]
     """Open savepoints that are known to be later. A rollback to one does not bring the row back."""
+    _identity: BlobRow
+    _first_sum: int | None = None
+    """The checksum of the value before the blob's first write, if its row may be new."""
+    _moved_sum: int | None = None
+    """That of the stored value before a statement that may have moved all rows."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -110,6 +129,9 @@ class Blob:
         """The connection is about to run a statement. Return whether it may delete the row, or decide on its deletion."""
         self._may_be_behind |= is_between_transactions
         text = read(sql, True)
+        if self._moved_sum is None and _may_move_rows(text, self._names[1]):
+            stored, self._has_written = self._stored_sum(), True
+            self._moved_sum = self._sum_before_writes() if stored is None else stored
         if self._is_undoable and (native := self._session._native) is not None:
             self._has_written = True
             if text.command != "ROLLBACK":
@@ -153,6 +175,45 @@ class Blob:
                 for blob in its:
                     blob._is_deleted = (blob._row,) not in found
                     blob._is_undoable, blob._savepoints = blob._is_deleted and in_transaction, []
+
+    def _others(self) -> list[Blob]:
+        return [blob for one in self._session._blobs.copy() if (blob := one()) is not None and blob is not self]
+
+    def _take_row(self) -> None:
+        self._identity.follow(blob._identity for blob in self._others())
+        self._session._follows_rows = self._identity.is_followed
+
+    def _check_row(self) -> int | None:
+        """Raise if the rowid has passed to another row. Where the node cannot know, as after a table was rebuilt, the value has
+        to be the same. Return `changes()`, if the node has told it."""
+        state, changes = self._identity.state()
+        if state == GONE:
+            raise _failure("query aborted", _ABORT)
+        if state == UNSURE or self._moved_sum is not None:
+            known = self._moved_sum, self._sum_before_writes() if state == UNSURE else None
+            if (stored := self._stored_sum()) is None or stored not in known:
+                raise _failure("query aborted", _ABORT)
+            self._moved_sum = None
+        if state in (UNSURE, None):
+            self._take_row()
+        return changes
+
+    def _sum_before_writes(self) -> int | None:
+        if self._first_sum is None and self._receive(self._value, self._length):
+            self._first_sum = crc32(self._value)
+        return self._first_sum
+
+    def _stored_sum(self) -> int | None:
+        """Return the checksum of the stored value, or None if it is missing or has another length. This version stays open."""
+        twin = object.__new__(Blob)
+        vars(twin).update(vars(self), _rest=None)
+        try:
+            kind, length, value = twin._select()
+        except Error as error:
+            if error.code != _ERROR:
+                raise
+            return None
+        return crc32(value) if (kind, length) == (self._type, self._length) and twin._receive(value, length) else None
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
@@ -213,6 +274,7 @@ class Blob:
     def _reload(self, end: int) -> None:
         """Go on with the stored value, if that has all bytes that were received so far."""
         self._is_in_doubt = True
+        self._check_row()
         kind, length, value = self._select()
         end = min(length, max(end, len(self._value), *(at + _PART for at in self._hashes)))
         is_same = (kind, length) == (self._type, self._length) and self._receive(value, end) and value.startswith(self._value)
@@ -260,6 +322,7 @@ class Blob:
     def _follow(self, kept: list[tuple[int, int]]) -> bool:
         """Take the stored version if it has the same bytes in these ranges."""
         self._is_in_doubt = True
+        self._check_row()
         kind, length, value = self._select()
         is_whole = (kind, length) == (self._type, self._length) and self._receive(value, length)
         self._rest, self._number = None, 0
@@ -289,6 +352,7 @@ class Blob:
         return data
 
     def _stored_part(self, start: int, count: int) -> list[tuple[Any, ...]]:
+        self._check_row()
         rest = f"AS part FROM {self._table} {self._where()}"
         try:
             if self._is_native:
@@ -302,22 +366,30 @@ class Blob:
         if self._is_read_only:
             raise _failure("attempt to write a readonly database", _READONLY)
         if data:
+            with translated:
+                self._session._begin_owed("SELECT 1", is_for_write=True)
             self._access(lambda: self._write_version(start, data), range(start, start + len(data)), not self._has_read)
 
     def _write_version(self, start: int, data: bytes) -> None:
-        blobs = [blob for one in self._session._blobs.copy() if (blob := one()) is not None and blob._place() == self._place()]
+        blobs = [blob for blob in (self, *self._others()) if blob._place() == self._place()]
         for blob in blobs:
             blob._load(self._length)
+            if blob._identity.may_be_new:
+                blob._sum_before_writes()
         # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
         written, checked = range(start, start + len(data)), self._last_write
         if not checked or start in checked or checked.start in written:
             checked = written if self._is_in_doubt or self._has_written else range(0)
         parts = checked[:_CHECKED], written if self._has_read else range(0)
         old = [one for part in parts for one in (part.start, bytes(self._value[part.start : part.stop]))]
-        [(changes,)] = _ask(self._session, "SELECT changes()") if self._is_native else [(None,)]
-        is_in_place = self._is_native and self._writes_in_place and self._overwrite(*old, start, data)
-        if not is_in_place:
-            self._update(old, start, data)
+        # No other thread replaces the row between the check and the write.
+        with translated, self._session._open()._turn:
+            changes = self._check_row()
+            if changes is None and self._is_native:
+                [(changes,)] = _ask(self._session, "SELECT changes()")
+            is_in_place = self._is_native and self._writes_in_place and self._overwrite(*old, start, data)
+            if not is_in_place:
+                self._update(old, start, data)
         self._last_write = written
         for blob in blobs:
             blob._value[start : start + len(data)], blob._hashes = data, {}
@@ -472,6 +544,8 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         if not isinstance(name, str):
             raise TypeError(f"the name of a database, table or column must be a str, not {type(name).__name__}")
     row = operator.index(row)
+    with translated:
+        session._begin_owed("SELECT 1", is_for_write=not is_read_only)
     _check_column(session, schema, table, column)
     blob = object.__new__(Blob)
     if not is_read_only:
@@ -480,6 +554,8 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
     blob._table, blob._column, blob._row = f"{quoted(schema)}.{quoted(table)}", quoted(column), row
     blob._session, blob._is_closed, blob._is_read_only, blob._position = session, False, is_read_only, 0
     blob._hashes, blob._names, blob._is_linked = {}, (schema, table, column, row), _is_linked(session, schema, table)
+    blob._identity = BlobRow(partial(_ask, session), schema, table, row)
+    blob._take_row()
     kind, blob._length, blob._value = blob._select()
     if kind is None:
         raise _failure(f"no such rowid: {row}")

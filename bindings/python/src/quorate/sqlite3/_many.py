@@ -80,7 +80,12 @@ class Many:
         # An iterator need not have `__iter__` itself.
         session, rest = self._session, zip(sets)
         has_begun = session._promise_transaction()
-        item = next(rest, None)
+        outer = session._awaits_row
+        try:
+            session._awaits_row = True
+            item = next(rest, None)
+        finally:
+            session._awaits_row = outer
         while item is not None:
             one = self._check(item[0])
             try:

@@ -19,6 +19,7 @@ from quorate._converters import Converters
 from quorate._statements import Statement, read
 from quorate._values import CONSTANT
 from quorate.sqlite3._bindings import expanded
+from quorate.sqlite3._blob_row import forget
 from quorate.sqlite3._callbacks import Callbacks, acts_for, serving
 from quorate.sqlite3._exceptions import ProgrammingError, misuse, translated
 from quorate.sqlite3._progress import Progress
@@ -62,11 +63,15 @@ class Session:
         self._owes_begin = False
         # Whether an `executemany` has had no row yet. Its transaction begins with the next statement.
         self._is_promised = False
+        # Whether its iterator is still being asked for one.
+        self._awaits_row = False
         # The threads on which the module is calling the connection's `commit` or `rollback`.
         self._finishing: set[int] = set()
         # The part of the node's `total_changes()` that is not the program's.
         self._uncounted_changes = 0
         self._blobs: set[ref[Any]] = set()
+        # Whether the node may follow the rows of blobs, also of closed ones.
+        self._follows_rows = False
 
     def _open(self, in_any_thread: bool = False) -> quorate.Connection:
         native, thread = self._native, self._thread
@@ -176,17 +181,19 @@ class Session:
         self._is_promised = self._level in ("", "DEFERRED")
         return self._is_promised or self._begin_for_write()
 
-    def _begin_owed(self, sql: str) -> None:
+    def _begin_owed(self, sql: str, is_for_write: bool = False) -> None:
         if self._owes_begin:
             self._begin(c.BEGIN_DEFERRED)
             self._owes_begin = False
         if self._is_promised:
+            native, text = self._open(), read(sql, True)
+            # With the lock, what the transaction reads first is still current when it writes.
+            expects_write = text.writes or is_for_write or self._awaits_row or native.pool._locks_without_rows
             try:
-                self._callbacks.restore(self._open(), sql)
-                # With the lock, what the transaction reads first is still current when it writes.
-                self._begin(c.BEGIN_DEFERRED) if read(sql, True).rules_transaction else self._begin_for_write()
+                self._callbacks.restore(native, sql)
+                self._begin_for_write() if expects_write and not text.rules_transaction else self._begin(c.BEGIN_DEFERRED)
             except errors.Error as error:
-                if error.kind != "busy" or not read(sql, True).only_reads:
+                if error.kind != "busy" or not text.only_reads:
                     raise
                 self._begin(c.BEGIN_DEFERRED)
             self._is_promised = False
@@ -198,6 +205,10 @@ class Session:
         if self._owes_begin or self._is_promised:
             self._begin_owed(sql)
         assert self._native is not None
+        if self._follows_rows and not self._blobs and text.command == "DELETE":
+            # Meanwhile, SQLite would empty a table row by row.
+            self._follows_rows = False
+            forget(self._native._plain_list)
         if self._callbacks.are_defined or text.changes_session:
             execute = partial(self._callbacks.run, self._native, sql, execute)
         if self._progress is not None:
