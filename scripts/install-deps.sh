@@ -220,14 +220,16 @@ make_python_environment() {
     root=$(cd "$(dirname "$0")/.." && pwd)
     environment=$root/target/$1
     wanted=$root/bindings/python/$2
-    cmp -s "$wanted" "$environment/installed.txt" && return
+    # The project's file has the entry points of SQLAlchemy's dialects.
+    project=$root/bindings/python/pyproject.toml
+    cat "$wanted" "$project" | cmp -s - "$environment/installed.txt" && return
     echo "installing with pip, into target/$1: $(grep -v '^#' "$wanted" | tr '\n' ' ')"
     python3 -m venv "$environment"
     "$environment/bin/pip" install --quiet --disable-pip-version-check --no-compile --requirement "$wanted"
     QUORATE_LIBRARY=$root/target/debug/libquorate.so \
         "$environment/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-build-isolation \
         --editable "$root/bindings/python"
-    cp "$wanted" "$environment/installed.txt"
+    cat "$wanted" "$project" >"$environment/installed.txt"
 }
 
 need_component() {

@@ -52,4 +52,5 @@ def url(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def engine_url(url: str) -> str:
     """The same connection string for SQLAlchemy's `create_engine`."""
-    return f"quorate+{url}"
+    scheme, _, rest = url.partition(":")
+    return f"{'sqlite' if scheme == 'dqlite' else 'postgresql'}+quorate:{rest}"

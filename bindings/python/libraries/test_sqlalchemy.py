@@ -68,7 +68,9 @@ def test_a_model_with_a_relation(engine_url: str) -> None:
         assert all(len(author.books) == 2 for author in authors[:300])
         first = authors[0].books[0]
         assert (first.copies, first.price) == (40, decimal.Decimal("2.50"))
-        assert first.printed == datetime.datetime(2024, 7, 1, 12, 30, tzinfo=datetime.timezone.utc)
+        # SQLAlchemy stores no offset in SQLite.
+        zone = None if engine.name == "sqlite" else datetime.timezone.utc
+        assert first.printed == datetime.datetime(2024, 7, 1, 12, 30, tzinfo=zone)
         assert [authors[0].alive, authors[300].alive] == [None, True]
         names = [author.name for author in authors]
         assert len(session.scalars(sa.select(Author.id).where(Author.name.in_(names))).all()) == 301

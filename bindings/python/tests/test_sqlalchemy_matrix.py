@@ -19,6 +19,7 @@ import sqlalchemy as sa
 from sqlalchemy import orm
 from sqlalchemy.dialects import postgresql, sqlite
 
+from clusters import Cluster
 from sqlalchemy_subjects import BOTH, EAST, POSTGRES, SHORT, UTC, WEST, Subject
 from verdicts import IS_WHOLE, judge
 
@@ -40,6 +41,8 @@ ON_POSTGRES = {
     "on psycopg, an array of an unknown type is read as its characters": (
         r"different array of (.*citext|domain|cube|money): (select|.*as read)"
     ),
+}
+AS_PSYCOPG: dict[str, str] = {
 }
 ON_DQLITE = {
     "a released default: an aware time is stored with an offset": r"different .*(utc|east|west): store",
@@ -192,28 +195,41 @@ def answers(url: str, subjects: dict[str, Subject], setup: str = "SELECT 1") -> 
     return found
 
 
-@pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
-def test_beside_psycopg(picodata: str, table: str) -> None:
-    with quorate.connect(picodata) as connection:
-        connection.execute(f"CREATE DATABASE {table}")
-    place = f"{picodata.partition('://')[2].partition('/')[0]}/{table}"
-    with quorate.connect(f"postgres://{place}") as connection:
+SETUP = "CREATE SCHEMA {0}; SET search_path = {0}, public; SET TIME ZONE 'Asia/Tokyo'; SET jit = off"
+
+
+@pytest.fixture(scope="module")
+def on_psycopg(picodata_cluster: Cluster) -> tuple[str, dict[str, object]]:
+    """A new database, and the answers of the peer."""
+    place = f"postgres@{picodata_cluster.tell('address 0')}"
+    with quorate.connect(f"postgres://{place}/postgres?topology=off") as connection:
+        connection.execute("CREATE DATABASE matrix")
+    with quorate.connect(f"postgres://{place}/matrix") as connection:
         connection.executescript("CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION cube")
-    setup = "CREATE SCHEMA {0}; SET search_path = {0}, public; SET TIME ZONE 'Asia/Tokyo'; SET jit = off"
-    theirs = answers(f"postgresql+psycopg://{place}", POSTGRES, setup.format("theirs"))
-    ours = answers(f"quorate+postgres://{place}", POSTGRES, setup.format("ours"))
-    judge("SQLAlchemy, PostgreSQL", theirs, ours, ON_POSTGRES)
+    return f"{place}/matrix", answers(f"postgresql+psycopg://{place}/matrix", POSTGRES, SETUP.format("theirs"))
+
+
+@pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
+@pytest.mark.parametrize("dialect", ["postgresql+quorate", "quorate+postgres"])
+def test_beside_psycopg(on_psycopg: tuple[str, dict[str, object]], dialect: str, table: str) -> None:
+    place, theirs = on_psycopg
+    ours = answers(f"{dialect}://{place}", POSTGRES, SETUP.format(table))
+    judge(dialect, theirs, ours, ON_POSTGRES if dialect == "quorate+postgres" else AS_PSYCOPG)
 
 
 @pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
 @pytest.mark.parametrize("rows", ["new", "restored"])
-def test_beside_sqlite3(rows: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("dialect", ["sqlite+quorate", "quorate+dqlite"])
+def test_beside_sqlite3(dialect: str, rows: str, tmp_path: Path) -> None:
     theirs = answers(f"sqlite:///{tmp_path}/file", BOTH)
+    name, allowed = "", {}
+    if dialect == "quorate+dqlite":
+        name, allowed = "/main", ON_DQLITE | (OF_RESTORED if rows == "restored" else {})
     with quorate.connect(f"dqlite://{tmp_path}/db/main") as connection:
         if rows == "restored":
             connection.deserialize((tmp_path / "file").read_bytes())
-        ours = answers(f"quorate+dqlite:///{tmp_path}/db/main", BOTH)
-    judge(f"SQLAlchemy, dqlite, {rows} rows", theirs, ours, ON_DQLITE | (OF_RESTORED if rows == "restored" else {}))
+        ours = answers(f"{dialect}:///{tmp_path}/db{name}", BOTH)
+    judge(f"{dialect}, {rows} rows", theirs, ours, allowed)
 
 
 @pytest.mark.parametrize("has_zone", [False, True])

@@ -1,8 +1,11 @@
-"""Dialects for SQLAlchemy 2: `quorate+dqlite://host:port/database` and `quorate+picodata://user:password@host/database`.
+"""Dialects for SQLAlchemy 2.
+
+    sqlite+quorate:///shop.db                            an embedded database, with the URLs of SQLite
+    sqlite+quorate://host:port/database                  a dqlite cluster
+    postgresql+quorate://user:password@host/database
+    quorate+picodata://user:password@host/database
 
 Further hosts are passed as `?host=host:port`, because SQLAlchemy accepts one address before the path. One is enough,
-because the driver discovers the others. All other options are those of the driver.
-
-`quorate+dqlite:///data/app` is the embedded database `app` in the data directory `data`, which needs no server. As with
-SQLite, an absolute path has four slashes: `quorate+dqlite:////srv/data/app`.
+because the driver discovers the others. docs/python-reference.md has the options, and the dialects `quorate+dqlite` and
+`quorate+postgres`, which have the driver's own defaults.
 """

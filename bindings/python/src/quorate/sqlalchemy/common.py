@@ -26,7 +26,16 @@ class _StreamsOnlyRows:
             self.execution_options = self.execution_options.union({"stream_results": False})
 
 
-class OverQuorate:
+class HidesReceipts:
+    """A part of each dialect."""
+
+    def get_table_names(self, *arguments: Any, **options: Any) -> Any:
+        """Return the tables except the driver's internal ones, which Alembic and `drop_all` would otherwise drop."""
+        names = super().get_table_names(*arguments, **options)  # type: ignore[misc]
+        return [name for name in names if name != RECEIPTS_TABLE]
+
+
+class OverQuorate(HidesReceipts):
     """A dialect that uses quorate. Its `driver` is the scheme of the driver's connection strings."""
 
     driver: str
@@ -50,18 +59,13 @@ class OverQuorate:
 
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
-        event.listen(engine, "checkout", _leave_to_parent)
-        event.listen(engine, "checkin", _change_user)
+        event.listen(engine, "checkout", leave_to_parent)
+        event.listen(engine, "checkin", change_user)
 
     @staticmethod
     def own(dbapi_connection: Any) -> Any:
         """Return the driver's connection. SQLAlchemy's pool may pass a proxy for it."""
         return getattr(dbapi_connection, "driver_connection", dbapi_connection)
-
-    def get_table_names(self, *arguments: Any, **options: Any) -> Any:
-        """Return the tables except the driver's internal ones, which Alembic and `drop_all` would otherwise drop."""
-        names = super().get_table_names(*arguments, **options)  # type: ignore[misc]
-        return [name for name in names if name != RECEIPTS_TABLE]
 
     def create_connect_args(self, url: URL) -> Any:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
@@ -77,13 +81,13 @@ def underlying(kind: Any, dialect: Dialect | None) -> Any:
     return kind
 
 
-def _leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:
+def leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:
     """Make SQLAlchemy's pool open a new connection in place of one that was opened before this process was forked."""
     if getattr(dbapi_connection, "inherited", False):
         raise exc.DisconnectionError("the connection belongs to the parent of this process")
 
 
-def _change_user(dbapi_connection: Any, record: Any) -> None:
+def change_user(dbapi_connection: Any, record: Any) -> None:
     """Have the session reset, if the option `session_reset` is `always`. A connection that was invalidated is None."""
     if isinstance(dbapi_connection, Connection) and not dbapi_connection.closed and not dbapi_connection.inherited:
         dbapi_connection._change_user()

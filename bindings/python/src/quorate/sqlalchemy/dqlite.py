@@ -115,7 +115,7 @@ class DqliteTypeCompiler(base.SQLiteTypeCompiler):
         return "BOOL"
 
 
-def _has_returning(connection: Any) -> bool:
+def has_returning(connection: Any) -> bool:
     """Return whether the driver sends a write with RETURNING to this server. It decides that before the server sees the
     statement, which SQLite never runs: its schema cannot be written."""
     autocommit, connection.autocommit = connection.autocommit, True
@@ -165,7 +165,7 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
     def initialize(self, connection: Any) -> None:
         parent: Any = super()
         parent.initialize(connection)
-        if _has_returning(self.own(connection.connection)):
+        if has_returning(self.own(connection.connection)):
             self.insert_returning = self.update_returning = self.delete_returning = True
             self.use_insertmanyvalues = True
 

@@ -26,10 +26,10 @@ from quorate.sqlalchemy.postgres_plans import SchemaChanges
 Processor = Optional[Callable[[Any], Any]]
 
 
-def _cast(kind: Any) -> Any:
+def with_cast(kind: Any, has_cast: bool = True) -> Any:
     """Return a type whose parameters have a cast in the statement. The server uses the type in the cast, and the
     driver that of the server."""
-    return type(kind.__name__, (kind,), {"render_bind_cast": True, "__visit_name__": kind.__visit_name__})
+    return type(kind.__name__, (kind,), {"render_bind_cast": has_cast, "__visit_name__": kind.__visit_name__})
 
 
 class _Number:
@@ -126,7 +126,7 @@ class PostgresDialect(OverQuorate, base.PGDialect):
     colspecs = {
         **base.PGDialect.colspecs,
         **{
-            kind: _cast(kind)
+            kind: with_cast(kind)
             for kind in (
                 sqltypes.String,
                 sqltypes.Integer,
@@ -140,7 +140,7 @@ class PostgresDialect(OverQuorate, base.PGDialect):
         },
         **RANGES,
         # As a VARCHAR, it would be compared with its case. SQLAlchemy has it from 2.0.7 on.
-        **{kind: _cast(kind) for kind in [base.ischema_names.get("citext")] if kind},
+        **{kind: with_cast(kind) for kind in [base.ischema_names.get("citext")] if kind},
         sqltypes.ARRAY: Array,
         sqltypes.Numeric: _Numeric,
         sqltypes.Float: _Float,

@@ -1,0 +1,68 @@
+"""`postgresql+quorate`: the dialect for PostgreSQL, with the statements and the parameters of SQLAlchemy on psycopg.
+
+A parameter has the type of its value, and a cast only where it has one there.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+from urllib.parse import quote
+
+from sqlalchemy import types as sqltypes
+from sqlalchemy.dialects.postgresql import HSTORE, base, ranges
+from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
+from sqlalchemy.engine import URL
+
+from quorate._statements import parameters as places_of
+from quorate.sqlalchemy import postgres_scripts
+from quorate.sqlalchemy.common import connection_string
+from quorate.sqlalchemy.containers import RANGES
+from quorate.sqlalchemy.postgres import PostgresDialect, with_cast
+
+_OURS: dict[Any, Any] = PostgresDialect.colspecs
+_THEIRS: dict[Any, Any] = PGDialect_psycopg.colspecs
+# That dialect converts their values with classes of psycopg.
+_NEED_MODULE = (sqltypes.JSON, ranges.AbstractRange)
+
+
+class PostgresqlDialect(PostgresDialect):
+    """The SQLAlchemy dialect for PostgreSQL, in the place of psycopg."""
+
+    driver = "quorate"
+    default_paramstyle = "pyformat"
+    supports_statement_cache = True
+    statement_compiler = base.PGCompiler  # type: ignore[assignment]
+    colspecs = {
+        **base.PGDialect.colspecs,
+        **{kind: made for kind, made in _THEIRS.items() if made.render_bind_cast and not issubclass(kind, _NEED_MODULE)},
+        **{kind: made for kind, made in _OURS.items() if issubclass(kind, sqltypes.JSON)},
+        **{kind: with_cast(_OURS[kind], False) for kind in (sqltypes.Numeric, sqltypes.Float)},
+        **RANGES,
+        sqltypes.ARRAY: with_cast(_OURS[sqltypes.ARRAY]),
+        HSTORE: with_cast(HSTORE),
+    }
+
+    def create_connect_args(self, url: URL) -> Any:
+        # The folder of a socket takes the place of a host.
+        hosts = [quote(host, safe=":,[]") for host in url.normalized_query.get("host", ())]
+        defaults = {"parameter_types": "value", "timeout": "0s"}
+        url = url.set(query={**defaults, **url.query, "placeholders": "pyformat"}).update_query_dict({"host": hosts})
+        return [connection_string(url, "postgres")], {}
+
+    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        if parameters:
+            super().do_execute(cursor, statement, parameters)
+        else:
+            self.do_execute_no_params(cursor, _without_escapes(statement))
+
+    def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        cursor.executemany(statement if any(parameters) else _without_escapes(statement), parameters)
+
+    def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
+        execute = super().do_execute
+        postgres_scripts.run(cursor, statement, lambda cursor, sql: execute(cursor, sql, ()), self.do_commit)
+
+
+def _without_escapes(statement: str) -> str:
+    """The driver reads `%%` as `%` only in a statement with a placeholder."""
+    return statement if "%%" not in statement or places_of(statement, False, True) else statement.replace("%%", "%")
