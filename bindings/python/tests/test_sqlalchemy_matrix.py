@@ -42,7 +42,12 @@ ON_POSTGRES = {
         r"different array of (.*citext|domain|cube|money): (select|.*as read)"
     ),
 }
-AS_PSYCOPG: dict[str, str] = {
+AS_PSYCOPG = {
+    "a `real` is read with all its digits": r"different (array of )?(real|float\(24\)): select",
+    "the elements of an array of an unknown type are read as texts": r"different array of custom bytes: select",
+    "on psycopg, an array of an unknown type is read as its characters": (
+        r"different array of (.*citext|domain|cube|money): (select|.*as read)"
+    ),
 }
 ON_DQLITE = {
     "a released default: an aware time is stored with an offset": r"different .*(utc|east|west): store",

@@ -63,6 +63,7 @@ _TEXTS: dict[type, Callable[[Any], str]] = {
     **dict.fromkeys((bytes, bytearray, memoryview), lambda value: f"\\x{value.hex()}"),
     datetime.timedelta: _span,
     uuid.UUID: lambda value: value.hex,
+    Typed: lambda value: value.text,
     list: _literal,
     **dict.fromkeys((dict, Json), _document),
 }

@@ -1,7 +1,13 @@
 """Why a test that passes on the peer does not pass here. A pattern is searched in `VERDICT FILE.CLASS::TEST`."""
 
 CAUSES = {
-    "postgresql": {
+    "postgresql+quorate": {},
+    "sqlite+quorate": {
+        "READ UNCOMMITTED has no effect, and the driver drops the pragma that ends it": (
+            r"IsolationLevelTest::test_(all_levels|non_default_isolation_level)$"
+        ),
+    },
+    "quorate+postgres": {
         "it uses what only psycopg or psycopg2 has": (
             r"Psycopg3Test|test_(psycopg_\w+|client_encoding|initial_transaction_state_psycopg|notice_logging|error_code)$"
             r"|test_(expression_pyformat|numeric_raise)$|HStoreRoundTripTest::\w+_python$"
@@ -11,7 +17,7 @@ CAUSES = {
         "rows are streamed, so a SELECT has no rowcount": r"test_select_rowcount$",
         "it expects a failure, and the statement works": r"test_render_derived_quoting_straight_json\[None",
     },
-    "sqlite": {
+    "quorate+dqlite": {
         "ATTACH of another database": r"AttachedDBTest",
         "a wrong statement is a ProgrammingError": r"test_on_conflict_do_update_exotic_targets_five$",
         "`native_datetime` has no effect": r"test_native_datetime$",

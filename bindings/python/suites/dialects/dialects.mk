@@ -2,7 +2,7 @@
 
 .PHONY: suite-sqlalchemy suite-orm-values
 
-# SQLAlchemy's own tests. DIALECTS chooses between postgresql and sqlite.
+# The tests of SQLAlchemy and Alembic. DIALECTS has the arguments of run.py.
 suite-sqlalchemy:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)

@@ -1,9 +1,10 @@
-"""Runs SQLAlchemy's own tests of PostgreSQL and SQLite on psycopg and sqlite3, and on our dialects.
+"""Runs the tests of SQLAlchemy and Alembic on psycopg and sqlite3, and on our dialects.
 
-    python bindings/python/suites/dialects/run.py [postgresql] [sqlite]
+    python bindings/python/suites/dialects/run.py [sqlalchemy] [alembic] [DIALECT...]
 
-It fails if a test that passes on the peer fails here without a cause in causes.py. The source, the logs and the results of the
-peers stay in target/suites.
+A DIALECT is postgresql+quorate, sqlite+quorate, quorate+postgres or quorate+dqlite. Without a choice, all run. It fails if a
+test that passes on the peer fails here without a cause in causes.py. The sources, the logs and the results of the peers stay in
+target/suites.
 """
 
 from __future__ import annotations
@@ -24,12 +25,19 @@ from causes import CAUSES
 from clusters import ROOT, Cluster
 
 HERE = Path(__file__).resolve().parent
-VERSION = "2.1.10"
-WORK = ROOT / f"target/suites/sqlalchemy-{VERSION}"
-SOURCE = WORK / WORK.name
-PEERS = {"postgresql": "psycopg", "sqlite": "sqlite3"}
+VERSIONS = {"sqlalchemy": "2.1.10", "alembic": "1.20.1"}
+PEERS = {"postgresql": "postgresql+psycopg", "sqlite": "sqlite+pysqlite"}
+# The names under which as_builtin.py has the dialects.
+SCHEMES = {
+    "postgresql+quorate": "postgresql+quorate",
+    "sqlite+quorate": "sqlite+quorate",
+    "quorate+postgres": "postgresql+postgres",
+    "quorate+dqlite": "sqlite+dqlite",
+}
 # The other files use no database, or an asynchronous driver.
 FILES = ["test_types.py", "test_dialect.py", "test_query.py", "test_on_conflict.py", "test_reflection.py"]
+# The suite that each dialect should pass.
+COMMON = "test/dialect/test_suite.py"
 # These check the methods of SQLAlchemy's class Range, in 7,000 cases that take most of the time.
 OF_RANGES = ["intersection", "difference", "adjacent", "contains_range", "equality", "overlaps", "union", "contains_value"]
 OF_RANGES += ["strictly_left_or_right_of", "not_extend_left_or_right_of"]
@@ -37,18 +45,23 @@ OF_RANGES += ["strictly_left_or_right_of", "not_extend_left_or_right_of"]
 LEFT_OUT = [f"test_{name}[" for name in (*OF_RANGES, "multiple_host_real_connect")]
 
 
-def download() -> None:
-    wanted = ["--no-deps", "--no-binary", "sqlalchemy", "--dest", str(WORK), f"sqlalchemy=={VERSION}"]
-    subprocess.run([sys.executable, "-m", "pip", "download", "--quiet", *wanted], check=True)
-    with tarfile.open(f"{SOURCE}.tar.gz") as archive:
-        archive.extractall(WORK, filter="data")
+def source_of(project: str) -> Path:
+    """Return the folder of a project's source, which is downloaded once."""
+    work = ROOT / f"target/suites/{project}-{VERSIONS[project]}"
+    source = work / work.name
+    if not source.exists():
+        wanted = ["--no-deps", "--no-binary", project, "--dest", str(work), f"{project}=={VERSIONS[project]}"]
+        subprocess.run([sys.executable, "-m", "pip", "download", "--quiet", *wanted], check=True)
+        with tarfile.open(f"{source}.tar.gz") as archive:
+            archive.extractall(work, filter="data")
+    return source
 
 
 @contextmanager
-def server(database: str, is_ours: bool) -> Iterator[str]:
+def server(scheme: str) -> Iterator[str]:
     """Yield the URL of a new database, with what the tests expect in it."""
-    if database == "sqlite":
-        yield "sqlite+dqlite:///:memory:" if is_ours else "sqlite:///:memory:"
+    if scheme.startswith("sqlite"):
+        yield f"{scheme}:///:memory:"
         return
     cluster = Cluster("picodata", 1)
     try:
@@ -58,62 +71,71 @@ def server(database: str, is_ours: bool) -> Iterator[str]:
             connection.execute("ALTER DATABASE test SET jit = off")
         with psycopg.connect(f"postgres://{place}/test") as connection:
             connection.execute("CREATE SCHEMA test_schema; CREATE SCHEMA test_schema_2; CREATE EXTENSION btree_gist")
-        yield f"postgresql+{'postgres' if is_ours else 'psycopg'}://{place}/test"
+        yield f"{scheme}://{place}/test"
     finally:
         cluster.end()
 
 
-def run_tests(database: str, is_ours: bool, report: Path) -> None:
-    files = [str(path) for name in FILES if (path := SOURCE / "test/dialect" / database / name).exists()]
-    paths = os.pathsep.join([str(SOURCE / "lib"), str(SOURCE), str(HERE), os.environ["PYTHONPATH"]])
-    with server(database, is_ours) as url, report.with_suffix(".log").open("w") as log:
-        options = ["-q", "-p", "as_builtin", "--maxfail=0", "--dburi", url, f"--junitxml={report}"]
-        options += ["--tb=short", "-k", f"not ({' or '.join(LEFT_OUT)})"]
+def run_tests(project: str, scheme: str, report: Path) -> None:
+    source, (database, _, driver) = source_of(project), scheme.partition("+")
+    chosen = ["--backend-only", "tests"]
+    if project == "sqlalchemy":
+        chosen = [str(path) for name in FILES if (path := source / "test/dialect" / database / name).exists()]
+        chosen += [COMMON] * (driver not in ("postgres", "dqlite")) + ["-k", f"not ({' or '.join(LEFT_OUT)})"]
+    paths = os.pathsep.join([str(source / "lib"), str(source), str(HERE), os.environ["PYTHONPATH"]])
+    with server(scheme) as url, report.with_suffix(".log").open("w") as log:
+        options = ["-q", "-p", "as_builtin", "--maxfail=0", "--dburi", url, f"--junitxml={report}", "--tb=short"]
         environment = os.environ | {"PYTHONPATH": paths, "PYTHONHASHSEED": "0"}
-        subprocess.run([sys.executable, "-m", "pytest", *options, *files], cwd=SOURCE, env=environment, stdout=log, stderr=log)
+        subprocess.run([sys.executable, "-m", "pytest", *options, *chosen], cwd=source, env=environment, stdout=log, stderr=log)
 
 
-def results(database: str, is_ours: bool) -> dict[str, str]:
+def results(project: str, scheme: str) -> dict[str, str]:
     """Return `passed`, `skipped` or `failed` for each test."""
-    report = WORK / f"{database}-{'quorate' if is_ours else PEERS[database]}.xml"
-    if is_ours or not report.exists():
+    report = source_of(project).parent / f"{scheme}.xml"
+    if scheme not in PEERS.values() or not report.exists():
         report.unlink(missing_ok=True)
-        run_tests(database, is_ours, report)
+        run_tests(project, scheme, report)
     found: dict[str, str] = {}
     for case in ElementTree.parse(report).iter("testcase"):
         # The name of a class ends with the driver and the version of the server.
-        name = re.sub(rf"^test\.dialect\.\w+\.|_{database}\+.*", "", case.attrib["classname"]) + f"::{case.get('name')}"
+        around = r"^test\.dialect\.(sqlite\.|postgresql\.)?|^tests\.|_(sqlite|postgresql)\+.*"
+        name = re.sub(around, "", case.attrib["classname"]) + f"::{case.get('name')}"
         tags = {one.tag for one in case}
         has_failed = tags & {"failure", "error"} or found.get(name) == "failed"
         found[name] = "failed" if has_failed else "skipped" if "skipped" in tags else "passed"
     return found
 
 
-def compare(database: str) -> bool:
+def compare(project: str, dialect: str) -> bool:
     """Print the counts. Return whether each failure has a known cause."""
-    theirs, ours = results(database, is_ours=False), results(database, is_ours=True)
-    for driver, found in ((PEERS[database], theirs), ("quorate", ours)):
+    scheme = SCHEMES[dialect]
+    peer = PEERS[scheme.partition("+")[0]]
+    theirs, ours = results(project, peer), results(project, scheme)
+    if scheme != dialect:
+        theirs = {name: verdict for name, verdict in theirs.items() if not name.startswith("test_suite.")}
+    for driver, found in ((peer, theirs), (dialect, ours)):
         counts = Counter(found.values())
-        print(f"{database} on {driver}:", ", ".join(f"{counts[one]} {one}" for one in ("passed", "failed", "skipped")))
+        print(f"{project} on {driver}:", ", ".join(f"{counts[one]} {one}" for one in ("passed", "failed", "skipped")))
     causes = Counter[str]()
     for name in theirs:
         if theirs[name] != "passed" or (verdict := ours.get(name, "not run")) == "passed":
             continue
-        cause = next((cause for cause, pattern in CAUSES[database].items() if re.search(pattern, f"{verdict} {name}")), "")
+        cause = next((cause for cause, pattern in CAUSES[dialect].items() if re.search(pattern, f"{verdict} {name}")), "")
         causes[cause] += 1
         if not cause:
             print(f"  WITHOUT A CAUSE: {verdict} {name}")
     for cause, count in causes.most_common():
-        print(f"  {count}: {cause or f'see {WORK}/{database}-quorate.log'}", flush=True)
+        print(f"  {count}: {cause or f'see {source_of(project).parent}/{scheme}.log'}", flush=True)
     return "passed" in theirs.values() and "" not in causes
 
 
 def main() -> int:
-    if not PEERS.keys() >= set(sys.argv[1:]):
+    if not {*VERSIONS, *SCHEMES} >= set(sys.argv[1:]):
         sys.exit(__doc__)
-    if not SOURCE.exists():
-        download()
-    return [compare(database) for database in sys.argv[1:] or PEERS].count(False)
+    projects, dialects = ([name for name in known if name in sys.argv] or list(known) for known in (VERSIONS, SCHEMES))
+    # The other two dialects have tests of their own for Alembic.
+    pairs = [(one, name) for one in projects for name in dialects if one == "sqlalchemy" or SCHEMES[name] == name]
+    return [compare(*pair) for pair in pairs].count(False) if pairs else 1
 
 
 if __name__ == "__main__":

@@ -15,6 +15,7 @@ from sqlalchemy.engine import URL
 
 from quorate._statements import parameters as places_of
 from quorate.sqlalchemy import postgres_scripts
+from quorate.sqlalchemy.addresses import ADDRESSES
 from quorate.sqlalchemy.common import connection_string
 from quorate.sqlalchemy.containers import RANGES
 from quorate.sqlalchemy.postgres import PostgresDialect, with_cast
@@ -35,16 +36,20 @@ class PostgresqlDialect(PostgresDialect):
     colspecs = {
         **base.PGDialect.colspecs,
         **{kind: made for kind, made in _THEIRS.items() if made.render_bind_cast and not issubclass(kind, _NEED_MODULE)},
+        # Such as CITEXT, which must not get the cast of a string.
+        **{kind: made for kind, made in _THEIRS.items() if made is kind},
         **{kind: made for kind, made in _OURS.items() if issubclass(kind, sqltypes.JSON)},
         **{kind: with_cast(_OURS[kind], False) for kind in (sqltypes.Numeric, sqltypes.Float)},
         **RANGES,
         sqltypes.ARRAY: with_cast(_OURS[sqltypes.ARRAY]),
         HSTORE: with_cast(HSTORE),
+        **ADDRESSES,
     }
 
     def create_connect_args(self, url: URL) -> Any:
         # The folder of a socket takes the place of a host.
-        hosts = [quote(host, safe=":,[]") for host in url.normalized_query.get("host", ())]
+        given = url.query.get("host", ())
+        hosts = [quote(host, safe=":,[]") for host in ([given] if isinstance(given, str) else given)]
         defaults = {"parameter_types": "value", "timeout": "0s"}
         url = url.set(query={**defaults, **url.query, "placeholders": "pyformat"}).update_query_dict({"host": hosts})
         return [connection_string(url, "postgres")], {}
