@@ -146,13 +146,16 @@ def test_a_failover_invalidates_the_connections():
             with engine.begin() as db:
                 for statement in FAMILY:
                     db.exec_driver_sql(statement)
-            with engine.connect() as writer, engine.connect() as reader:
+            with engine.connect() as writer, engine.connect() as reader, engine.connect() as snapshot:
                 engine.connect().close()
+                snapshot.exec_driver_sql("BEGIN")
+                assert attempt(snapshot, "SELECT * FROM book") == [(1,)]
                 writer.exec_driver_sql("DELETE FROM author")
                 cluster.tell(f"kill {cluster.tell('leader')}")
                 with pytest.raises(sa.exc.DBAPIError) as raised:
                     writer.commit()
                 assert raised.value.connection_invalidated
+                assert attempt(snapshot, "SELECT * FROM book")[2]
                 if (found := attempt(reader, "PRAGMA foreign_keys")) != [(1,)]:
                     assert found[2]
             for _ in range(3):
