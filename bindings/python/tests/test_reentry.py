@@ -459,10 +459,8 @@ def test_no_rows_need_no_lock(module, kind, tmp_path):
 
 
 @pytest.mark.parametrize("kind", [list, iter, lambda rows: map(tuple, rows)])
-@pytest.mark.parametrize(("level", "option"), [("IMMEDIATE", ""), ("", "?compatibility=0.4")])
-def test_the_statement_after_no_rows_can_have_the_lock(kind, level, option, tmp_path):
-    db = ours.connect(f"dqlite://{tmp_path}/db/main{option}", isolation_level=level)
-    with closing(db), closing(ours.connect(tmp_path / "db", timeout=0)) as other, db:
+def test_the_statement_after_no_rows_takes_the_lock(kind, tmp_path):
+    with closing(ours.connect(tmp_path / "db")) as db, closing(ours.connect(tmp_path / "db", timeout=0)) as other, db:
         db.execute("CREATE TABLE t (n)").executemany("INSERT INTO t VALUES (?)", kind(()))
         count = db.execute("SELECT count(*) FROM t").fetchone()
         with pytest.raises(ours.OperationalError, match="locked"):

@@ -42,8 +42,6 @@ class Source(Owner):
     """What the options convert among the parameters."""
     _makers: Makers = MAKERS
     _reads_ahead = False
-    _locks_without_rows = False
-    """Whether, in the module sqlite3, any statement after an `executemany` without rows takes the write lock."""
     _ends_early: bool
     """Whether the pool and its connections have to be closed when the interpreter ends."""
 

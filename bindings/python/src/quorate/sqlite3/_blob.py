@@ -366,8 +366,6 @@ class Blob:
         if self._is_read_only:
             raise _failure("attempt to write a readonly database", _READONLY)
         if data:
-            with translated:
-                self._session._begin_owed("SELECT 1", is_for_write=True)
             self._access(lambda: self._write_version(start, data), range(start, start + len(data)), not self._has_read)
 
     def _write_version(self, start: int, data: bytes) -> None:
@@ -544,8 +542,6 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
         if not isinstance(name, str):
             raise TypeError(f"the name of a database, table or column must be a str, not {type(name).__name__}")
     row = operator.index(row)
-    with translated:
-        session._begin_owed("SELECT 1", is_for_write=not is_read_only)
     _check_column(session, schema, table, column)
     blob = object.__new__(Blob)
     if not is_read_only:

@@ -80,12 +80,7 @@ class Many:
         # An iterator need not have `__iter__` itself.
         session, rest = self._session, zip(sets)
         has_begun = session._promise_transaction()
-        outer = session._awaits_row
-        try:
-            session._awaits_row = True
-            item = next(rest, None)
-        finally:
-            session._awaits_row = outer
+        item = next(rest, None)
         while item is not None:
             one = self._check(item[0])
             try:

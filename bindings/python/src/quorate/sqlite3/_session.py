@@ -63,8 +63,6 @@ class Session:
         self._owes_begin = False
         # Whether an `executemany` has had no row yet. Its transaction begins with the next statement.
         self._is_promised = False
-        # Whether its iterator is still being asked for one.
-        self._awaits_row = False
         # The threads on which the module is calling the connection's `commit` or `rollback`.
         self._finishing: set[int] = set()
         # The part of the node's `total_changes()` that is not the program's.
@@ -181,19 +179,17 @@ class Session:
         self._is_promised = self._level in ("", "DEFERRED")
         return self._is_promised or self._begin_for_write()
 
-    def _begin_owed(self, sql: str, is_for_write: bool = False) -> None:
+    def _begin_owed(self, sql: str) -> None:
         if self._owes_begin:
             self._begin(c.BEGIN_DEFERRED)
             self._owes_begin = False
         if self._is_promised:
-            native, text = self._open(), read(sql, True)
-            # With the lock, what the transaction reads first is still current when it writes.
-            expects_write = text.writes or is_for_write or self._awaits_row or native.pool._locks_without_rows
             try:
-                self._callbacks.restore(native, sql)
-                self._begin_for_write() if expects_write and not text.rules_transaction else self._begin(c.BEGIN_DEFERRED)
+                self._callbacks.restore(self._open(), sql)
+                # With the lock, what the transaction reads first is still current when it writes.
+                self._begin(c.BEGIN_DEFERRED) if read(sql, True).rules_transaction else self._begin_for_write()
             except errors.Error as error:
-                if error.kind != "busy" or not text.only_reads:
+                if error.kind != "busy" or not read(sql, True).only_reads:
                     raise
                 self._begin(c.BEGIN_DEFERRED)
             self._is_promised = False
