@@ -42,6 +42,7 @@ class Source(Owner):
     """What the options convert among the parameters."""
     _makers: Makers = MAKERS
     _reads_ahead = False
+    _has_early_answers = False
     _ends_early: bool
     """Whether the pool and its connections have to be closed when the interpreter ends."""
 

@@ -145,6 +145,7 @@ class Pool(Source, Closing):
                 release = option_of(config, "compatibility")
                 self._is_as_0_3 = release == "0.3"
                 if self._is_dqlite:
+                    self._has_early_answers = option_of(config, "early_answers") == "on"
                     self._reads_ahead = release == "0.4" or option_of(config, "read_ahead") == "on"
                     if forms := OF_RELEASES.get(release) if option_of(config, "rewrite") == "on" else PLAIN:
                         self._adapters, self._makers = forms.adapters, makers_of(forms)

@@ -156,8 +156,8 @@ class Session:
         except quorate.Error as error:
             if journal is None:
                 raise
-            # It does not matter whether a transaction was committed that has only read.
-            if not (journal.only_reads and _is_loss(error)):
+            # It does not matter whether a transaction was committed that has only read, unless it may have read lost commits.
+            if not (journal.only_reads and _is_loss(error)) or self.native.pool._has_early_answers:
                 self._recover(error, self.native._commit_as_sqlite, began, is_query=False)
         finally:
             self._lost = None
