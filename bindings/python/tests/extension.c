@@ -45,6 +45,11 @@ static void run(sqlite3_context *context, int count, sqlite3_value **arguments)
 	}
 }
 
+static void file_name(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	sqlite3_result_text(context, sqlite3_db_filename(sqlite3_context_db_handle(context), "main"), -1, SQLITE_TRANSIENT);
+}
+
 static int on_commit(void *argument)
 {
 	return 0;
@@ -147,6 +152,7 @@ int ENTRY(sqlite3 *db, char **message, const sqlite3_api_routines *routines)
 	sqlite3_create_function(db, "hoard", 1, SQLITE_UTF8, NULL, hoard, NULL, NULL);
 	sqlite3_create_function(db, "run", 1, SQLITE_UTF8, NULL, run, NULL, NULL);
 	sqlite3_create_function(db, "take_hook", 0, SQLITE_UTF8, NULL, take_hook, NULL, NULL);
+	sqlite3_create_function(db, "file_name", 0, SQLITE_UTF8, NULL, file_name, NULL, NULL);
 	sqlite3_create_collation(db, "by_length", SQLITE_UTF8, NULL, by_length);
 	sqlite3_create_module(db, "digits", &digits, NULL);
 	ALSO;

@@ -240,7 +240,11 @@ def test_a_function_writes_only_in_the_transaction_of_its_client(url: str, libra
         with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
             db.execute("SELECT run('COMMIT; BEGIN; INSERT INTO t VALUES (3); COMMIT')")
         db.execute("COMMIT")
-        assert db.execute("SELECT n FROM t").fetchall() == [(2,)]
+        db.execute("SAVEPOINT a").execute("INSERT INTO t VALUES (4)").execute("SELECT run('SAVEPOINT a; RELEASE a')")
+        with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
+            db.execute("SELECT run('RELEASE a; INSERT INTO t VALUES (5)')")
+        db.execute("ROLLBACK")
+        assert db.execute("SELECT n, file_name() FROM t").fetchall() == [(2, "")]
 
 
 def test_no_connection_lacks_an_extension_that_fails_later(tmp_path: Path) -> None:
@@ -305,6 +309,26 @@ def test_the_tools_need_no_library(url: str, library: Path, tmp_path: Path) -> N
     for name in ("main", "second"):
         with quorate.Pool(f"dqlite://{tmp_path}/restored/{name}", extensions=library) as pool:
             assert pool.query_row(QUERY) == ANSWER
+
+
+@pytest.mark.parametrize(
+    "schema",
+    [
+        "CREATE TABLE t (a); CREATE INDEX i ON t (upper(a))",
+        "CREATE TABLE t (a); CREATE INDEX i ON t (a) WHERE upper(a) = '<x>'",
+        "CREATE TABLE t (a); CREATE INDEX i ON t (a) WHERE upper(a) = 'X'",
+        "CREATE TABLE t (a, b AS (upper(a)) UNIQUE)",
+        "CREATE TABLE t (a COLLATE NOCASE UNIQUE)",
+    ],
+)
+def test_an_index_of_a_replaced_function_is_no_damage(url: str, tmp_path: Path, schema: str) -> None:
+    file = build(tmp_path / "own.so", 'sqlite3_create_collation(db, "NOCASE", SQLITE_UTF8, NULL, by_length)')
+    with quorate.Pool(url, extensions=file) as pool:
+        pool.exec(f"{schema}; INSERT INTO t (a) VALUES ('x'), ('bb'), ('aaa'), ('X')")
+    assert "checked only in part" in cli("backup", tmp_path / "data", tmp_path / "backups")
+    cli("restore", tmp_path / "backups", tmp_path / "restored")
+    with quorate.Pool(f"dqlite://{tmp_path}/restored/main", extensions=file) as pool:
+        assert pool.query_row("PRAGMA integrity_check") == ("ok",)
 
 
 def test_check_names_a_node_with_another_list(library: Path, tmp_path: Path) -> None:

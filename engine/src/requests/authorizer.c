@@ -66,7 +66,7 @@ static int authorize(void *client, int action, const char *first, const char *se
 	if (action == SQLITE_PRAGMA) {
 		return quorate_defers_pragma(client, first, second) ? SQLITE_DENY : judge_pragma(client, first, second, schema);
 	}
-	if (quorate_refuses_nested_control(client, action)) {
+	if (quorate_refuses_nested_control(client, action, first, second)) {
 		return SQLITE_DENY;
 	}
 	/* Each temporary object is a row in the schema of temp. */

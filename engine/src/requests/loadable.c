@@ -116,6 +116,16 @@ static void set_progress_handler(sqlite3 *db, int instructions, int (*hook)(void
 	}
 }
 
+/* A client's database has no file. With its name, a second connection would create one, and write there. */
+static const char *file_of(sqlite3 *db, const char *schema)
+{
+	/* sqlite3_uri_parameter looks before and behind a name. */
+	static const char none[8];
+	bool is_served = (current != NULL && current->db == db) || sqlite3_get_clientdata(db, CLIENT_DATA) != NULL;
+	const char *name = sqlite3_db_filename(db, schema);
+	return is_served && name != NULL ? none + 4 : name;
+}
+
 /* Defines counted_NAME, which calls sqlite3_NAME. */
 #define COUNTED(name, parameters, arguments)                                                                                               \
 	static int counted_##name parameters                                                                                               \
@@ -157,6 +167,7 @@ static void fill_routines(void)
 	routines.rollback_hook = set_rollback_hook;
 	routines.set_authorizer = set_authorizer;
 	routines.progress_handler = set_progress_handler;
+	routines.db_filename = file_of;
 	routines.exec = counted_exec;
 	routines.get_table = counted_get_table;
 	routines.prepare = counted_prepare;
@@ -280,10 +291,13 @@ bool quorate_loadables_begin(struct patches *patches, struct client *client, sql
 }
 
 /* The driver would not know of that transaction, and dqlite aborts at a second commit in one request. */
-bool quorate_refuses_nested_control(struct client *client, int action)
+bool quorate_refuses_nested_control(struct client *client, int action, const char *verb, const char *savepoint)
 {
-	if (!IN(action, SQLITE_TRANSACTION, SQLITE_SAVEPOINT) || sql_depth == 0 ||
-	    (action == SQLITE_SAVEPOINT && !sqlite3_get_autocommit(client->db))) {
+	if (!IN(action, SQLITE_TRANSACTION, SQLITE_SAVEPOINT) || sql_depth == 0) {
+		return false;
+	}
+	if (action == SQLITE_SAVEPOINT && !sqlite3_get_autocommit(client->db) &&
+	    (strcmp(verb, "RELEASE") != 0 || !quorate_would_release_commit(client->db, savepoint))) {
 		return false;
 	}
 	quorate_explain(client, SQLITE_ERROR, SQLITE_ERROR,

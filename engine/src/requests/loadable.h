@@ -25,6 +25,6 @@ struct patches;
 /* Gives a new connection the extensions of its node. Logs why it cannot. It replaces the connection's authorizer. */
 bool quorate_loadables_begin(struct patches *patches, struct client *client, sqlite3 *db);
 /* For the authorizer. Reports whether an extension would begin or end a transaction, and says why it may not. */
-bool quorate_refuses_nested_control(struct client *client, int action);
+bool quorate_refuses_nested_control(struct client *client, int action, const char *verb, const char *savepoint);
 
 #endif

@@ -124,6 +124,8 @@ bool quorate_has_fixed_encoding(sqlite3 *db);
 void quorate_list_pending_trees(sqlite3 *db, struct trees *trees);
 /* Returns 1 for the oldest savepoint, and 0 for an unknown one. NULL stands for the newest. */
 unsigned quorate_savepoint_depth(sqlite3 *db, const char *name);
+/* Reports whether that savepoint has begun the transaction. */
+bool quorate_would_release_commit(sqlite3 *db, const char *name);
 /* Ends the reading of the main database, also within a transaction, unless a statement is open. */
 void quorate_release_snapshot(sqlite3 *db);
 /* These let a query outlive its schema. The first copies what it uses of that, and returns false without memory. */

@@ -37,6 +37,9 @@ pub(crate) fn check_integrity(database: &Connection, path: &Path) -> Result<Opti
         Ok(found) if found == "ok" => Ok(None),
         // SQLite looks at these last. An index of external content lags unless the application keeps it up to date.
         Ok(found) if found.starts_with("malformed inverted index for FTS") => Ok(Some(found)),
+        Ok(found) if names_computed_index(database, &found) => Ok(Some(format!(
+            "{found} (unless an extension replaces a function or a collation of that index, it needs REINDEX)"
+        ))),
         Ok(found) => {
             let message = format!("the database {} is damaged: {found}", path.display());
             Err(Error::new(ErrorKind::Store, message))
@@ -78,6 +81,16 @@ pub(crate) fn check_integrity(database: &Connection, path: &Path) -> Result<Opti
         true => reason,
         false => format!("{reason}, for the table {}", unchecked.join(", ")),
     }))
+}
+
+/// Reports whether a finding is about an index whose entries depend on a function or a collation. An extension of the node may have
+/// replaced SQLite's own, and a file does not tell.
+fn names_computed_index(database: &Connection, found: &str) -> bool {
+    const QUERY: &str = "SELECT 1 FROM sqlite_master AS one, pragma_index_list(one.tbl_name) AS list, pragma_index_xinfo(one.name) AS part \
+         WHERE one.type = 'index' AND one.name = ? AND list.name = one.name AND (list.partial OR part.cid = -2 \
+         OR upper(part.coll) != 'BINARY' OR part.cid IN (SELECT cid FROM pragma_table_xinfo(one.tbl_name) WHERE hidden = 2))";
+    let is_computed = |(_, index)| database.query_row(QUERY, [index], |_| Ok(())).is_ok();
+    found.split_once(" index ").is_some_and(is_computed)
 }
 
 /// Returns the error of a file that SQLite cannot use.
