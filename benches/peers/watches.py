@@ -125,7 +125,7 @@ def main() -> None:
         nodes = stack.enter_context(running(Quorate))
         pool = stack.enter_context(quorate.Pool(f"dqlite://{nodes.entrance()}/test", pool_max_conns=WRITERS))
         measure_delays(pool, replicated_postgres(0, stack))
-        for pools in (1, 100, WATCHES):
+        for pools in (1, 100):
             measure_cost(pool, pools)
         pool.exec("DELETE FROM event")
 
