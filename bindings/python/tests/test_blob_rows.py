@@ -161,6 +161,15 @@ def test_a_blob_ends_when_vacuum_gives_its_rowid_away(db, access):
     assert expires(NEXT[access], blob)
 
 
+@pytest.mark.parametrize("statement", ["VACUUM", "ALTER TABLE t RENAME COLUMN name TO title"])
+def test_two_blobs_of_a_row_that_has_not_moved_write_in_turn(db, statement):
+    db.executescript(ROWS)
+    one, other = db.blobopen("t", "v", 1), db.blobopen("t", "v", 1)
+    db.execute(statement)
+    one[:2], other[2:] = b"ab", b"cd"
+    assert db.execute("SELECT v FROM t WHERE id = 1").fetchall() == [(b"abcd",)]
+
+
 def test_a_delete_that_was_prepared_earlier_is_seen(tmp_path):
     with closing(ours.connect(tmp_path / "db", autocommit=True)) as db, closing(ours.connect(tmp_path / "db")) as other:
         db.executescript("CREATE TABLE t (v); CREATE TABLE job (n)")

@@ -374,6 +374,10 @@ class Blob:
             blob._load(self._length)
             if blob._identity.may_be_new:
                 blob._sum_before_writes()
+            if blob is not self and blob._moved_sum is not None:
+                # After this write, it could no longer recognise its row by the value.
+                with suppress(OperationalError):
+                    blob._check_row()
         # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
         written, checked = range(start, start + len(data)), self._last_write
         if not checked or start in checked or checked.start in written:
