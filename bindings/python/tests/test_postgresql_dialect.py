@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 import sqlalchemy as sa
+from sqlalchemy.dialects.postgresql import CIDR, INET
 
 ADD = "INSERT INTO t VALUES ({})".format
 SCRIPTS = [
@@ -22,6 +23,7 @@ SCRIPTS = [
     f"{ADD(1)}; {ADD(1)}; {ADD(2)}",
     f"SELECT 1 / 0; {ADD(1)}",
     f"{ADD(1)}; SELECT 1 / (n - 50000) FROM generate_series(1, 50000) n",
+    f"SELECT 1 / (n - 50000) FROM generate_series(1, 50000) n; {ADD(1)}",
     f"{ADD(1)}; SELEC",
     f"{ADD(1)}; COMMIT; {ADD(2)}",
     f"{ADD(1)}; COMMIT; {ADD(2)}; {ADD(2)}",
@@ -105,12 +107,24 @@ def test_parameters(picodata, table):
             yield attempt(db.exec_driver_sql, "SELECT '%%'; SELECT 1", execution_options={"no_parameters": True})
             yield attempt(db.execute, sa.text("SELECT '100%', '%s', :a"), {"a": 1})
             yield attempt(db.execute, sa.text("SELECT 7 %size FROM (SELECT 4 AS size) one"))
+            yield attempt(db.execute, sa.text("SELECT 'é%s', 7%b, 7 %s, 7 %(b)s FROM (SELECT 4 AS b, 5 AS s) one"))
+            yield attempt(db.execute, sa.text("SELECT '100%' -- , :a"), {"a": 1})
+            yield attempt(db.exec_driver_sql, "SELECT '100%%'", {"unused": 1})
+            yield attempt(db.exec_driver_sql, ADD("nullif(length('%%'), 1)"), [{"unused": 1}, {"unused": 2}])
             yield attempt(db.execute, sa.select(sa.literal_column("'%'").label("a%b"), sa.bindparam("a (%)", 1)))
             later = sa.column("n") + 1
             yield attempt(db.execute, sa.select(later).select_from(sa.table("t")).group_by(later).order_by(later))
 
     with engines(picodata, table) as (theirs, ours):
         assert list(answers(ours)) == list(answers(theirs))
+
+
+def test_an_operator_on_addresses_may_have_another_type(picodata, table):
+    host, net = sa.cast("10.0.0.1", INET), sa.cast("10.0.0.0/8", CIDR)
+    results = host.op("<<")(net), net.op(">>")(host), host.op("-")(host), net.op("+")(sa.literal(1)), net.op("&")(host)
+    with engines(picodata, table) as both, both[0].connect() as theirs, both[1].connect() as ours:
+        query = sa.select(host, net, *results)
+        assert ours.execute(query).one() == theirs.execute(query).one()
 
 
 def test_a_url_has_the_forms_of_psycopg(picodata):

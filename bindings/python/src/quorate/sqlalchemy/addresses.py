@@ -25,12 +25,14 @@ class _Converted:
         # Early versions of SQLAlchemy 2.0 lack the option `native_inet_types`.
         return None if getattr(dialect, "_native_inet_types", None) is False else self._read
 
-    def _read(self, text: str | None) -> object:
-        if text is None:
-            return None
-        if isinstance(self, CIDR):
-            return ipaddress.ip_network(text)
-        return ipaddress.ip_interface(text) if "/" in text else ipaddress.ip_address(text)
+    def _read(self, text: object) -> object:
+        # SQLAlchemy gives `a.op("<<")(b)` the type of `a`, whatever the operator returns.
+        if not isinstance(text, str):
+            return text
+        if "/" not in text:
+            return ipaddress.ip_address(text)
+        found = ipaddress.ip_interface(text)
+        return found.network if isinstance(self, CIDR) and found.ip == found.network.network_address else found
 
 
 class _Inet(_Converted, INET):

@@ -22,6 +22,7 @@ def run(cursor: Cursor, text: str, execute: Callable[[Cursor, str], None], commi
         return
     # Statements outside of the program's transaction share one that ends with the text.
     is_implicit = has_committed = False
+    number = 0
     try:
         with closing(connection.cursor()) as later:
             for number, place in enumerate(places):
@@ -38,10 +39,14 @@ def run(cursor: Cursor, text: str, execute: Callable[[Cursor, str], None], commi
         if is_implicit:
             commit(connection)
     except BaseException as error:
+        # The first statement may have failed behind the rows that were read, which only the next one shows.
+        cause = error.__cause__ if getattr(error, "sqlstate", None) == "25P02" else None
         if has_committed and isinstance(error, Error):
             mark_unknown(error)
         if is_implicit:
             # The statement's error comes first.
             with suppress(Error):
                 connection.rollback()
+        if isinstance(cause, Error) and number == 1 and not has_committed:
+            raise cause from None
         raise

@@ -56,12 +56,12 @@ class PostgresqlDialect(PostgresDialect):
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         if parameters:
-            super().do_execute(cursor, statement, parameters)
+            super().do_execute(cursor, _without_escapes(statement), parameters)
         else:
             self.do_execute_no_params(cursor, _without_escapes(statement))
 
     def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
-        cursor.executemany(statement if any(parameters) else _without_escapes(statement), parameters)
+        cursor.executemany(_without_escapes(statement), parameters)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         execute = super().do_execute
@@ -70,4 +70,11 @@ class PostgresqlDialect(PostgresDialect):
 
 def _without_escapes(statement: str) -> str:
     """The driver reads `%%` as `%` only in a statement with a placeholder."""
-    return statement if "%%" not in statement or places_of(statement, False, True) else statement.replace("%%", "%")
+    if "%%" not in statement or places_of(statement, False, True):
+        return statement
+    statement = statement.replace("%%", "%")
+    # The operator in `a%b` must not become a placeholder.
+    for place in reversed(places_of(statement, False, True)):
+        text, end = statement.encode(), place.start + 1
+        statement = (text[:end] + b" " + text[end:]).decode()
+    return statement
