@@ -1,11 +1,14 @@
 //! Parameters: the values that a caller binds to a statement.
 
+use std::any::type_name;
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc};
+use chrono::{
+    DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc,
+};
 use uuid::Uuid;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -143,10 +146,17 @@ impl<const N: usize> ToValue for [u8; N] {
     }
 }
 
+/// Only a `FixedOffset` is kept. Any other time is sent in UTC, since dqlite compares times as texts.
 impl<Zone: TimeZone> ToValue for DateTime<Zone> {
     #[inline]
     fn to_value(&self) -> Result<BoundValue<'_>> {
-        Ok(ValueRef::Timestamp(self.fixed_offset()).into())
+        let is_fixed = type_name::<Zone>() == type_name::<FixedOffset>();
+        let time = if is_fixed {
+            self.fixed_offset()
+        } else {
+            self.to_utc().fixed_offset()
+        };
+        Ok(ValueRef::Timestamp(time).into())
     }
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc};
+use chrono::{
+    DateTime, FixedOffset, Local, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc,
+};
 use quorate::{ErrorKind, Fields, Outcome, Pool, Value, named_params};
 use rust_decimal::Decimal;
 use serde::de::DeserializeOwned;
@@ -312,6 +314,55 @@ fn an_error_names_the_field_and_the_column() {
     );
 }
 
+/// As `Local` in Berlin's summer, whatever this machine's zone is.
+#[derive(Clone)]
+struct Summer;
+
+impl TimeZone for Summer {
+    type Offset = FixedOffset;
+
+    fn from_offset(_: &FixedOffset) -> Self {
+        Summer
+    }
+
+    fn offset_from_local_date(&self, date: &NaiveDate) -> LocalResult<FixedOffset> {
+        LocalResult::Single(self.offset_from_utc_date(date))
+    }
+
+    fn offset_from_local_datetime(&self, time: &NaiveDateTime) -> LocalResult<FixedOffset> {
+        self.offset_from_local_date(&time.date())
+    }
+
+    fn offset_from_utc_date(&self, _: &NaiveDate) -> FixedOffset {
+        FixedOffset::east_opt(7200).unwrap()
+    }
+
+    fn offset_from_utc_datetime(&self, time: &NaiveDateTime) -> FixedOffset {
+        self.offset_from_utc_date(&time.date())
+    }
+}
+
+#[test]
+fn only_a_fixed_offset_is_stored() {
+    let db = TestDatabase::new("");
+    let at = Summer.timestamp_opt(1_720_000_000, 0).unwrap();
+    let sql = "SELECT :v || ''";
+    let texts: [String; 4] = [
+        db.query_row(sql, (&at,)).unwrap(),
+        db.query_row(sql, Fields(One { v: Some(&at) })).unwrap(),
+        db.query_row(sql, (at.fixed_offset(),)).unwrap(),
+        db.query_row(
+            sql,
+            Fields(One {
+                v: at.fixed_offset(),
+            }),
+        )
+        .unwrap(),
+    ];
+    let (utc, fixed) = ("2024-07-03 09:46:40+00:00", "2024-07-03 11:46:40+02:00");
+    assert_eq!(texts, [utc, utc, fixed, fixed]);
+}
+
 #[test]
 fn no_field_is_dropped_in_silence() {
     let db = TestDatabase::new("");
@@ -330,6 +381,11 @@ fn no_field_is_dropped_in_silence() {
     assert_says(
         db.exec("SELECT :v", Fields(One { v: u64::MAX })),
         &["field \"v\"", "does not fit"],
+    );
+    let v = vec![Some(One { v: 1.0 }), None, Some(One { v: f32::NAN })];
+    assert_says(
+        db.exec("SELECT :v", Fields(One { v })),
+        &["field \"v\"", "NaN"],
     );
     assert_says(db.exec("SELECT ?", Fields((1,))), &["needs a struct"]);
 }

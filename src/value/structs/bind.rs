@@ -4,7 +4,7 @@ use std::any::type_name;
 use std::fmt;
 use std::time::SystemTime;
 
-use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Utc};
 use serde::de::DeserializeOwned;
 use serde::ser::{self, Impossible, Serialize, Serializer};
 use uuid::Uuid;
@@ -12,6 +12,7 @@ use uuid::Uuid;
 use crate::error::{Error, ErrorKind};
 use crate::value::Value;
 use crate::value::params::ToValue;
+use crate::value::structs::finite::Finite;
 
 /// Why serde has made no value.
 #[derive(Debug)]
@@ -61,8 +62,11 @@ pub(super) fn value_of<T: Serialize + ?Sized>(field: &T) -> Bound {
             })*
         };
     }
+    if type_name::<T>().trim_start_matches('&') == type_name::<DateTime<FixedOffset>>() {
+        return through::<DateTime<FixedOffset>>(field);
+    }
     known!(
-        DateTime<FixedOffset>,
+        DateTime<Utc>,
         NaiveDateTime,
         NaiveDate,
         SystemTime,
@@ -77,9 +81,12 @@ pub(super) fn value_of<T: Serialize + ?Sized>(field: &T) -> Bound {
         return through::<Vec<u8>>(field);
     }
     match field.serialize(Single) {
-        Err(Unbound::Compound) => serde_json::to_string(field)
-            .map(Value::Json)
-            .map_err(ser::Error::custom),
+        Err(Unbound::Compound) => {
+            field.serialize(Finite)?;
+            serde_json::to_string(field)
+                .map(Value::Json)
+                .map_err(ser::Error::custom)
+        }
         other => other,
     }
 }

@@ -6,6 +6,7 @@
 mod bind;
 mod column;
 mod fault;
+mod finite;
 mod named;
 pub(crate) mod row;
 
