@@ -45,6 +45,19 @@ static void run(sqlite3_context *context, int count, sqlite3_value **arguments)
 	}
 }
 
+/* Prepares a statement, or runs and drops that one for NULL. */
+static void keep(sqlite3_context *context, int count, sqlite3_value **arguments)
+{
+	static sqlite3_stmt *kept;
+	const char *sql = (const char *)sqlite3_value_text(arguments[0]);
+	if (sql != NULL) {
+		sqlite3_result_int(context, sqlite3_prepare_v2(sqlite3_context_db_handle(context), sql, -1, &kept, NULL));
+	} else {
+		sqlite3_result_int(context, sqlite3_step(kept));
+		sqlite3_finalize(kept);
+	}
+}
+
 static void file_name(sqlite3_context *context, int count, sqlite3_value **arguments)
 {
 	sqlite3_result_text(context, sqlite3_db_filename(sqlite3_context_db_handle(context), "main"), -1, SQLITE_TRANSIENT);
@@ -153,6 +166,7 @@ int ENTRY(sqlite3 *db, char **message, const sqlite3_api_routines *routines)
 	sqlite3_create_function(db, "run", 1, SQLITE_UTF8, NULL, run, NULL, NULL);
 	sqlite3_create_function(db, "take_hook", 0, SQLITE_UTF8, NULL, take_hook, NULL, NULL);
 	sqlite3_create_function(db, "file_name", 0, SQLITE_UTF8, NULL, file_name, NULL, NULL);
+	sqlite3_create_function(db, "keep", 1, SQLITE_UTF8, NULL, keep, NULL, NULL);
 	sqlite3_create_collation(db, "by_length", SQLITE_UTF8, NULL, by_length);
 	sqlite3_create_module(db, "digits", &digits, NULL);
 	ALSO;

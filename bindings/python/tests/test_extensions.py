@@ -239,10 +239,12 @@ def test_a_function_writes_only_in_the_transaction_of_its_client(url: str, libra
         db.execute("SELECT run('SAVEPOINT s; INSERT INTO t VALUES (2); RELEASE s')")
         with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
             db.execute("SELECT run('COMMIT; BEGIN; INSERT INTO t VALUES (3); COMMIT')")
+        assert db.execute("SELECT keep('RELEASE a')").fetchall() == [(0,)]
         db.execute("COMMIT")
         db.execute("SAVEPOINT a").execute("INSERT INTO t VALUES (4)").execute("SELECT run('SAVEPOINT a; RELEASE a')")
         with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
             db.execute("SELECT run('RELEASE a; INSERT INTO t VALUES (5)')")
+        assert db.execute("SELECT keep(NULL)").fetchall() == [(23,)]  # SQLITE_AUTH
         db.execute("ROLLBACK")
         assert db.execute("SELECT n, file_name() FROM t").fetchall() == [(2, "")]
 
@@ -321,10 +323,15 @@ def test_the_tools_need_no_library(url: str, library: Path, tmp_path: Path) -> N
         "CREATE TABLE t (a COLLATE NOCASE UNIQUE)",
     ],
 )
-def test_an_index_of_a_replaced_function_is_no_damage(url: str, tmp_path: Path, schema: str) -> None:
+def test_an_index_of_a_replaced_function_is_no_damage(url: str, tmp_path: Path, schema: str, monkeypatch: pytest.MonkeyPatch) -> None:
     file = build(tmp_path / "own.so", 'sqlite3_create_collation(db, "NOCASE", SQLITE_UTF8, NULL, by_length)')
     with quorate.Pool(url, extensions=file) as pool:
         pool.exec(f"{schema}; INSERT INTO t (a) VALUES ('x'), ('bb'), ('aaa'), ('X')")
+        assert "checked only in part" in cli("backup", tmp_path / "data", tmp_path / "backups")
+    # Nothing else tells it from damage.
+    assert "is damaged" in cli("backup", tmp_path / "data", tmp_path / "backups", status=1)
+    assert "is damaged" in cli("restore", tmp_path / "backups", tmp_path / "refused", status=1)
+    monkeypatch.setenv("QUORATE_EXTENSIONS", str(file))
     assert "checked only in part" in cli("backup", tmp_path / "data", tmp_path / "backups")
     cli("restore", tmp_path / "backups", tmp_path / "restored")
     with quorate.Pool(f"dqlite://{tmp_path}/restored/main", extensions=file) as pool:

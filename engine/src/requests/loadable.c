@@ -151,6 +151,18 @@ COUNTED_PREPARE(prepare16_v2, void)
 COUNTED_PREPARE_V3(prepare_v3, char)
 COUNTED_PREPARE_V3(prepare16_v3, void)
 
+/* The authorizer has judged a statement when it was prepared. By now, a SAVEPOINT or a RELEASE may begin or end the transaction. */
+static int judged_step(sqlite3_stmt *statement)
+{
+	int code = SQLITE_OK;
+	if (statement != NULL && sqlite3_column_count(statement) == 0 && sqlite3_stmt_readonly(statement)) {
+		sqlite3_stmt *again = NULL;
+		code = counted_prepare_v2(sqlite3_db_handle(statement), sqlite3_sql(statement), -1, &again, NULL);
+		sqlite3_finalize(again);
+	}
+	return code == SQLITE_OK ? sqlite3_step(statement) : code;
+}
+
 static int note_routines(sqlite3 *db, char **message, const sqlite3_api_routines *given)
 {
 	(void)db, (void)message;
@@ -168,6 +180,7 @@ static void fill_routines(void)
 	routines.set_authorizer = set_authorizer;
 	routines.progress_handler = set_progress_handler;
 	routines.db_filename = file_of;
+	routines.step = judged_step;
 	routines.exec = counted_exec;
 	routines.get_table = counted_get_table;
 	routines.prepare = counted_prepare;

@@ -13,6 +13,7 @@ mod staging;
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::api::pool::Pool;
 use crate::api::restore::by_pages::ByPages;
@@ -23,7 +24,7 @@ use crate::config::Config;
 use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
-use crate::dqlite::copies::Restoring;
+use crate::dqlite::copies::{Copies, Restoring};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::sql::TransactionMode;
 
@@ -31,6 +32,9 @@ use crate::sql::TransactionMode;
 const SMALL: i64 = 4 << 20;
 /// The size of the rows in each transaction of a larger one, in bytes.
 const STEP: usize = 1 << 20;
+
+/// How long the leader may take to tell its extensions.
+const NODE_PATIENCE: Duration = Duration::from_secs(30);
 
 impl ClusterClient {
     /// Writes the SQLite database in `file` to the database `name`, which must be new or empty. Either all its tables
@@ -73,7 +77,9 @@ impl ClusterClient {
         name: &str,
         mut progress: impl FnMut(u64, u64),
     ) -> Result<u64> {
-        let source = Source::open(file)?;
+        let source = Source::open(file, &|| {
+            Copies::new(self.clone(), NODE_PATIENCE).has_extensions(name)
+        })?;
         if how.replaces && source.setting("page_count")? == 0 {
             let message = format!("the file {} is empty: use another backup", file.display());
             return Err(Error::new(ErrorKind::Store, message));

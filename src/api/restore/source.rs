@@ -6,7 +6,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection as Sqlite, OpenFlags, Row};
 
 use crate::connection::batch::Batch;
-use crate::dqlite::copies::integrity::{broken, check_integrity};
+use crate::dqlite::copies::integrity::{HasExtensions, broken, check_integrity};
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::Value;
 
@@ -41,7 +41,7 @@ impl Object {
 }
 
 impl Source {
-    pub(super) fn open(path: &Path) -> Result<Source> {
+    pub(super) fn open(path: &Path, has_extensions: HasExtensions<'_>) -> Result<Source> {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let opened = Sqlite::open_with_flags(path, flags);
         let source = Source {
@@ -51,7 +51,7 @@ impl Source {
         // All that follows is read in one transaction, while other programs may write.
         let begun = source.database.execute_batch("BEGIN");
         begun.map_err(|error| broken(path, error))?;
-        check_integrity(&source.database, path)?;
+        check_integrity(&source.database, path, has_extensions)?;
         Ok(source)
     }
 

@@ -137,7 +137,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     };
     let mut entries = Vec::new();
     for name in names {
-        entries.extend(verified(name, partial.path())?);
+        entries.extend(verified(&source, name, partial.path())?);
     }
     let is_missing = |name: &&String| entries.iter().all(|entry| entry.name != **name);
     if let Some(name) = chosen.iter().find(is_missing) {
@@ -294,9 +294,13 @@ pub(crate) fn save(cluster: &Copies, name: &str, path: &Path) -> Result<bool, St
 }
 
 /// Fails if the copy of a database is damaged. Returns false if it is empty.
-pub(crate) fn verify(name: &str, path: &Path) -> Result<bool, Stop> {
+pub(crate) fn verify(
+    name: &str,
+    path: &Path,
+    has_extensions: copies::HasExtensions<'_>,
+) -> Result<bool, Stop> {
     let bar = progress(&format!("checking {name}"), "{msg} {spinner}");
-    let verified = copies::verify(path)?;
+    let verified = copies::verify_for(path, has_extensions)?;
     bar.finish_and_clear();
     if let Some(gap) = verified.gap {
         tell(&format!(
@@ -306,10 +310,29 @@ pub(crate) fn verify(name: &str, path: &Path) -> Result<bool, Stop> {
     Ok(!verified.is_empty)
 }
 
+/// A directory does not record its extensions. Without a running node, the user has to name them.
+fn has_extensions(source: &Place, name: &str) -> Result<bool, Error> {
+    let config = match source.config.directory().map(copy::activity).transpose()? {
+        None | Some(Activity::Shared) => source.config.clone(),
+        Some(Activity::At(address)) => match source.at(&address) {
+            Ok(config) => config,
+            // It has been copied by the same address.
+            Err(_) => return Ok(false),
+        },
+        Some(Activity::Closed) => {
+            let list = source.config.get("extensions")?.map(Into::into);
+            return Ok(list
+                .or(std::env::var_os("QUORATE_EXTENSIONS"))
+                .is_some_and(|list| !list.is_empty()));
+        }
+    };
+    Copies::new(ClusterClient::with_config(config)?, PATIENCE).has_extensions(name)
+}
+
 /// Checks the copy of a database in `folder`. Removes an empty one.
-fn verified(name: String, folder: &Path) -> Result<Option<Entry>, Stop> {
+fn verified(source: &Place, name: String, folder: &Path) -> Result<Option<Entry>, Stop> {
     let path = folder.join(file_name(&name));
-    if !verify(&name, &path)? {
+    if !verify(&name, &path, &|| has_extensions(source, &name))? {
         fs::remove_file(&path).map_err(place::cannot("remove", &path))?;
         return Ok(None);
     }

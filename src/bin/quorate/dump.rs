@@ -55,7 +55,9 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     folder::create_durably(directory)?;
     let partial = directory.join(format!("quorate-dump-{:016x}.part", fastrand::u64(..)));
     let write = || {
-        if !backup::save(&cluster, &name, &partial)? || !backup::verify(&name, &partial)? {
+        if !backup::save(&cluster, &name, &partial)?
+            || !backup::verify(&name, &partial, &|| cluster.has_extensions(&name))?
+        {
             return Err(missing());
         }
         let keep = || {

@@ -37,7 +37,7 @@ pub use crate::dqlite::copies::compare::{Comparison, Lag};
 pub use crate::dqlite::copies::engine::Limits;
 pub use crate::dqlite::copies::image::Images;
 #[cfg(feature = "sqlite-store")]
-pub use crate::dqlite::copies::integrity::{Verified, verify};
+pub use crate::dqlite::copies::integrity::{HasExtensions, Verified, verify, verify_for};
 pub use crate::dqlite::facts::{Extension, Facts};
 pub use crate::net::tls::contents::Trust;
 
@@ -119,6 +119,12 @@ impl Copies {
     /// Returns what the node at `address` says of itself, if it runs quorate 0.6 or later.
     pub fn facts(&self, address: &str) -> Result<Option<Facts>> {
         engine::facts(&mut Link::to(&self.client, address, self.patience)?)
+    }
+
+    /// Reports whether the leader has extensions of SQLite. The client must be allowed to open the database `name`.
+    pub fn has_extensions(&self, name: &str) -> Result<bool> {
+        let facts = engine::facts(&mut self.open(name)?.0)?;
+        Ok(facts.is_some_and(|facts| !facts.extensions.is_empty()))
     }
 
     /// Connects to the leader, to read its log.
