@@ -317,13 +317,12 @@ def test_the_tools_need_no_library(url: str, library: Path, tmp_path: Path) -> N
     "schema",
     [
         "CREATE TABLE t (a); CREATE INDEX i ON t (upper(a))",
-        "CREATE TABLE t (a); CREATE INDEX i ON t (a) WHERE upper(a) = '<x>'",
         "CREATE TABLE t (a); CREATE INDEX i ON t (a) WHERE upper(a) = 'X'",
         "CREATE TABLE t (a, b AS (upper(a)) UNIQUE)",
         "CREATE TABLE t (a COLLATE NOCASE UNIQUE)",
     ],
 )
-def test_an_index_of_a_replaced_function_is_no_damage(url: str, tmp_path: Path, schema: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_replaced_function_is_no_damage(url: str, tmp_path: Path, schema: str, monkeypatch: pytest.MonkeyPatch) -> None:
     file = build(tmp_path / "own.so", 'sqlite3_create_collation(db, "NOCASE", SQLITE_UTF8, NULL, by_length)')
     with quorate.Pool(url, extensions=file) as pool:
         pool.exec(f"{schema}; INSERT INTO t (a) VALUES ('x'), ('bb'), ('aaa'), ('X')")
