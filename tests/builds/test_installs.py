@@ -97,7 +97,8 @@ def test_the_client_builds_from_vendored_crates_and_refuses_an_embedded_database
         '[package]\nname = "client"\nedition = "2024"\n'
         f'[dependencies]\nquorate = {{ package = "quorate-client", path = "{tmp_path / crate.stem}" }}\n'
     )
-    (project / "src/main.rs").write_text('fn main() { println!("{}", quorate::Pool::open("dqlite://./data/main").unwrap_err()) }')
+    program = 'fn main() { println!("{}", quorate::Pool::open("dqlite://./data/main").unwrap_err()) }'
+    (project / "src/main.rs").write_text(program)
     run("cargo", "vendor", cwd=project, env=environment)
     (project / ".cargo/config.toml").write_text('source.crates-io.replace-with = "here"\nsource.here.directory = "vendor"\n')
     assert "has no embedded databases" in run("cargo", "run", "--quiet", "--frozen", cwd=project, env=environment)
