@@ -62,7 +62,8 @@ def site(tmp_path):
 
 def failure_of(client, kind, body):
     try:
-        client.ask(kind, body)
+        # The node holds that question until the next request.
+        client.ask(kind, body, interrupts=(kind, body[:8]) == (wire.COPY, word(ACTIONS["COPY_AWAIT_CHANGES"])))
     except Failure as failure:
         return failure
     return Failure(0, "")

@@ -26,16 +26,7 @@ class _StreamsOnlyRows:
             self.execution_options = self.execution_options.union({"stream_results": False})
 
 
-class HidesReceipts:
-    """A part of each dialect."""
-
-    def get_table_names(self, *arguments: Any, **options: Any) -> Any:
-        """Return the tables except the driver's internal ones, which Alembic and `drop_all` would otherwise drop."""
-        names = super().get_table_names(*arguments, **options)  # type: ignore[misc]
-        return [name for name in names if name != RECEIPTS_TABLE]
-
-
-class OverQuorate(HidesReceipts):
+class OverQuorate:
     """A dialect that uses quorate. Its `driver` is the scheme of the driver's connection strings."""
 
     driver: str
@@ -67,6 +58,10 @@ class OverQuorate(HidesReceipts):
         """Return the driver's connection. SQLAlchemy's pool may pass a proxy for it."""
         return getattr(dbapi_connection, "driver_connection", dbapi_connection)
 
+    def get_table_names(self, *arguments: Any, **options: Any) -> Any:
+        """Return the tables except the driver's internal ones."""
+        return without_receipts(super().get_table_names(*arguments, **options))  # type: ignore[misc]
+
     def create_connect_args(self, url: URL) -> Any:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
         overrides = "placeholders" in url.query and self.driver != "dqlite"
@@ -79,6 +74,11 @@ def underlying(kind: Any, dialect: Dialect | None) -> Any:
     while isinstance(kind, TypeDecorator):
         kind = kind.impl_instance
     return kind
+
+
+def without_receipts(tables: list[str]) -> list[str]:
+    """Alembic and `drop_all` would drop that table."""
+    return [name for name in tables if name != RECEIPTS_TABLE]
 
 
 def leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:

@@ -8,7 +8,7 @@ from sqlalchemy import event
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.engine import URL, Engine
 
-from quorate.sqlalchemy.common import HidesReceipts, change_user, connection_string, leave_to_parent
+from quorate.sqlalchemy.common import change_user, connection_string, leave_to_parent, without_receipts
 from quorate.sqlalchemy.dqlite import has_returning
 
 # The options of a URL that are arguments of `sqlite3.connect`.
@@ -23,7 +23,7 @@ def _own(dbapi_connection: Any) -> Any:
     return dbapi_connection and dbapi_connection._quorate._native
 
 
-class SqliteDialect(HidesReceipts, SQLiteDialect_pysqlite):
+class SqliteDialect(SQLiteDialect_pysqlite):
     """The SQLAlchemy dialect for an embedded database or a cluster, with the defaults of sqlite3."""
 
     driver = "quorate"
@@ -67,6 +67,9 @@ class SqliteDialect(HidesReceipts, SQLiteDialect_pysqlite):
 
     def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
+
+    def get_table_names(self, *arguments: Any, **options: Any) -> Any:
+        return without_receipts(super().get_table_names(*arguments, **options))
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
         is_lost = getattr(e, "kind", "") in ("disconnected", "closed", "not_leader", "no_leader", "forked", "protocol")
