@@ -185,7 +185,7 @@ int main(void)
     OK(quorate_connection_node(valid.connection, &valid.buffer, &error));
     OK(quorate_node_config_new(1, TEXT("127.0.0.1:1"), TEXT("/nowhere"), &valid.node_config, &error));
     OK(quorate_pool_endpoints(valid.pool, &valid.endpoints, &error));
-    OK(quorate_pool_watch(valid.pool, NULL, 0, QUORATE_TIMEOUT_DEFAULT, NULL, &valid.watch, &error));
+    if (is_dqlite()) OK(quorate_pool_watch(valid.pool, NULL, 0, QUORATE_TIMEOUT_DEFAULT, NULL, &valid.watch, &error));
     OK(quorate_pending_new(&valid.pending, &error));
     valid.cursor = kept_cursor(valid.connection);
     null_calls(&valid);

@@ -68,6 +68,7 @@ static void watch_pool(struct pool *pool)
     quorate_watch *watch = NULL;
     bool changed;
     may(S(CLOSED) | LATE | S(CANCELLED));
+    if (!is_dqlite()) must(S(UNSUPPORTED));
     if (!WORKS(quorate_pool_watch, pool->handle, NULL, 0, BOUNDS_FOR(pool), &watch)) return;
     if (one_in(2)) {
         CHECK(WORKS(quorate_watch_close, watch));
