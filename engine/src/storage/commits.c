@@ -79,9 +79,9 @@ bool quorate_claim_for_commit(struct client *client, uint64_t size)
 	if (!quorate_is_on_loop(client) && !quorate_claim(claim, LARGE_COMMIT, 2 * (int64_t)size)) {
 		quorate_memory_free_cache(client);
 	}
-	/* The copy is padded, and the loop allocates other blocks before it. */
+	/* The copy is padded, and the loop allocates other blocks before it. A thread may start too, for which only a quota keeps room. */
 	bool fits = quorate_await_claim(client, claim, LARGE_COMMIT, 2 * (int64_t)size) &&
-		    quorate_has_addresses(size + size / 256 + LARGE_WORK);
+		    quorate_has_addresses(size + size / 256 + LARGE_WORK + (quorate_has_quota() ? 0 : STACK_SIZE));
 	/* What is filled counts twice. Without a quota, that must not have other work refused. */
 	quorate_set_claim(claim, fits && quorate_has_quota() ? *claim : 0);
 	return fits;
