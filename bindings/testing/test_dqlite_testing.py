@@ -33,6 +33,8 @@ def test_no_other_file_starts_a_node() -> None:
         "tests/upstream/node.py",
         # An application of go-dqlite, which has a command line of its own.
         "bindings/python/suites/django/test_backend.py",
+        # The command lines of the manual, as they stand there.
+        "bindings/python/tests/test_real_extensions.py",
     }
 
 

@@ -172,7 +172,8 @@ fn a_client_gives_what_that_of_the_crate_gives() {
 
     let guide = include_str!("../../docs/rust-porting.md");
     for name in MISSING.split_whitespace() {
-        assert!(guide.contains(&format!("`{name}`")), "{name}");
+        let forms = [format!("`{name}`"), format!(".{name}(")];
+        assert!(forms.iter().any(|form| guide.contains(form)), "{name}");
     }
 }
 

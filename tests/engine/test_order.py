@@ -12,7 +12,7 @@ ORDER = [
     *("threads", "writers", "sessions", "outbox", "answers"),
     *("statements", "memory", "schema", "writes", "native_rows", "rows", "closing"),
     *("nameless", "temporary", "spool", "results", "conflicts", "parked"),
-    *("authorizer", "callbacks", "native", "shared_commits"),
+    *("loadable", "authorizer", "callbacks", "native", "shared_commits"),
     *("admission", "pipeline", "jobs", "prepare", "refusals", "arrivals"),
 ]
 SOURCES = {file.stem: re.sub(r'(?s)/\*.*?\*/|"(\\.|[^"\\\n])*"', "", file.read_text("utf-8")) for file in FOLDER.glob("*.c")}

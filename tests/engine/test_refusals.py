@@ -42,6 +42,7 @@ CAUSES = {
     "storage/databases.c": [NO_STATEMENT, LOST, NO_STATEMENT],
     "storage/dumps.c": [NO_STATEMENT, NO_STATEMENT],
     "storage/load.c": [MEMORY],
+    "watches/waiters.c": [NO_STATEMENT, NO_STATEMENT],
 }
 
 
