@@ -69,7 +69,7 @@ class SqliteDialect(SQLiteDialect_pysqlite):
         return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
 
     def get_table_names(self, *arguments: Any, **options: Any) -> Any:
-        return without_receipts(super().get_table_names(*arguments, **options))
+        return without_receipts(super().get_table_names(*arguments, **options))  # type: ignore[no-untyped-call]
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
         is_lost = getattr(e, "kind", "") in ("disconnected", "closed", "not_leader", "no_leader", "forked", "protocol")
