@@ -129,7 +129,47 @@ def test_a_blob_ends_with_the_insert_of_its_row(db, begin, undo, access):
     db.executescript(f"{ROWS} UPDATE t SET v = x'01020304'; {begin}; {LOSSES['replace']}")
     blob = db.blobopen("t", "v", 1)
     run(db, undo)
-    assert expires(NEXT[access], blob)
+    assert blob.read(2) == b"\1\2" if access == "read" else expires(NEXT[access], blob)
+    db.rollback()
+
+
+@pytest.mark.parametrize("access", NEXT)
+@pytest.mark.parametrize("is_repeated", [False, True])
+def test_a_second_blob_outlives_the_rollback_of_the_writes_of_the_first(db, access, is_repeated):
+    db.executescript(f"{ROWS} BEGIN; INSERT INTO t (id) VALUES (3)")
+    first = db.blobopen("t", "v", 1)
+    first[2] = 5
+    second = db.blobopen("t", "v", 1)
+    db.rollback()
+    if is_repeated:
+        first[2] = 5
+    assert not expires(NEXT[access], second)
+
+
+def test_a_blob_reads_the_value_that_a_rollback_has_brought_back(db):
+    db.executescript(f"{ROWS} BEGIN; UPDATE t SET v = x'01020304'")
+    blob = db.blobopen("t", "v", 1)
+    db.rollback()
+    assert blob.read() == bytes(4)
+    blob[0] = 1
+    assert db.execute("SELECT hex(v) FROM t WHERE id = 1").fetchall() == [("01000000",)]
+
+
+@pytest.mark.parametrize("access", NEXT)
+@pytest.mark.parametrize("begin", ["", "BEGIN"])
+@pytest.mark.parametrize(
+    "script",
+    [
+        "DROP TABLE IF EXISTS temp.t",
+        "ALTER TABLE t RENAME COLUMN name TO title",
+        "ALTER TABLE t RENAME TO away; ALTER TABLE away RENAME TO t",
+    ],
+)
+def test_a_blob_follows_an_update_after_its_row_has_stayed(db, script, begin, access):
+    db.executescript(ROWS + begin)
+    blob = db.blobopen("t", "v", 1)
+    run(db, f"{script}; UPDATE t SET v = x'01010101'")
+    assert not expires(NEXT[access], blob)
     db.rollback()
 
 

@@ -116,6 +116,8 @@ class Blob:
     """The checksum of the value before the blob's first write, if its row may be new."""
     _moved_sum: int | None = None
     """That of the stored value before a statement that may have moved all rows."""
+    _is_writing = False
+    """Whether the current access is a write."""
 
     def __new__(cls, *arguments: object, **options: object) -> Blob:
         raise TypeError(f"cannot create '{cls.__module__}.{cls.__name__}' instances: call Connection.blobopen")
@@ -129,6 +131,8 @@ class Blob:
         """The connection is about to run a statement. Return whether it may delete the row, or decide on its deletion."""
         self._may_be_behind |= is_between_transactions
         text = read(sql, True)
+        if not text.only_reads and text.command not in ("COMMIT", "ROLLBACK"):
+            self._settle_move()
         if self._moved_sum is None and _may_move_rows(text, self._names[1]):
             stored, self._has_written = self._stored_sum(), True
             self._moved_sum = self._sum_before_writes() if stored is None else stored
@@ -146,6 +150,11 @@ class Blob:
             return False
         self._has_written = True
         return not self._is_deleted and text.command == "DELETE"
+
+    def _settle_move(self) -> None:
+        """Recognise the row by its value, before the connection can change that. Amid a rebuild, the table is missing."""
+        if self._moved_sum is not None and self._stored_sum() == self._moved_sum:
+            self._moved_sum = None
 
     def _note_success(self, sql: str) -> None:
         """Such a statement has run. It may have committed, so this must neither wait nor fail."""
@@ -189,7 +198,9 @@ class Blob:
         state, changes = self._identity.state()
         if state == GONE:
             raise _failure("query aborted", _ABORT)
-        if state == UNSURE or self._moved_sum is not None:
+        # A rollback has undone an UPDATE or a REPLACE. A read then shows the program which value it has.
+        is_unsure = state == UNSURE and self._is_writing
+        if is_unsure or self._moved_sum is not None:
             known = self._moved_sum, self._sum_before_writes() if state == UNSURE else None
             if (stored := self._stored_sum()) is None or stored not in known:
                 raise _failure("query aborted", _ABORT)
@@ -332,7 +343,7 @@ class Blob:
         return True
 
     def _read(self, start: int, count: int, replaces: bool = True) -> bytes:
-        places = range(start, start + count)
+        places, self._is_writing = range(start, start + count), False
         return self._access(lambda: self._read_version(start, count), places, replaces) if places else b""
 
     def _read_version(self, start: int, count: int) -> bytes:
@@ -366,6 +377,7 @@ class Blob:
         if self._is_read_only:
             raise _failure("attempt to write a readonly database", _READONLY)
         if data:
+            self._is_writing = True
             self._access(lambda: self._write_version(start, data), range(start, start + len(data)), not self._has_read)
 
     def _write_version(self, start: int, data: bytes) -> None:
@@ -374,8 +386,9 @@ class Blob:
             blob._load(self._length)
             if blob._identity.may_be_new:
                 blob._sum_before_writes()
-            if blob is not self and blob._moved_sum is not None:
+            if blob is not self and (blob._moved_sum is not None or blob._identity.may_be_new):
                 # After this write, it could no longer recognise its row by the value.
+                blob._is_writing = True
                 with suppress(OperationalError):
                     blob._check_row()
         # Others may write their own parts. But if one has replaced the last part, this one would complete a mixture.
@@ -564,6 +577,10 @@ def open_blob(session: Session, schema: str, table: str, column: str, row: int, 
     if blob._obstacle and not (blob._is_native and blob._writes_in_place):
         raise NotSupportedError(blob._obstacle)
     blob._type, blob._used, blob._may_be_behind = kind, {}, not session._open().in_transaction
+    if blob._identity.may_be_new:
+        # A rollback brings back what was there before the writes of another blob.
+        sums = (one._first_sum for one in blob._others() if one._identity.may_be_new and one._place() == blob._place())
+        blob._first_sum = next((one for one in sums if one is not None), None)
     blob._load(0 if blob._is_native else blob._length)
     session._blobs.add(weakref.ref(blob, session._blobs.discard))
     return blob
