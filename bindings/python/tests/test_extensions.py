@@ -377,3 +377,13 @@ def test_a_watch_wakes_for_what_an_extension_may_read(url: str, library: Path) -
             with pool.watch([name]) as watch:
                 pool.exec("INSERT INTO plain VALUES ('new')")
                 assert watch.wait(30), name
+
+
+def test_python_takes_paths_in_any_form(url: str, library: Path) -> None:
+    for value in (bytes(library), {library}, iter([str(library)])):
+        with quorate.Pool(url, extensions=value) as pool:
+            assert pool.query_row("SELECT twice(2)") == (4,)
+    with quorate.Pool(url, extensions=None) as pool, pytest.raises(quorate.Error, match="no such function"):
+        pool.query_row("SELECT twice(2)")
+    with pytest.raises(TypeError, match="a path or a list"):
+        quorate.Pool(url, extensions=3)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from ctypes import byref, c_void_p
 from datetime import timedelta
@@ -133,10 +133,15 @@ def set_option(config: c_void_p, name: str, value: object, setter: Any = library
 
 
 def extensions_text(value: object) -> str:
-    """Return the option `extensions` for a path or a list of paths. A str is such a value already."""
-    if not isinstance(value, (os.PathLike, list, tuple)):
-        return str(value)
-    files = value if isinstance(value, (list, tuple)) else [value]
+    """Return the option `extensions` for a path, several, or None. A str is such a value already."""
+    if value is None or isinstance(value, str):
+        return value or ""
+    files: Any = [value] if isinstance(value, (os.PathLike, bytes)) else value
+    if isinstance(files, (set, frozenset)):
+        # All nodes have to load them in the same order.
+        files = sorted(map(os.fsdecode, files))
+    if not isinstance(files, Iterable):
+        raise TypeError(f"extensions must be a path or a list of paths, not {type(value).__name__}")
     return ",".join(os.fsdecode(file).replace("\\", "\\\\").replace(",", "\\,") for file in files)
 
 
