@@ -117,10 +117,11 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     }
     let folder = Folder::lock(directory)?;
     let mut attempts = 1;
-    let (partial, (names, cluster)) = loop {
+    let (partial, origin, (names, cluster)) = loop {
         let partial = folder.begin()?;
-        match copy_all(&source, &chosen, partial.path()) {
-            Ok(copied) => break (partial, copied),
+        let copy = |origin| Ok((copy_all(&origin, &chosen, partial.path())?, origin));
+        match origin(&source).and_then(copy) {
+            Ok((copied, origin)) => break (partial, origin, copied),
             Err(Stop::Failure(error)) if error.kind() == ErrorKind::Busy && attempts < ATTEMPTS => {
                 attempts += 1;
             }
@@ -137,7 +138,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     };
     let mut entries = Vec::new();
     for name in names {
-        entries.extend(verified(&source, name, partial.path())?);
+        entries.extend(verified(&source, &origin, name, partial.path())?);
     }
     let is_missing = |name: &&String| entries.iter().all(|entry| entry.name != **name);
     if let Some(name) = chosen.iter().find(is_missing) {
@@ -223,15 +224,29 @@ fn check_apart(data: &Path, backups: &Path) -> Result<(), Stop> {
 /// The names of the databases, and their cluster if its leader has told an ID.
 type Copied = (Vec<String>, Option<Cluster>);
 
-/// Writes the databases to `folder`. All are `chosen` if none is.
-fn copy_all(source: &Place, chosen: &[String], folder: &Path) -> Result<Copied, Stop> {
+/// Where the databases of a place are read.
+enum Origin<'a> {
+    Node(Box<Config>),
+    /// A directory without a running node.
+    Closed(&'a Path),
+}
+
+fn origin(source: &Place) -> Result<Origin<'_>, Stop> {
     let Some(directory) = source.config.directory() else {
-        return copy_from_leader(source.config.clone(), chosen, folder);
+        return Ok(Origin::Node(source.config.clone().into()));
     };
-    match copy::activity(directory)? {
-        Activity::Shared => copy_from_leader(source.config.clone(), chosen, folder),
-        Activity::At(address) => copy_from_leader(source.at(&address)?, chosen, folder),
-        Activity::Closed => {
+    Ok(match copy::activity(directory)? {
+        Activity::Shared => Origin::Node(source.config.clone().into()),
+        Activity::At(address) => Origin::Node(source.at(&address)?.into()),
+        Activity::Closed => Origin::Closed(directory),
+    })
+}
+
+/// Writes the databases to `folder`. All are `chosen` if none is.
+fn copy_all(origin: &Origin<'_>, chosen: &[String], folder: &Path) -> Result<Copied, Stop> {
+    match origin {
+        Origin::Node(config) => copy_from_leader(Config::clone(config), chosen, folder),
+        Origin::Closed(directory) => {
             let is_chosen = |name: &str| chosen.is_empty() || chosen.iter().any(|one| one == name);
             let path_of = |name: &str| is_chosen(name).then(|| folder.join(file_name(name)));
             let bar = progress("reading the log", "{msg}: {bytes}");
@@ -311,28 +326,26 @@ pub(crate) fn verify(
 }
 
 /// A directory does not record its extensions. Without a running node, the user has to name them.
-fn has_extensions(source: &Place, name: &str) -> Result<bool, Error> {
-    let config = match source.config.directory().map(copy::activity).transpose()? {
-        None | Some(Activity::Shared) => source.config.clone(),
-        Some(Activity::At(address)) => match source.at(&address) {
-            Ok(config) => config,
-            // It has been copied by the same address.
-            Err(_) => return Ok(false),
-        },
-        Some(Activity::Closed) => {
-            let list = source.config.get("extensions")?.map(Into::into);
-            return Ok(list
-                .or(std::env::var_os("QUORATE_EXTENSIONS"))
-                .is_some_and(|list| !list.is_empty()));
-        }
-    };
-    Copies::new(ClusterClient::with_config(config)?, PATIENCE).has_extensions(name)
+fn has_extensions(source: &Place, origin: &Origin<'_>, name: &str) -> Result<bool, Error> {
+    if let Origin::Node(config) = origin {
+        let client = ClusterClient::with_config(Config::clone(config))?;
+        return Copies::new(client, PATIENCE).has_extensions(name);
+    }
+    let list = source.config.get("extensions")?.map(Into::into);
+    Ok(list
+        .or(std::env::var_os("QUORATE_EXTENSIONS"))
+        .is_some_and(|list| !list.is_empty()))
 }
 
 /// Checks the copy of a database in `folder`. Removes an empty one.
-fn verified(source: &Place, name: String, folder: &Path) -> Result<Option<Entry>, Stop> {
+fn verified(
+    source: &Place,
+    origin: &Origin<'_>,
+    name: String,
+    folder: &Path,
+) -> Result<Option<Entry>, Stop> {
     let path = folder.join(file_name(&name));
-    if !verify(&name, &path, &|| has_extensions(source, &name))? {
+    if !verify(&name, &path, &|| has_extensions(source, origin, &name))? {
         fs::remove_file(&path).map_err(place::cannot("remove", &path))?;
         return Ok(None);
     }
