@@ -4,11 +4,11 @@
 //!
 //! Starts COUNT instances, FACTOR in each replicaset or else one, as Picodata 25, 26.1 or 26.2, and one instance of each
 //! further tier. Prints `ready` and the connection string. Then runs the commands that bindings/testing/cluster.py describes, until standard input ends.
-//! `obey` has a few more, for tests/harmless.
+//! `obey` has a few more, for tests/harmless and the tests of Go.
 
 use std::io::BufRead;
 
-use quorate_testing::picodata::{PASSWORD, PicodataCluster, Release, USER};
+use quorate_testing::picodata::{Fault, PASSWORD, PicodataCluster, Release, SWITCHOVER, USER};
 
 fn main() {
     let number = |at| std::env::args().nth(at).and_then(|word| word.parse().ok());
@@ -74,6 +74,12 @@ fn obey(cluster: &PicodataCluster, line: &str) -> Result<String, String> {
         "lock-out" => cluster.lock_out(index, true),
         "advertise" => cluster.advertise(index, words.next().ok_or("which address?")?),
         "master" => cluster.change_master(cluster.instance(index).replicaset, index),
+        "switching" => {
+            let times = words.next().and_then(|word| word.parse().ok());
+            let fault = Fault::Refuse("XX000", SWITCHOVER.into());
+            let text = words.collect::<Vec<_>>().join(" ");
+            cluster.inject(index, &text, fault, times.ok_or("how many refusals?")?);
+        }
         "thaw" => cluster.resume(index),
         "restart" => {
             cluster.restart(index);

@@ -2444,7 +2444,7 @@ quorate_status quorate_config_new(const char *url,
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
  * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its value](postgres.md#values), as psycopg does
  * - `crash_guard` (default on): whether statements and values that crash or corrupt a Picodata instance are refused; see [Picodata](picodata.md#what-crashes-or-corrupts-an-instance)
- * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, a bulk insert or a write to a global table yet; `off` returns that error at once; `switchover` retries only a single query, or write to one bucket, that is refused while a master is replaced, for up to 5 s
+ * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, a bulk insert or a write to a global table yet; `off` returns that error at once; `switchover` retries only a query, or a write to one bucket, that is refused while a master is replaced, for up to 5 s
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a space or a backslash in a value. Picodata ignores those that it does not know
  * - `balance` (default round_robin): how the next instance is chosen: `round_robin`, `random`, `least_busy`, `lowest_latency`
  * - `sharding` (default auto): whether a statement is sent to the master of its bucket if the server reports it (Picodata 26.1 and later): `auto`, `off`

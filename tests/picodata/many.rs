@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::common::picodata::{FEW, Fault, PicodataCluster, Release, USER};
+use crate::common::picodata::{FEW, Fault, PicodataCluster, Release, SWITCHOVER, USER};
 use crate::common::wait_for;
 use quorate::RowOutcome::{NotWritten, Unknown, Written};
 use quorate::{Config, Error, ErrorKind, Outcome, Pool, RowOutcome, Value, named_params};
@@ -364,9 +364,6 @@ fn rows_are_not_gathered_while_the_instances_disagree() {
         },
     );
 }
-
-const SWITCHOVER: &str = "sbroad: box error: ProcLua: {\"code\":32,\"message\":\"Error on replicaset 7f45: retry is required: DML was \
-                          sent to the replica during master switchover\"}";
 
 #[test]
 fn rows_wait_for_a_change_of_their_master() {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::picodata::{Fault, PicodataCluster, Release};
+use crate::common::picodata::{Fault, PicodataCluster, Release, SWITCHOVER};
 use crate::common::wait_for;
 use quorate::{Batch, ErrorKind, Outcome, Pool, RowOutcome};
 
@@ -107,8 +107,6 @@ fn many_rows_wait_for_a_change_of_their_table() {
 #[test]
 fn a_pool_may_wait_for_a_switchover_and_for_nothing_else() {
     const INSERT: &str = "INSERT INTO item VALUES ($1, 0)";
-    const SWITCHOVER: &str = "sbroad: box error: ProcLua: {\"code\":32,\"message\":\"Error on replicaset 7f45: retry is required: DML \
-                              was sent to the replica during master switchover\"}";
     let (cluster, pool) = start(1, "wait_for_cluster=switchover&timeout=0&acquire_timeout=0");
     refuse(&cluster, 0, INSERT, SWITCHOVER, 3);
     pool.exec(INSERT, [1]).unwrap();
@@ -120,6 +118,27 @@ fn a_pool_may_wait_for_a_switchover_and_for_nothing_else() {
     pool.reset();
     let error = pool.exec(INSERT, [2]).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Connect, "{error}");
+}
+
+#[test]
+fn a_batch_and_many_rows_wait_for_a_switchover_in_their_order() {
+    const INSERT: &str = "INSERT INTO item VALUES ($1, 0)";
+    for (wait, waits) in [("on", true), ("switchover", true), ("off", false)] {
+        let (cluster, pool) = start(1, &format!("wait_for_cluster={wait}"));
+        let mut batch = Batch::new();
+        batch.queue(APPEND, [1]).unwrap();
+        batch.queue(INSERT, [1]).unwrap();
+        batch.queue(APPEND, [2]).unwrap();
+        refuse(&cluster, 0, INSERT, SWITCHOVER, 6);
+        let mut connection = pool.acquire().unwrap();
+        let ended = connection.send_batch(&batch).unwrap().close();
+        assert_eq!(ended.is_ok(), waits, "{ended:?}");
+        let sum = number(&pool, "SELECT sum(n) FROM item");
+        assert_eq!(sum, if waits { 12 + 2 } else { 12 });
+        refuse(&cluster, 0, INSERT, SWITCHOVER, 6);
+        let loaded = connection.exec_many(INSERT, [[2]]);
+        assert_eq!(loaded.is_ok(), waits, "{loaded:?}");
+    }
 }
 
 #[test]

@@ -253,6 +253,32 @@ func TestABatchStopsAtItsFirstErrorOnTheStandIn(t *testing.T) {
 	is(t, ok && invalid.Code == "22P02", true)
 }
 
+func TestABatchWaitsForTheSwitchOfAMasterAndStillStopsAtAnError(t *testing.T) {
+	cluster := testcluster.Standin(t)
+	pool := opened(t, configOf(t, cluster.URL))
+	for number, test := range []struct {
+		refusals int
+		ids      []int
+		want     string
+	}{{5, []int{1, 2, 3, 4}, "[1 2 3 4] false"}, {5, []int{1, 2, 2, 4}, "[1 2] true"}, {1 << 30, []int{1, 2, 3}, "[1] true"}} {
+		table := fmt.Sprint("switched", number)
+		_, err := pool.Exec(background, "CREATE TABLE "+table+" (id INT PRIMARY KEY)")
+		must(t, err)
+		for instance := range 3 {
+			cluster.Order(t, fmt.Sprint("switching ", instance, " ", test.refusals, " ", table, " VALUES (2)"))
+		}
+		var batch pgx.Batch
+		for _, id := range test.ids {
+			batch.Queue(fmt.Sprintf("INSERT INTO %s VALUES (%d)", table, id))
+		}
+		failed := pool.SendBatch(background, &batch).Close()
+		rows, _ := pool.Query(background, "SELECT id FROM "+table+" ORDER BY id")
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[int])
+		must(t, err)
+		is(t, fmt.Sprint(ids, failed != nil), test.want)
+	}
+}
+
 func TestTheReplacementFromManyGoroutines(t *testing.T) {
 	pool := opened(t, configOf(t, server+"&pool_max_conns=2"))
 	var group sync.WaitGroup

@@ -467,7 +467,7 @@ impl PostgresProtocol for PostgresSession {
         self.begin_batch(items, true, call)
     }
 
-    fn take_skipped(&mut self) -> Vec<BatchItem> {
+    fn take_skipped(&mut self) -> (Vec<BatchItem>, Option<Error>) {
         self.end_at_error()
     }
 }

@@ -39,6 +39,10 @@ pub use catalog::{Instance, Replicaset, State, Tier};
 pub use script::Addresses;
 pub use world::{Counters, Fault, Release};
 
+/// How 26.2 refuses a write while a master is replaced: recordings/26.2.1-rc2/switch.txt.
+pub const SWITCHOVER: &str = "sbroad: box error: ProcLua: {\"code\":32,\"message\":\"Error on replicaset 7f45: retry is required: DML was \
+                          sent to the replica during master switchover\"}";
+
 use auth::{User, Users};
 use catalog::Catalog;
 use engine::Engine;
