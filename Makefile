@@ -15,7 +15,7 @@ DEBUG_BUILD = $(ENGINE_BUILD) $(DEBUG_CARGO)
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-archive bench-backup bench-proofs fuzz install-deps nightly-rust
+.PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-archive bench-backup bench-proofs fuzz install-deps
 
 help:
 	@echo "make               the libraries, the CLI and the engine; with ENGINE=system, no engine"
@@ -28,7 +28,7 @@ help:
 	@echo "make packages      all that a release publishes, with checksums, into target/packages"
 	@echo "make test          real servers and all four languages"
 	@echo "make test-all      all that CI checks"
-	@echo "make release-check all other checks, in parts; make release-status lists them"
+	@echo "make release-check the gate of a release, in parts; make release-status lists all parts"
 	@echo "make check         formatting, lints and licences"
 	@echo "make docs          the manual as a site, in target/book"
 	@echo "make bench-peers   this driver beside others; QUICK=1 takes a rough look"
@@ -92,10 +92,6 @@ bench-proofs: bindings-prefix
 fuzz:
 	@scripts/install-deps.sh fuzz
 	python3 fuzz/run.py --seconds $(FUZZ_SECONDS) $(FUZZ_TARGETS)
-
-# For ThreadSanitizer and the fuzzers.
-nightly-rust:
-	rustup toolchain install nightly --profile minimal
 
 install-deps:
 	@scripts/install-deps.sh all

@@ -39,7 +39,7 @@ jobs:
           fetch-depth: 0
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make nightly-rust
+      - run: rustup toolchain install nightly --profile minimal
       - run: make ${{ matrix.target }} SKIPS=fail
   macos:
     runs-on: macos-latest

@@ -127,7 +127,7 @@ go-package-test: bindings-prefix go-module
 
 # Programs over the libraries that people use, on each database that they are for: docs/libraries.md. With QUORATE_LIBDQLITE
 # they run on another dqlite than the engine.
-.PHONY: libraries libraries-quick libraries-quick-go libraries-quick-python
+.PHONY: libraries libraries-quick-go libraries-quick-python
 
 LIBRARIES_LOG := $(CURDIR)/target/libraries.log
 LIBRARIES_PYTHON := ../../../target/libraries-venv/bin/python
@@ -140,8 +140,6 @@ libraries: bindings-prefix
 		{ cat $(LIBRARIES_LOG); exit 1; }
 	@grep -E '^ *--- |NOT RUN' $(LIBRARIES_LOG)
 	cd bindings/python/libraries && $(LIBRARIES_PYTHON) -m pytest -q -rs
-
-libraries-quick: libraries-quick-go libraries-quick-python
 
 libraries-quick-go: debug-library
 	@scripts/install-deps.sh go

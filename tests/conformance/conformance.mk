@@ -22,11 +22,22 @@ conformance-runners: $(DEBUG_LIBRARY)/quorate.pc
 		-o '$(CONFORMANCE)/c'
 	cd tests/conformance/runners/go && $(CONFORMANCE_GO) build -o '$(CONFORMANCE)/go' .
 
-# What the lints of Rust and of the Python programs do not cover.
-conformance-lint: conformance-runners faults-lint picodata-campaign-lint harmless-lint errors-lint
+# What python-check and go-check do not cover: the programs of the campaigns and judges.
+TEST_MODULES := conformance/runners/go errors/pgx faults/operations/porcupine harmless/client picodata/campaign/client
+# The folders of imports, the settings, and the folder to check.
+check-types = MYPYPATH=$(1) $(PYTHON) -m mypy --config-file tests/$(2)/mypy.ini tests/$(3)
+conformance-lint: conformance-runners
 	@scripts/install-deps.sh python
-	cd tests/conformance/runners/go && ! gofmt -l . | grep . && $(CONFORMANCE_GO) vet . && \
-		$(CONFORMANCE_GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
-	MYPYPATH=bindings/python/src:bindings/testing $(PYTHON) -m mypy --config-file tests/conformance/mypy.ini tests/conformance
-	MYPYPATH=bindings/python/src:bindings/testing:tests/conformance:tests/manual $(PYTHON) -m mypy \
-		--config-file tests/conformance/mypy.ini tests/released/judge
+	for module in $(TEST_MODULES); do \
+		(cd tests/$$module && ! gofmt -l . | grep . && $(CONFORMANCE_GO) vet . && \
+			$(CONFORMANCE_GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .) || exit 1; \
+	done
+	$(call check-types,bindings/python/src:tests/faults,faults/operations,faults/operations)
+	$(call check-types,bindings/python/src:tests/faults,faults/operations,faults/liveness)
+	$(call check-types,bindings/python/src:tests/faults:tests/faults/operations,faults/operations,faults/replicas)
+	$(call check-types,bindings/testing:tests/faults,conformance,picodata/campaign)
+	$(call check-types,bindings/testing:tests/faults:tests/released/judge,conformance,harmless)
+	$(call check-types,bindings/python/src:bindings/testing:tests/conformance,conformance,errors)
+	$(call check-types,bindings/python/src:bindings/testing,conformance,conformance)
+	$(call check-types,bindings/python/src:bindings/testing:tests/conformance:tests/manual,conformance,released/judge)
+	python3 -m unittest discover --start-directory tests/picodata/campaign

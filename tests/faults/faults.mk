@@ -8,7 +8,7 @@ SEED ?= 1
 # All unless set.
 DATABASE ?=
 
-.PHONY: faults faults-quick faults-clients faults-operator faults-liveness faults-replicas bench-cluster faults-judge faults-lint
+.PHONY: faults faults-quick faults-clients faults-operator faults-liveness faults-replicas bench-cluster faults-judge
 
 faults: faults-clients
 	for database in $(or $(DATABASE),dqlite postgres picodata-tables); do \
@@ -66,14 +66,3 @@ faults-clients: $(DEBUG_LIBRARY)/quorate.pc
 faults-judge:
 	@scripts/install-deps.sh faults
 	cd tests/faults/operations/porcupine && go build -o ../../../../target/faults/porcupine .
-
-# What python-check does not cover.
-faults-lint:
-	@scripts/install-deps.sh python
-	@scripts/install-deps.sh go
-	cd tests/faults/operations/porcupine && ! gofmt -l . | grep . && export GOTOOLCHAIN=go1.27.5+auto && go vet . && \
-		go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
-	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/operations
-	MYPYPATH=bindings/python/src:tests/faults $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini tests/faults/liveness
-	MYPYPATH=bindings/python/src:tests/faults:tests/faults/operations $(PYTHON) -m mypy --config-file tests/faults/operations/mypy.ini \
-		tests/faults/replicas

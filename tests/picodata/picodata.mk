@@ -7,7 +7,7 @@
 LAYOUTS ?= 3 2x2 1x3s
 WITH_PICODATA = QUORATE_PICODATA='$(PICODATA)'
 
-.PHONY: test-picodata picodata-recordings picodata-languages picodata-campaign picodata-campaign-client picodata-campaign-lint
+.PHONY: test-picodata picodata-recordings picodata-languages picodata-campaign
 
 # Goes on after a part has failed, since each takes minutes.
 test-picodata:
@@ -43,18 +43,7 @@ picodata-recordings:
 	python3 tests/picodata/recordings/run.py
 
 # As root. campaign/README.md says what it does.
-picodata-campaign: debug-library picodata-campaign-client
-	$(WITH_PICODATA) python3 tests/picodata/campaign/run.py $(OPTIONS)
-
-picodata-campaign-client: $(DEBUG_LIBRARY)/quorate.pc
+picodata-campaign: debug-library
 	@scripts/install-deps.sh faults
 	cd tests/picodata/campaign/client && $(WITH_DEBUG_LIBRARY) go build -o '$(CURDIR)/target/picodata-campaign/client' .
-
-# What python-check and go-check do not cover.
-picodata-campaign-lint: $(DEBUG_LIBRARY)/quorate.pc
-	@scripts/install-deps.sh python
-	@scripts/install-deps.sh go
-	cd tests/picodata/campaign/client && ! gofmt -l . | grep . && export GOTOOLCHAIN=go1.27.5+auto $(WITH_DEBUG_LIBRARY) && \
-		go vet . && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 .
-	MYPYPATH=bindings/testing:tests/faults $(PYTHON) -m mypy --config-file tests/conformance/mypy.ini tests/picodata/campaign
-	python3 -m unittest discover --start-directory tests/picodata/campaign
+	$(WITH_PICODATA) python3 tests/picodata/campaign/run.py $(OPTIONS)
