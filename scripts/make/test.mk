@@ -4,18 +4,18 @@
 #     make test JOBS=1                           one stage of tests at a time
 #     make test SKIPS=fail                       a test that cannot run is a failure
 #     make release-check PARTS='c asan' SEED=7   these parts of tests/stages/parts.py, with this seed
+#     make release-check PARTS=rotation          the parts outside of the gate that are left
 
 # How many tests of Rust run at a time in the targets below.
 RUST_TEST_THREADS ?= $(shell nproc)
 RUN_STAGES = python3 tests/stages/run.py --skips $(or $(SKIPS),print) --only '$(ONLY)' $(if $(JOBS),--jobs $(JOBS))
 
-.PHONY: test test-all test-rest test-online test-nightly test-long quick rust-test c-test test-programs test-old-engine
+.PHONY: test test-all test-online test-long quick rust-test test-programs test-old-engine
 .PHONY: test-debian-13 test-engines package-test test-damage test-portable equivalence equivalence-quick test-sources test-installs
 
 TIERS = test
 test-all: TIERS = test rest
-test-rest: TIERS = rest
-test test-all test-rest:
+test test-all:
 	@scripts/install-deps.sh $(if $(filter rest,$(TIERS)),ci,test)
 	@$(RUN_STAGES) $(TIERS)
 
@@ -27,10 +27,9 @@ only-variables = $(foreach name,$(filter-out $(1),$(.VARIABLES)),$(if $(findstri
 	$(error make $@ does not take $(name); it takes $(or $(1),no variable))))
 
 .PHONY: release-check release-status
-release-check test-nightly:
+release-check:
 	@$(call only-variables,PARTS SEED SKIPS)
-	@python3 tests/stages/release_check.py $$PARTS $(SKIPS:%=--skips %) $(if $(filter test-nightly,$@),--all) \
-		$(if $(filter-out file,$(origin SEED)),--seed='$(SEED)')
+	@python3 tests/stages/release_check.py $$PARTS $(SKIPS:%=--skips %) $(if $(filter-out file,$(origin SEED)),--seed='$(SEED)')
 
 release-status:
 	@$(call only-variables,)
@@ -206,8 +205,6 @@ recovery recovery-quick: debug-library
 	@scripts/install-deps.sh python
 	$(PYTHON) -m pytest -q -p no:cacheprovider -o tmp_path_retention_policy=failed tests/recovery $(PYTEST)
 
-c-test: ffi-test
-
 # Where the sources of the engine come from, and what is refused.
 test-sources:
 	@scripts/install-deps.sh python
@@ -226,8 +223,8 @@ test-installs: engine
 	@scripts/install-deps.sh wheel
 	$(PYTHON) -m pytest -v -p no:cacheprovider tests/builds/test_installs.py
 
-# The tests of a release on today's code: make test-released RELEASE=9393329b LANGUAGES='c python'. The last release and all
-# languages unless set.
+# The tests of a release on today's code: make test-released RELEASE=413025cf LANGUAGES='c python'. The last release and all
+# languages unless set. tests/released/changes has what the last two releases need.
 .PHONY: test-released test-released-quick test-upgrades
 test-released: engine
 	@scripts/install-deps.sh all

@@ -1,4 +1,7 @@
-"""The parts of `make release-check`: all checks that do not run for each change. The commands find their seed in $SEED."""
+"""The parts of `make release-check`: all checks that do not run for each change. The commands find their seed in $SEED.
+
+Those of `GATE` have to pass on the code that is released. The others run in rotation.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,10 @@ from stages import BASE, BUILDS, CONFORMANCE, LATER_PROGRAMS, MAKE, ONLINE, alon
 
 OLD = "QUORATE_LIBDQLITE=libdqlite.so.0"
 AS_MACOS = "QUORATE_PORTABLE=calls"
+# With so small a cache, nodes read their pages from files.
+ON_DISK = "QUORATE_TEST_DISK=20000"
+# The campaign of all owners of memory, in the smaller cgroup and with the quota that the manual advises.
+MEMORY = "PYTEST='--long -s -k \"test_all_owners and 256-auto\"'"
 RELEASES = [line.split() for line in (ROOT / "tests/released/releases.txt").read_text("utf-8").splitlines()]
 UPGRADED = [words[0] for words in RELEASES if words[4:] == ["engine"]]
 
@@ -86,6 +93,7 @@ PARTS = {
     "released-bindings": targets("test-released LANGUAGES='c python go'"),
     "judge": targets("test-judge"),
     "released-rust": targets("test-released LANGUAGES=rust"),
+    "released-before": targets(f"test-released RELEASE={RELEASES[-2][0]} LANGUAGES='c python go'"),
     **{f"upgrade-{commit}": targets(f"test-upgrades RELEASE={commit}") for commit in UPGRADED},
     "long": targets("test-long"),
     "simulation": Part([campaign("simulation")]),
@@ -93,6 +101,9 @@ PARTS = {
     "schedules": targets("schedules"),
     "pauses": targets("faults-operator QUORATE_TEST_PAUSES=50", "faults DATABASE=dqlite QUORATE_TEST_PAUSES=50"),
     "faults": targets("faults", "faults-operator", "faults-replicas"),
+    "disk": targets(f"faults DATABASE=dqlite {ON_DISK}", f"faults-operator {ON_DISK}", f"faults-replicas {ON_DISK}"),
+    "memory": targets(f"limits {MEMORY}"),
+    "memory-disk": targets(f"limits {MEMORY} {ON_DISK}"),
     "liveness": targets("faults-liveness"),
     "damage": targets("test-damage"),
     "power-single": targets("test-power-single"),
@@ -125,3 +136,9 @@ PARTS = {
     **{f"sqlalchemy-{name}": targets(f"suite-sqlalchemy DIALECTS={name}") for name in ("postgresql", "sqlite")},
     **{f"django-{name}": targets(f"suite-django DJANGO_RELEASE={name}") for name in ("long-term", "newest")},
 }
+
+# At most two hours on two cores. The quick parts come first, so that a candidate fails early.
+GATE = [
+    *("interfaces", "schedules", "raft", "judge", "released-bindings", "released-rust", f"upgrade-{UPGRADED[-1]}"),
+    *("faults", "disk", "memory", "memory-disk", "power-cluster", "packages", "asan", "tsan"),
+]

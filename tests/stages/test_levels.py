@@ -10,7 +10,7 @@ from collections import Counter
 
 import pytest
 import rust
-from parts import PARTS
+from parts import GATE, PARTS
 from scheduler import Kind
 from selection import ROOT
 from stages import LOGS, TIERS
@@ -23,7 +23,7 @@ EARLIER = "413025cf"
 # Targets that look like checks, and that no stage names.
 NOT_IN_A_LEVEL = {
     # They run stages, or one language's share of them.
-    *("test-all", "test-rest", "test-online", "test-nightly", "release-check", "rust-test", "test-programs"),
+    *("test-all", "test-online", "release-check", "rust-test", "test-programs"),
     # They need a Mac, a real Picodata, or another Python.
     *("test-client", "test-picodata", "python-test-on"),
     # They measure, or fetch the packages of another Debian.
@@ -85,6 +85,10 @@ def test_no_nightly_target_of_the_earlier_release_is_left_out(earlier, rules):
 def test_a_new_target_that_checks_something_gets_a_level(rules):
     checks = {name for name in rules if re.search(r"^(test|suites?|faults|simulation|check|lint)-|-(test|check|lint)\b", name)}
     assert left_out(checks, rules) == NOT_IN_A_LEVEL
+
+
+def test_the_gate_consists_of_parts():
+    assert len(set(GATE) & set(PARTS)) == len(GATE)
 
 
 def test_each_schedule_has_what_its_stages_need():
