@@ -299,6 +299,8 @@ impl Members {
         drop(state);
         let log_in = || self.log_in(address, place, attempt.unwrap_or(Attempt::ALONE), call);
         let mut visit = log_in();
+        // A balancer may have led to the one instance that has locked the user out. So a refused login is repeated there: once, or
+        // twice if raft's log shows that the password is the same.
         for _ in 0..=u8::from(place.is_unchanged) {
             if is_balancer && (visit.as_ref()).is_err_and(|one| self.login.may_try_others(one)) {
                 visit = log_in();
