@@ -382,8 +382,13 @@ impl RecoveringSession {
             _ if may_end && error.is_retryable() => error
                 .with_outcome(Outcome::Unknown)
                 .and("a part of the transaction may have been applied"),
+            // PostgreSQL aborts the transaction of a statement that it stops. On dqlite, such a one is lost above.
             _ if is_open && error.is_retryable() => {
-                error.and("roll the transaction back and run it again as a whole")
+                let goes_on = error.ends_call() && self.pool.config.dialect() == Dialect::Sqlite;
+                error.and(match goes_on {
+                    true => "the transaction is still open: go on, or roll it back and run it again as a whole",
+                    false => "roll the transaction back and run it again as a whole",
+                })
             }
             _ if !is_open && facts.is_some_and(|facts| facts.is_begin()) => {
                 error.with_outcome(Outcome::NotSent)

@@ -109,6 +109,9 @@ fn a_query_that_is_ended_leaves_its_transaction() {
                 .unwrap();
             let error = ended(connection, by, |one| one.exec(sql, ()).map(drop));
             assert_ne!(error.outcome(), Outcome::Unknown, "{sql}: {error}");
+            if by == ErrorKind::Timeout {
+                assert!(error.message().contains("is still open"), "{error}");
+            }
             connection.exec("COMMIT", ()).unwrap();
             rows += 1;
             assert_eq!(count(connection), rows, "{sql}");
