@@ -172,7 +172,7 @@ impl BatchProgress {
         }
         self.left -= 1;
         connection.session.await_step();
-        let step = self.skipped.next_step(connection, self.has_failed);
+        let step = self.skipped.next_step(connection);
         connection.session.end_step(step.is_ok(), self.left == 0);
         let step = step.map_err(|error| self.failed(connection, error))?;
         let in_transaction = connection.in_transaction();

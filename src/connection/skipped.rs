@@ -1,11 +1,10 @@
 //! Runs the rest of a batch that Picodata has skipped, after a statement that can run on another master (`forward=off`) or
-//! a moment later, as during the switch of a master.
+//! a moment later.
 //!
 //! The statements are then sent one at a time, each like a call of its own. That keeps their order on any instance.
 
 use std::collections::VecDeque;
 
-use crate::config::postgres::SWITCHOVER;
 use crate::connection::Connection;
 use crate::connection::recovery::{BUSY_PAUSE, RecoveringSession};
 use crate::error::{Error, ErrorKind, Outcome, Result};
@@ -20,9 +19,7 @@ use crate::value::params::BatchItem;
 #[derive(Debug, Default)]
 pub(super) struct Skipped {
     items: VecDeque<BatchItem>,
-    /// The error of each statement behind one that has failed, if the batch stops there.
-    after_failure: Option<Error>,
-    /// Whether a statement waits in any transient state of the cluster, as during a change of its table.
+    /// Whether a statement waits while the cluster is in a transient state, as during a change of its table.
     pub(super) waits: bool,
     /// The end of all such waits. Half of the call's time is kept, so that the last attempt has a known outcome.
     wait_until: Option<Deadline>,
@@ -35,16 +32,8 @@ impl Skipped {
         self.items.is_empty()
     }
 
-    /// Returns the result of the next statement of the batch, of which an earlier one may have failed.
-    pub(super) fn next_step(
-        &mut self,
-        connection: &mut Connection,
-        has_failed: bool,
-    ) -> Result<BatchStep> {
-        if has_failed && let Some(error) = &self.after_failure {
-            self.items.pop_front();
-            return Err(error.copy());
-        }
+    /// Returns the result of the next statement of the batch.
+    pub(super) fn next_step(&mut self, connection: &mut Connection) -> Result<BatchStep> {
         connection.read_recovering(|recovering, call| {
             if self.items.is_empty() {
                 match recovering.read(|session| next_step(session, call)) {
@@ -56,23 +45,20 @@ impl Skipped {
         })
     }
 
-    fn waits_for(&self, recovering: &RecoveringSession, error: &Error) -> bool {
-        let instances = recovering.pool.backend.instances();
-        (error.kind(), error.outcome()) == (ErrorKind::Busy, Outcome::Rejected)
-            && (self.waits || instances.is_some_and(|all| all.awaits_switch(error)))
+    fn waits_for(&self, error: &Error) -> bool {
+        self.waits && (error.kind(), error.outcome()) == (ErrorKind::Busy, Outcome::Rejected)
     }
 
     /// Takes a statement that has failed and those behind it from the session, if it is to be retried.
     #[cold]
     fn take(&mut self, recovering: &mut RecoveringSession, error: &Error) -> bool {
         let instances = recovering.pool.backend.instances();
-        if (self.waits_for(recovering, error)
+        if (self.waits_for(error)
             || instances.is_some_and(|all| all.alternatives(error, &[]).is_some()))
             && let Some(lease) = &mut recovering.lease
             && let Some(session) = lease.session().ok().and_then(Session::postgres_protocol)
         {
-            let (items, after_failure) = session.take_skipped();
-            (self.items, self.after_failure) = (items.into(), after_failure);
+            self.items = session.take_skipped().into();
         }
         !self.items.is_empty()
     }
@@ -87,10 +73,7 @@ impl Skipped {
             let text = "the connection was lost with an earlier statement of the batch";
             return Err(Error::new(ErrorKind::Disconnected, text));
         };
-        let limit = || match recovering.pool.config.postgres.wait_for_cluster {
-            true => call.deadline.half(),
-            false => call.deadline.half().min(Deadline::after(SWITCHOVER)),
-        };
+        let limit = || call.deadline.half();
         let waiting = call.at_most(*self.wait_until.get_or_insert_with(limit));
         let mut backoff = Backoff::new(BUSY_PAUSE.0, BUSY_PAUSE.1);
         loop {
@@ -100,8 +83,7 @@ impl Skipped {
                 next_step(session, call)
             });
             match step {
-                Err(error)
-                    if self.waits_for(recovering, &error) && backoff.pause(&waiting).is_ok() => {}
+                Err(error) if self.waits_for(&error) && backoff.pause(&waiting).is_ok() => {}
                 step => {
                     self.is_stopped = recovering.peek().is_none_or(Session::is_broken);
                     return step;

@@ -32,7 +32,7 @@ use crate::pool::lookout::Silence;
 use crate::pool::pages::Pages;
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::options::PrepareObserver;
-use crate::postgres::picodata::outcome::{is_change_of_master, is_misdirected, lacks_router};
+use crate::postgres::picodata::outcome::{is_misdirected, lacks_router};
 use crate::postgres::picodata::own_writes::Masters;
 use crate::postgres::picodata::tiers::{for_another_tier, is_for_another_tier};
 use crate::postgres::server::Server;
@@ -55,7 +55,6 @@ pub(crate) struct PicodataBackend {
     scheme: Scheme,
     topology: bool,
     waits_for_cluster: bool,
-    waits_for_switchover: bool,
     discovering: SingleFlight,
     step_limit: StepLimit,
     /// The tiers whose blocks an instance cannot run, each with that instance's [place](PicodataBackend::place_of).
@@ -105,7 +104,6 @@ impl PicodataBackend {
             scheme: own.scheme,
             topology: own.topology,
             waits_for_cluster: own.wait_for_cluster,
-            waits_for_switchover: own.wait_for_switchover,
             discovering: SingleFlight::default(),
             step_limit: StepLimit::default(),
             misfits: Mutex::default(),
@@ -301,10 +299,6 @@ impl Instances for PicodataBackend {
                 || error.message() == NONE_ONLINE && self.cluster.awaits_master()
                 || error.message() == NO_MASTER_YET)
             && self.is_picodata()
-    }
-
-    fn awaits_switch(&self, error: &Error) -> bool {
-        (self.waits_for_cluster || self.waits_for_switchover) && is_change_of_master(error)
     }
 
     fn alternatives(&self, error: &Error, refused_by: &[Arc<str>]) -> Option<Vec<Arc<str>>> {

@@ -23,9 +23,6 @@ pub(crate) trait Instances {
     /// again. Never blocks.
     fn may_return(&self, error: &Error) -> bool;
 
-    /// Reports whether a statement that was refused with this error is to wait, because its master is being replaced.
-    fn awaits_switch(&self, error: &Error) -> bool;
-
     /// Returns the instances that may run a statement which those in `refused_by` have refused only because it is for another
     /// master or tier. Returns `None` if the error is of another kind. Never blocks.
     fn alternatives(&self, error: &Error, refused_by: &[Arc<str>]) -> Option<Vec<Arc<str>>>;
@@ -444,9 +441,8 @@ pub(crate) trait PostgresProtocol {
     fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()>;
 
     /// Ends a batch whose last step was rejected, if the server has skipped all statements behind that one. Returns it and
-    /// them, or nothing if the batch goes on. If the batch stops at an error, also returns the error of the statements behind
-    /// such a one. Never blocks.
-    fn take_skipped(&mut self) -> (Vec<BatchItem>, Option<Error>);
+    /// them, or nothing if the batch goes on. Never blocks.
+    fn take_skipped(&mut self) -> Vec<BatchItem>;
 }
 
 /// Returns the error of a call that needs a [`PostgresProtocol`], for a session that has none.

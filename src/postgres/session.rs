@@ -26,7 +26,7 @@ mod prepare;
 mod reset;
 pub(super) mod run;
 mod sets;
-pub(super) mod shared_sync;
+mod shared_sync;
 mod state;
 pub(super) mod steps;
 mod stop;

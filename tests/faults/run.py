@@ -32,6 +32,7 @@ At the end other programs than the driver read the tables, and these counts must
 On the engine, each fault waits for a moment at which several writes are open, and the nodes count shared commits:
 
     missed    no fault has met several open writes, or no commit was shared
+    diverged  a voter or stand-by whose own copy still differs a minute after the clients have ended
 
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
 
@@ -64,6 +65,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[2] / "bindings/testing"))
 
 import causes
+import copies
 from checker import RECOVERY, Checker, Found, calls, is_writing
 from commits import SEVERAL
 from network import Network
@@ -167,6 +169,9 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
                 journal.write_text(re.sub(r"(?m)^(begin\tmany\t.*\nend\tunknown)=[\w-]+", r"\1", journal.read_text()))
         applied, not_applied = settle(url, directory, arguments)
         checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE, servers.has_transactions)
+        are_equal, replicas = copies.await_equal(counted) if counted else (True, "")
+        if not are_equal:
+            checker.fault("diverged", replicas)
     finally:
         for client in clients.values():
             client.kill()
@@ -194,6 +199,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     print("  faults:", ", ".join(f"{name} {count}" for name, count in sorted(faults.items())))
     if commits:
         print(f"  {amid} of {len(open_writes)} faults amid several open writes, at most {max(open_writes)}; {commits}")
+        print(f"  {replicas}")
     for language, (_, after) in used.items():
         print(f"  {language}: {after.descriptors:.0f} descriptors, {after.threads:.0f} threads, {after.memory:.0f} MiB")
     for example in checker.examples:

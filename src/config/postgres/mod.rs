@@ -36,9 +36,6 @@ use crate::topology::{
     BalanceStrategy, Filter, LeastBusy, LowestLatency, RandomChoice, RoleFilter, RoundRobin,
 };
 
-/// How long `wait_for_cluster=switchover` waits. A planned switch takes about a second; a cluster that takes longer is down.
-pub(crate) const SWITCHOVER: Duration = Duration::from_secs(5);
-
 /// The scheme of the connection string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scheme {

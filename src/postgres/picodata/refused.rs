@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::postgres::SWITCHOVER;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::backoff::Backoff;
 use crate::net::call::Call;
@@ -19,6 +18,8 @@ use crate::sql::Keyword;
 
 /// The first and the longest pause before a retry.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+/// How long `wait_for_cluster=switchover` waits. A planned switch takes about a second; a cluster that takes longer is down.
+const SWITCHOVER: Duration = Duration::from_secs(5);
 
 impl PostgresSession {
     /// Replaces the result of a run by that of the last retry.

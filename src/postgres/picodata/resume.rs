@@ -5,17 +5,16 @@
 //! again, behind the failed one if that was only outdated. A batch without errors still takes one round trip.
 //! The caller may also take them, to run them elsewhere or later.
 
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::BatchStep;
 use crate::postgres::session::PostgresSession;
-use crate::postgres::session::shared_sync::passed_over;
 use crate::value::params::BatchItem;
 
 impl PostgresSession {
     /// Like [`next_answer`](Self::next_answer), for a batch that has a `resumption`.
     pub(crate) fn resumed_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
-        if self.batch.is_next_awaited() && self.has_skipped() && !self.batch.stops_at_error() {
+        if self.batch.is_next_awaited() && self.has_skipped() {
             self.resend(self.batch.len(), false, call);
         }
         loop {
@@ -45,18 +44,18 @@ impl PostgresSession {
         }
     }
 
-    /// Reports whether the statements that have no result yet were skipped. The server has then answered their Sync.
+    /// Reports whether the statements that have no result yet were skipped, and are still to be run. The server has then
+    /// answered their Sync.
     fn has_skipped(&self) -> bool {
-        self.flushes() && self.channel.outstanding() == 0
+        self.flushes() && !self.batch.stops_at_error() && self.channel.outstanding() == 0
     }
 
     /// See [`take_skipped`](crate::pool::capabilities::PostgresProtocol::take_skipped).
-    pub(crate) fn end_at_error(&mut self) -> (Vec<BatchItem>, Option<Error>) {
-        if !self.has_skipped() {
-            return (Vec::new(), None);
+    pub(crate) fn end_at_error(&mut self) -> Vec<BatchItem> {
+        match self.has_skipped() {
+            true => self.take_last(self.batch.len() + 1),
+            false => Vec::new(),
         }
-        let after_failure = self.batch.stops_at_error().then(|| passed_over().error);
-        (self.take_last(self.batch.len() + 1), after_failure)
     }
 
     /// Ends the batch, and returns its last `count` statements.

@@ -467,7 +467,7 @@ impl PostgresProtocol for PostgresSession {
         self.begin_batch(items, true, call)
     }
 
-    fn take_skipped(&mut self) -> (Vec<BatchItem>, Option<Error>) {
+    fn take_skipped(&mut self) -> Vec<BatchItem> {
         self.end_at_error()
     }
 }

@@ -91,15 +91,9 @@ impl PostgresSession {
     pub(crate) fn check_passed_over(&self, statement: &BatchStatement) -> Result<(), Failure> {
         match self.channel.outstanding() >= statement.syncs {
             true => Ok(()),
-            false => Err(passed_over()),
+            false => Err(Failure::of_response(ABORTED)?),
         }
     }
-}
-
-/// Returns the failure of a statement that the server has skipped, because an earlier one has failed.
-#[cold]
-pub(crate) fn passed_over() -> Failure {
-    Failure::of_response(ABORTED).unwrap_or_else(|failure| failure)
 }
 
 #[cfg(test)]
