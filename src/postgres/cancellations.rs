@@ -20,7 +20,7 @@ impl Default for Cancellations {
     fn default() -> Self {
         Cancellations {
             threads: Arc::new(Queue::new(u32::MAX)),
-            closing: CancelHandle::for_pool(),
+            closing: CancelHandle::lent(),
         }
     }
 }

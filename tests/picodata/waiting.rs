@@ -142,6 +142,27 @@ fn a_batch_and_many_rows_wait_for_a_switchover_in_their_order() {
 }
 
 #[test]
+fn after_a_switchover_the_rest_of_a_batch_is_sent_at_once() {
+    const REFUSED: &str = "INSERT INTO item VALUES (-1, 0)";
+    let (cluster, pool) = start(1, "");
+    let mut batch = Batch::new();
+    batch.queue(REFUSED, ()).unwrap();
+    for id in 1..=200 {
+        batch
+            .queue("INSERT INTO item VALUES ($1, 0)", [id])
+            .unwrap();
+    }
+    refuse(&cluster, 0, REFUSED, SWITCHOVER, 6);
+    let mut connection = pool.acquire().unwrap();
+    let mut results = connection.send_batch(&batch).unwrap();
+    results.exec().unwrap();
+    wait_for("the other rows", PATIENCE, || {
+        (number(&pool, "SELECT count(*) FROM item") == 202).then_some(())
+    });
+    results.close().unwrap();
+}
+
+#[test]
 fn many_rows_stop_waiting_in_time_to_know_their_outcome() {
     for options in ["", "wait_for_cluster=off"] {
         let (cluster, pool) = start(1, options);

@@ -21,7 +21,19 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_
 /// How long `wait_for_cluster=switchover` waits. A planned switch takes about a second; a cluster that takes longer is down.
 const SWITCHOVER: Duration = Duration::from_secs(5);
 
+pub(super) fn pauses() -> Backoff {
+    Backoff::new(PAUSES.0, PAUSES.1)
+}
+
 impl PostgresSession {
+    /// Returns when a wait that begins now ends at the latest, whatever the call's deadline.
+    pub(super) fn end_of_patience(&self) -> Deadline {
+        match self.options.waits_for_cluster {
+            true => Deadline::NONE,
+            false => Deadline::after(SWITCHOVER),
+        }
+    }
+
     /// Replaces the result of a run by that of the last retry.
     #[cold]
     pub(crate) fn retry_refused(
@@ -31,7 +43,7 @@ impl PostgresSession {
         response: &mut Response,
         call: &Call<'_>,
     ) {
-        let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
+        let mut backoff = pauses();
         let only_reads = matches!(
             self.facts_of(run.sql).verb,
             Keyword::Select | Keyword::Values | Keyword::Explain
@@ -39,10 +51,7 @@ impl PostgresSession {
         // A write keeps half of its time, so that its last attempt has a known outcome.
         let waiting = if only_reads { *call } else { call.first_half() };
         let is_patient = self.options.waits_for_cluster;
-        let waiting = match is_patient {
-            true => waiting,
-            false => waiting.at_most(Deadline::after(SWITCHOVER)),
-        };
+        let waiting = waiting.at_most(self.end_of_patience());
         while let Err(error) = started
             && self.is_rejected_for_now(error, run, call)
             && (is_patient || self.options.waits_for_switchover)

@@ -1,6 +1,7 @@
 //! What a session keeps of a batch in order to send its rest again; see `resume`.
 
 use crate::error::{Error, Outcome};
+use crate::net::deadline::Deadline;
 use crate::value::params::BatchItem;
 
 /// How often the rest of a batch is sent with a Flush behind each statement. After that each has its own Sync, so that a
@@ -15,6 +16,8 @@ pub(crate) struct Resumption {
     retried: usize,
     /// The number of statements that could not be sent again, and the reason.
     unsent: Option<(usize, Error)>,
+    /// The end of all waits for the switch of a master.
+    pub(super) wait_until: Option<Deadline>,
 }
 
 impl Resumption {
@@ -24,6 +27,7 @@ impl Resumption {
             rounds: 0,
             retried: 0,
             unsent: None,
+            wait_until: None,
         }
     }
 
@@ -50,9 +54,9 @@ impl Resumption {
         items
     }
 
-    /// Records that these statements are sent again.
-    pub(super) fn begin_round(&mut self, items: &[BatchItem]) {
-        self.rounds += 1;
+    /// Records that these statements are sent again. A round after a pause is not counted, since the time limits those.
+    pub(super) fn begin_round(&mut self, items: &[BatchItem], is_counted: bool) {
+        self.rounds += u8::from(is_counted);
         if self.rounds < ROUNDS {
             self.items = items.to_vec();
         }
