@@ -10,26 +10,38 @@ import (
 
 // Watcher waits for changes of some tables of a dqlite database, whoever makes them. It is safe for concurrent use; if
 // several goroutines wait, a change wakes one of them.
-type Watcher struct{ native *capi.Watch }
+type Watcher struct{ native sqldriver.Watching }
 
 // Watch begins to watch tables or views, whose names are not quoted. Without any, it watches the whole database. db may
 // be of this driver, or of that for go-dqlite, as from App.Open. ctx is only for this call, which borrows a connection
-// of db for a moment; the waits need none.
+// of db; the waits need none.
 //
 // Begin the watch, then read, then wait: no change gets in between. An unknown table is SQLite's error. PostgreSQL and
 // Picodata give KindUnsupported.
 func Watch(ctx context.Context, db *sql.DB, tables ...string) (*Watcher, error) {
-	var pool *capi.Pool
-	err := withTarget(ctx, db, func(own *sqldriver.Conn) error {
-		pool = own.Native().Pool()
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	var native sqldriver.Watching
+	// This error is not returned to Raw, which might close the connection.
+	var failed error
+	err = conn.Raw(func(driverConn interface{}) error {
+		own, ok := driverConn.(interface {
+			Watch(context.Context, []string) (sqldriver.Watching, error)
+		})
+		if !ok {
+			return capi.Errorf(capi.KindMisuse, "Watch requires a database of this driver: its connections are of type %T", driverConn)
+		}
+		native, failed = own.Watch(ctx, tables)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	native, err := pool.Watch(ctx, tables)
-	if err != nil {
-		return nil, err
+	if failed != nil {
+		return nil, failed
 	}
 	return &Watcher{native}, nil
 }
@@ -42,6 +54,10 @@ func Watch(ctx context.Context, db *sql.DB, tables ...string) (*Watcher, error) 
 // has 100 ms to confirm that nothing has changed. KindClosed means that the watcher or its database is closed, or that
 // go-dqlite's Driver.SetContextTimeout has replaced its pool. No change is lost by an error.
 func (w *Watcher) Wait(ctx context.Context) error { return w.native.Wait(ctx) }
+
+// Changed reports whether the tables may have changed, as Wait does, but only asks the leader, for at most 100 ms. Use it to
+// check a cache: Wait with a ctx that has ended asks nobody.
+func (w *Watcher) Changed(ctx context.Context) (bool, error) { return w.native.Changed(ctx) }
 
 // Close ends the watch and its waits. It may be called more than once, and always returns nil.
 func (w *Watcher) Close() error {

@@ -69,21 +69,36 @@ func (w *Watch) Wait(ctx context.Context) error {
 	if b.deadline.IsZero() {
 		b.timeout = C.QUORATE_TIMEOUT_NONE
 	}
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	if w.handle == nil {
-		return Errorf(KindClosed, "the watch is closed")
-	}
-	var changed C.bool
-	err = call(ctx, w, func(native **C.quorate_error) C.quorate_status {
-		return C.quorate_watch_wait(w.handle, b.timeout, b.handle(), &changed, native)
-	})
-	if err != nil || bool(changed) {
+	if changed, err := w.wait(&b); err != nil || changed {
 		return err
 	}
 	failure := unsent(KindTimeout, "no table has changed")
 	failure.Ended = context.DeadlineExceeded
 	return Publish(failure)
+}
+
+// Changed reports whether the tables may have changed, and does not wait for that.
+func (w *Watch) Changed(ctx context.Context) (bool, error) {
+	b, err := bound(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer b.release()
+	b.timeout = 0
+	return w.wait(&b)
+}
+
+func (w *Watch) wait(b *bounds) (bool, error) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	if w.handle == nil {
+		return false, Errorf(KindClosed, "the watch is closed")
+	}
+	var changed C.bool
+	err := call(b.ctx, w, func(native **C.quorate_error) C.quorate_status {
+		return C.quorate_watch_wait(w.handle, b.timeout, b.handle(), &changed, native)
+	})
+	return bool(changed), err
 }
 
 // Close ends the watch and its waits. It may be called more than once.

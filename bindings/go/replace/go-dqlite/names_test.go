@@ -169,8 +169,8 @@ func TestTheExportedNamesAreThoseOfGoDqlite(t *testing.T) {
 			t.Errorf("%s\ngo-dqlite: %s\n  quorate: %s", name, original, ours[name])
 		}
 	}
-	// database/sql calls these.
-	added := []string{"driver.Conn.IsValid", "driver.Conn.ResetSession", "driver.Connector.Close"}
+	// database/sql calls these, or quorate.Watch.
+	added := []string{"driver.Conn.IsValid", "driver.Conn.ResetSession", "driver.Conn.Watch", "driver.Connector.Close"}
 	for name := range ours {
 		if theirs[name] == "" && !slices.Contains(added, name) {
 			t.Errorf("go-dqlite has no %s: a program that uses it could not go back", name)

@@ -257,3 +257,16 @@ func (r *Rows) ColumnTypeDatabaseTypeName(i int) string { return r.rows.ColumnTy
 
 // ColumnTypeScanType returns nil, as in go-dqlite.
 func (r *Rows) ColumnTypeScanType(int) reflect.Type { return nil }
+
+// Watch is what quorate.Watch calls. go-dqlite has no such method.
+func (c *Conn) Watch(ctx context.Context, tables []string) (interface {
+	Wait(context.Context) error
+	Changed(context.Context) (bool, error)
+	Close()
+}, error) {
+	watch, err := c.conn.Watch(ctx, tables)
+	if err != nil {
+		return nil, sqliteError(err)
+	}
+	return watch, nil
+}

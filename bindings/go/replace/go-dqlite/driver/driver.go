@@ -95,7 +95,7 @@ type Driver struct {
 }
 
 // New returns a driver that looks for the leader among the nodes in store. The environment variable QUORATE_GO_DQLITE can
-// turn group commit and exactly_once on: `group_commit=on&exactly_once=on`.
+// set some of quorate's options, as in `group_commit=on&exactly_once=on`.
 func New(store client.NodeStore, options ...Option) (*Driver, error) {
 	environment, err := fromEnvironment()
 	if err != nil {

@@ -18,8 +18,11 @@ func fromEnvironment() ([]core.DriverOption, error) {
 	for _, pair := range strings.FieldsFunc(strings.TrimSpace(os.Getenv(optionsVariable)), isSeparator) {
 		name, value, _ := strings.Cut(strings.ToLower(pair), "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if name != "group_commit" && name != "exactly_once" && name != "busy_timeout" {
-			return nil, fmt.Errorf("%s has %q; it accepts group_commit, exactly_once and busy_timeout, joined by `&`", optionsVariable, name)
+		switch name {
+		case "group_commit", "exactly_once", "busy_timeout", "early_answers", "rewrite", "placeholders":
+		default:
+			const accepted = "early_answers, rewrite, placeholders, group_commit, exactly_once and busy_timeout"
+			return nil, fmt.Errorf("%s has %q; it accepts %s, joined by `&`", optionsVariable, name, accepted)
 		}
 		option := core.WithOption(name, value)
 		if _, err := core.NewDriver(core.NewInmemServerStore(), option); err != nil {
