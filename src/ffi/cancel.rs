@@ -73,7 +73,7 @@ pub unsafe extern "C" fn quorate_cancel_new(
 ) -> quorate_status {
     boundary(out_error, Out(out_cancel, "out_cancel"), || {
         Ok(give(quorate_cancel {
-            handle: CancelHandle::new(),
+            handle: CancelHandle::lent(),
         }))
     })
 }

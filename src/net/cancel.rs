@@ -117,11 +117,11 @@ impl CancelHandle {
             due: Mutex::new(None),
             grace: Mutex::default(),
         };
-        CancelHandle::with(true, false, Some(ask))
+        CancelHandle::with(true, true, Some(ask))
     }
 
-    /// Creates the handle with which a pool ends the calls that wait for one of its connections.
-    pub(crate) fn for_pool() -> Self {
+    /// Creates a handle that calls only borrow: that with which a closing pool ends them, or one of the C interface.
+    pub(crate) fn lent() -> Self {
         CancelHandle::with(true, true, None)
     }
 

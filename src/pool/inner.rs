@@ -72,7 +72,7 @@ impl PoolInner {
             watches: Watches::default(),
             endpoints: Mutex::default(),
             connect_threads: Arc::new(Queue::new(u32::MAX)),
-            closing: CancelHandle::for_pool(),
+            closing: CancelHandle::lent(),
             process: process::id(),
         }
     }
