@@ -364,6 +364,28 @@ fn only_a_fixed_offset_is_stored() {
 }
 
 #[test]
+fn the_members_of_a_json_object_are_plain_values() {
+    #[derive(Serialize)]
+    struct Outer {
+        own: serde_json::Value,
+        #[serde(flatten)]
+        rest: serde_json::Map<String, serde_json::Value>,
+    }
+    const SHOWN: &str = "SELECT quote(:text) || quote(:none) || quote(:number) || :list";
+    let db = TestDatabase::new("");
+    let body = serde_json::json!({"text": "ann", "none": null, "number": 1.5, "list": ["a"]});
+    let shown: String = db.query_row(SHOWN, Fields(&body)).unwrap();
+    assert_eq!(shown, r#"'ann'NULL1.5["a"]"#);
+    let outer = Outer {
+        own: "ann".into(),
+        rest: body.as_object().unwrap().clone(),
+    };
+    let sql = format!("{SHOWN} || :own");
+    let shown: String = db.query_row(&sql, Fields(outer)).unwrap();
+    assert_eq!(shown, r#"'ann'NULL1.5["a"]"ann""#);
+}
+
+#[test]
 fn no_field_is_dropped_in_silence() {
     let db = TestDatabase::new("");
     let item = Fields(Item {

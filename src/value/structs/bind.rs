@@ -91,6 +91,17 @@ pub(super) fn value_of<T: Serialize + ?Sized>(field: &T) -> Bound {
     }
 }
 
+/// For the value of a map. The members of a JSON object stand for the texts, numbers and nulls that they are, not for documents.
+pub(super) fn entry_of<T: Serialize + ?Sized>(value: &T) -> Bound {
+    if family::<T>() != family::<serde_json::Value>() {
+        return value_of(value);
+    }
+    match value.serialize(Single) {
+        Err(Unbound::Compound) => value_of(value),
+        single => single,
+    }
+}
+
 /// Binds a field as the `T` that it is.
 fn through<T: DeserializeOwned + ToValue>(field: impl Serialize) -> Bound {
     let same = serde_json::to_value(field).and_then(serde_json::from_value::<T>);

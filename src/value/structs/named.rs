@@ -6,7 +6,8 @@ use serde::ser::{Impossible, Serialize, SerializeMap, SerializeStruct, Serialize
 
 use crate::error::Error;
 use crate::value::Value;
-use crate::value::structs::bind::{Unbound, refuse, value_of};
+use crate::value::structs::bind::{Unbound, entry_of, refuse, value_of};
+use crate::value::structs::is;
 
 /// Each field has an error of its own, which does not matter if it is left out.
 type All = Vec<(Cow<'static, str>, Result<Value, Error>)>;
@@ -20,6 +21,8 @@ struct Named {
     all: All,
     /// The name of a map's next value.
     key: String,
+    /// Whether that is a field's. serde makes a map of a struct with `flatten`, and only its fields' names are a bare `str`.
+    is_field: bool,
 }
 
 fn nameless() -> Unbound {
@@ -124,14 +127,17 @@ impl SerializeMap for Named {
         let Value::Text(key) = value_of(key)? else {
             return Err(nameless());
         };
-        self.key = key;
+        (self.key, self.is_field) = (key, is::<T, str>());
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Unbound> {
         let name = std::mem::take(&mut self.key);
-        self.all
-            .push((name.into(), value_of(value).map_err(Error::from)));
+        let value = match self.is_field {
+            true => value_of(value),
+            false => entry_of(value),
+        };
+        self.all.push((name.into(), value.map_err(Error::from)));
         Ok(())
     }
 
