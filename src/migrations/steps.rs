@@ -173,7 +173,9 @@ impl Run<'_> {
             self.table,
             true,
         );
-        done.map_err(|error| plain.failure.unwrap_or_else(|| misuse(error.to_string())))
+        // The transaction has no COMMIT of its own, and gets none after this.
+        let failure = plain.failure.map(Error::into_rolled_back);
+        done.map_err(|error| failure.unwrap_or_else(|| misuse(error.to_string())))
     }
 }
 

@@ -84,6 +84,7 @@ fn check_failures_and_targets(url: &str) {
 
     let error = runner(&failing).run(connection).unwrap_err();
     assert_eq!(versions(error.report().unwrap()), [1]);
+    assert!(!error.to_string().contains("unknown"), "{error}");
     let ending = runner(&[create, "BEGIN; INSERT INTO t VALUES (1); COMMIT"]);
     assert_says(ending.run(connection), &["V2__step", "remove its BEGIN"]);
     assert_says(runner(&["SELECT 1"]).run(connection), &["is different"]);
