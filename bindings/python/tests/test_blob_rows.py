@@ -57,7 +57,12 @@ HARMLESS = [
     *(f"SAVEPOINT s; {loss}; ROLLBACK TO s" for loss in LOSSES.values()),
 ]
 EARLIER = {"nothing": lambda blob: None, "read": lambda blob: blob.read(1), "write": lambda blob: blob.write(b"\0")}
-NEXT = {"read": lambda blob: blob.read(2), "write": lambda blob: blob.write(b"XX"), "index": lambda blob: setitem(blob, 3, 7)}
+NEXT = {
+    "read": lambda blob: blob.read(2),
+    "write": lambda blob: blob.write(b"XX"),
+    "index": lambda blob: setitem(blob, 3, 7),
+    "step": lambda blob: setitem(blob, slice(0, 4, 2), b"XX"),
+}
 
 
 def run(db, script):
@@ -73,6 +78,13 @@ def expires(access, blob):
         assert "abort" in str(error)
         return True
     return False
+
+
+def has_ended(db, access, blob, table="t"):
+    """A read may go on while the other row has the same bytes."""
+    if access == "read":
+        db.execute(f"UPDATE {table} SET v = x'09090909' WHERE rowid = 1")
+    return expires(NEXT[access], blob)
 
 
 @pytest.fixture(params=["", "CHECK (1)"], ids=["in place", "by update"])
@@ -101,7 +113,7 @@ def test_a_blob_ends_with_its_row(db, before, after):
         with db.blobopen("t", "v", 1) as blob:
             EARLIER[earlier](blob)
             run(db, f"{LOSSES[loss]}; {after}")
-            if not expires(NEXT[access], blob) or db.execute("SELECT 1 FROM t WHERE v != zeroblob(4)").fetchall():
+            if not has_ended(db, access, blob) or db.execute("SELECT 1 FROM t WHERE hex(v) GLOB '*[1-8]*'").fetchall():
                 wrong.append((loss, earlier, access))
         db.commit()
     assert wrong == []
@@ -125,7 +137,7 @@ def test_a_blob_ends_with_the_insert_of_its_row(db, begin, undo, access):
     db.executescript(f"{ROWS} DELETE FROM t; {begin}; {NEW}")
     blob = db.blobopen("t", "v", 1)
     run(db, f"{undo}; {NEW}")
-    assert expires(NEXT[access], blob)
+    assert has_ended(db, access, blob)
     db.executescript(f"{ROWS} UPDATE t SET v = x'01020304'; {begin}; {LOSSES['replace']}")
     blob = db.blobopen("t", "v", 1)
     run(db, undo)
@@ -144,6 +156,14 @@ def test_a_second_blob_outlives_the_rollback_of_the_writes_of_the_first(db, acce
     if is_repeated:
         first[2] = 5
     assert not expires(NEXT[access], second)
+
+
+def test_a_blob_reads_on_after_its_row_was_replaced_by_a_copy(db):
+    db.executescript(f"{ROWS} UPDATE t SET v = x'01020304'")
+    blob = db.blobopen("t", "v", 1)
+    db.execute("REPLACE INTO t SELECT * FROM t")
+    assert [blob.read(1), blob.read(2), blob.read()] == [b"\1", b"\2\3", b"\4"]
+    assert expires(NEXT["index"], blob)
 
 
 def test_a_blob_reads_the_value_that_a_rollback_has_brought_back(db):
@@ -188,7 +208,7 @@ def test_a_blob_ends_with_its_table(db, script, begin, access):
     db.executescript("CREATE TABLE u AS SELECT zeroblob(4) AS v; CREATE TABLE other AS SELECT x'01020304' AS v")
     blob = db.blobopen("u", "v", 1)
     run(db, f"{begin}; {script}")
-    assert expires(NEXT[access], blob)
+    assert has_ended(db, access, blob, "u")
     db.rollback()
 
 

@@ -192,12 +192,16 @@ class Blob:
         self._identity.follow(blob._identity for blob in self._others())
         self._session._follows_rows = self._identity.is_followed
 
-    def _check_row(self) -> int | None:
+    def _check_row(self, compares: bool = False) -> int | None:
         """Raise if the rowid has passed to another row. Where the node cannot know, as after a table was rebuilt, the value has
-        to be the same. Return `changes()`, if the node has told it."""
+        to be the same. Return `changes()`, if the node has told it.
+
+        A read that `compares` the stored bytes with the whole value that it has opened returns those in any case."""
         state, changes = self._identity.state()
-        if state == GONE:
-            raise _failure("query aborted", _ABORT)
+        if state == GONE and (self._is_writing or not compares or len(self._value) < self._length):
+            gone = _failure("query aborted", _ABORT)
+            vars(gone)["__notes__"] = ["The row of the blob was deleted or replaced: open the blob again."]
+            raise gone
         # A rollback has undone an UPDATE or a REPLACE. A read then shows the program which value it has.
         is_unsure = state == UNSURE and self._is_writing
         if is_unsure or self._moved_sum is not None:
@@ -285,7 +289,7 @@ class Blob:
     def _reload(self, end: int) -> None:
         """Go on with the stored value, if that has all bytes that were received so far."""
         self._is_in_doubt = True
-        self._check_row()
+        self._check_row(compares=True)
         kind, length, value = self._select()
         end = min(length, max(end, len(self._value), *(at + _PART for at in self._hashes)))
         is_same = (kind, length) == (self._type, self._length) and self._receive(value, end) and value.startswith(self._value)
@@ -342,8 +346,8 @@ class Blob:
         self._value, self._hashes, self._has_written, self._is_in_doubt = value, {}, False, False
         return True
 
-    def _read(self, start: int, count: int, replaces: bool = True) -> bytes:
-        places, self._is_writing = range(start, start + count), False
+    def _read(self, start: int, count: int, replaces: bool = True, is_for_write: bool = False) -> bytes:
+        places, self._is_writing = range(start, start + count), is_for_write
         return self._access(lambda: self._read_version(start, count), places, replaces) if places else b""
 
     def _read_version(self, start: int, count: int) -> bytes:
@@ -363,7 +367,7 @@ class Blob:
         return data
 
     def _stored_part(self, start: int, count: int) -> list[tuple[Any, ...]]:
-        self._check_row()
+        self._check_row(compares=True)
         rest = f"AS part FROM {self._table} {self._where()}"
         try:
             if self._is_native:
@@ -508,10 +512,10 @@ class Blob:
             raise IndexError("Blob index out of range")
         return range(index % self._length, index % self._length + 1)
 
-    def _span(self, places: range, replaces: bool = True) -> tuple[int, bytes]:
+    def _span(self, places: range, replaces: bool = True, is_for_write: bool = False) -> tuple[int, bytes]:
         """Return the lowest of the places, and the bytes from there to the highest."""
         low, high = sorted((places[0], places[-1]))
-        return low, self._read(low, high + 1 - low, replaces)
+        return low, self._read(low, high + 1 - low, replaces, is_for_write)
 
     @overload
     def __getitem__(self, key: SupportsIndex) -> int: ...
@@ -531,7 +535,7 @@ class Blob:
             self._write(places.start, data)
         elif places:
             # The program does not see these bytes.
-            start, old = self._span(places, not self._has_read)
+            start, old = self._span(places, not self._has_read, is_for_write=True)
             changed = bytearray(old)
             changed[:: places.step] = data
             self._write(start, bytes(changed))
