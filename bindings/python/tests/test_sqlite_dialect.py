@@ -163,3 +163,16 @@ def test_a_failover_invalidates_the_connections():
                     assert (attempt(db, "PRAGMA foreign_keys"), attempt(db, "UPDATE book SET author = 1")) == ([(1,)], 1)
     finally:
         cluster.end()
+
+
+@needs_engine
+@pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
+@pytest.mark.parametrize("name", ["a b%?", ":memory:"])
+def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
+    path = name if name == ":memory:" else str(tmp_path / name)
+    url = sa.URL.create("sqlite+quorate", database=path, query={"storage": "disk", "early_answers": "on", "timeout": "7"})
+    with engine_at(url) as engine, engine.connect() as db:
+        assert [attempt(db, f"PRAGMA {pragma}") for pragma in ("secure_delete", "busy_timeout")] == [[(2,)], [(7000,)]]
+        db.connection.dbapi_connection.create_function("one", 0, lambda: 1)
+        assert attempt(db, "SELECT one()") == [(1,)]
+    assert os.listdir(tmp_path) == [name] * (name != ":memory:")

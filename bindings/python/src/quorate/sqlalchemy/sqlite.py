@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from sqlalchemy import event
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.engine import URL, Engine
 
+from quorate._options import Options
 from quorate.sqlalchemy.common import change_user, connection_string, leave_to_parent, without_receipts
 from quorate.sqlalchemy.dqlite import has_returning
+from quorate.sqlite3._place import place_of
 
 # The options of a URL that are arguments of `sqlite3.connect`.
 _ARGUMENTS = ("uri", "timeout", "isolation_level", "detect_types", "check_same_thread", "cached_statements")
@@ -51,10 +54,18 @@ class SqliteDialect(SQLiteDialect_pysqlite):
 
     def create_connect_args(self, url: URL) -> Any:
         if not _is_cluster(url):
-            return super().create_connect_args(url)
+            return self._arguments_of_path(url)
         given = {name: value for name, value in url.query.items() if name in _ARGUMENTS}
         _, arguments = super().create_connect_args(URL.create(url.drivername, database="cluster", query=given))
         return [connection_string(url.difference_update_query(_ARGUMENTS), "dqlite")], arguments
+
+    def _arguments_of_path(self, url: URL) -> Any:
+        own = {name: value for name, value in url.query.items() if name in Options.__annotations__ and name not in _ARGUMENTS}
+        if not own or "uri" in url.query:
+            return super().create_connect_args(url)
+        [path], arguments = super().create_connect_args(url.difference_update_query(own))
+        place = "dqlite://:memory:" if path == ":memory:" else place_of(path, uri=False).url
+        return [f"{place}?{urlencode(own, doseq=True, quote_via=quote)}"], arguments
 
     def on_connect(self) -> Any:
         # The parent defines `regexp` and `floor` in Python. The node has both, and a cluster could not call back.
