@@ -206,11 +206,19 @@ impl PoolInner {
     }
 
     fn warn_of_dropped(&self, name: &str) {
+        let rest = match name == "foreign_keys"
+            && self.dropped_foreign_keys.load(Ordering::Relaxed) == OFF
+        {
+            true => {
+                ". Until the pool gets `PRAGMA foreign_keys = ON`, its DROP TABLE leaves the rows that refer to the table"
+            }
+            false => "",
+        };
         self.config.logger.warn_once(
             ("setting", name),
             format_args!(
                 "the setting `{}` was made by a call of the pool, and has ended with that call: put it into the option \
-                 on_connect for all connections, or hold one connection (acquire, Conn) for the statements that need it",
+                 on_connect for all connections, or hold one connection (acquire, Conn) for the statements that need it{rest}",
                 name.escape_debug()
             ),
         );

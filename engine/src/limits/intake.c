@@ -245,7 +245,7 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	if (!fits && quorate_now() >= patches->limits.intake.next_warning) {
 		patches->limits.intake.next_warning = quorate_now() + WARNING_PAUSE;
 		quorate_tell("the node falls behind: it lacks %" PRId64
-			     " MiB of memory for what its leader sends; give it as much as the others have",
+			     " MiB of memory for what its leader sends; give it as much as the others have, and their --storage",
 			     need / MIB + 1);
 	}
 	return fits ? ADMITTED : NOT_ADMITTED;

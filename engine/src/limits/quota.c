@@ -280,7 +280,8 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	if (!fits) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
-				"database, shrink another with VACUUM, or raise the option quota of the nodes",
+				"database, shrink another with VACUUM, or raise the option quota of the nodes, which needs the memory "
+				"for it or storage=disk",
 				limit);
 	}
 	return fits;

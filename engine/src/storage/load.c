@@ -41,7 +41,8 @@ static void free_load(void *argument)
 static int lack_memory(struct leader *connection)
 {
 	quorate_explain(connection->client, OVER_LIMIT, OVER_LIMIT,
-			"out of memory: the node needs room for three times the pages that it loads in one commit; give it more memory");
+			"out of memory: the node needs room for three times the pages that it loads in one commit; give it more memory, "
+			"or delete the database and restore it without --replace");
 	return OVER_LIMIT;
 }
 

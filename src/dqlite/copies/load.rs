@@ -141,7 +141,8 @@ impl Load<'_> {
 }
 
 pub(super) fn lost_each_time() -> Error {
-    let message = "the leader was lost at each attempt of a restore: check the logs of the nodes, and their free disk space";
+    let message = "the leader was lost at each attempt of a restore: check the logs of the nodes, and their free disk space \
+        and memory. Data that exceeds the memory needs storage=disk; for a directory, restore into dqlite:///DIRECTORY/?storage=disk";
     Error::new(ErrorKind::Node, message)
 }
 

@@ -58,7 +58,7 @@ impl Transport {
             relay: None,
             entrances: Vec::new(),
             has_tls: false,
-            closing: CancelHandle::for_pool(),
+            closing: CancelHandle::lent(),
         };
         // This process has locked the directory, so the socket was left behind by a process that was killed.
         remove_socket(directory.path());

@@ -84,7 +84,7 @@ impl Shared {
         Ok(Arc::new(Shared {
             wake_event: Event::new().map_err(no_socket)?,
             state: Mutex::default(),
-            closing: CancelHandle::for_pool(),
+            closing: CancelHandle::lent(),
         }))
     }
 

@@ -119,7 +119,8 @@ pub(super) fn report_room(
     if let Some(quota) = limits.quota {
         let (size, most) = (limits.size.div_ceil(1 << 20), quota.div_ceil(1 << 20));
         let text = format!("the databases have {size} MiB of the quota of {most} MiB");
-        let advice = "delete rows and run VACUUM, or give the nodes a larger --quota, with the memory or the disk for it";
+        let advice = "delete rows and run VACUUM, or give the nodes a larger --quota, with the memory or the disk for it; \
+            --storage disk needs little memory";
         if limits.is_full {
             report.problem(
                 "quota",
