@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::{Session, read_rows};
 use crate::pool::inner::PoolInner;
-use crate::sql::{self, Changes, Dialect, Setting};
+use crate::sql::{self, Changes, Dialect, Effect, Facts, Setting};
 use crate::value::ValueRef;
 
 // The values of `PoolInner::dropped_foreign_keys`. After the last, sessions may still keep referring rows.
@@ -158,13 +158,17 @@ impl RecoveringSession {
         }
         // A text that turns them off and on again says nothing of an earlier call, which may be another thread's.
         let turns_off = (changes.settings.iter()).any(|one| one.foreign_keys() == Some(false));
+        // A script that ends with its transaction, as a dump does, has turned them off for itself.
+        let last = sql::statements(sql, dialect).last();
+        let is_whole = last.is_some_and(|last| Facts::of(last, dialect).effect == Effect::End);
+        let counts = |is_on: &bool| if *is_on { !turns_off } else { !is_whole };
         // Only the last one of a name would have stayed.
         while let Some(setting) = changes.settings.pop() {
             changes
                 .settings
                 .retain(|earlier| earlier.name != setting.name);
             let foreign_keys = setting.foreign_keys();
-            if let Some(is_on) = foreign_keys.filter(|is_on| !(*is_on && turns_off)) {
+            if let Some(is_on) = foreign_keys.filter(counts) {
                 pool.note_foreign_keys(is_on);
             }
             if foreign_keys != Some(pool.has_foreign_keys()) && !setting.is_reset(dialect) {
