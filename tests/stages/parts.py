@@ -20,6 +20,7 @@ ON_DISK = "QUORATE_TEST_DISK=20000"
 MEMORY = "PYTEST='--long -s -k \"test_all_owners and 256-auto\"'"
 RELEASES = [line.split() for line in (ROOT / "tests/released/releases.txt").read_text("utf-8").splitlines()]
 UPGRADED = [words[0] for words in RELEASES if words[4:] == ["engine"]]
+RECORDED = [commit for commit in UPGRADED if any((ROOT / "tests/released/judge/recordings").glob(f"{commit}.*"))]
 
 
 class Part(NamedTuple):
@@ -91,7 +92,8 @@ PARTS = {
     "installs": targets("test-installs"),
     "interfaces": targets("check-released"),
     "released-bindings": targets("test-released LANGUAGES='c python go'"),
-    "judge": targets("test-judge"),
+    "judge": targets(f"test-judge RELEASE={RELEASES[-1][0]}"),
+    "judge-before": targets(f"test-judge RELEASE='{' '.join(RECORDED[:-1])}'"),
     "released-rust": targets("test-released LANGUAGES=rust"),
     "released-before": targets(f"test-released RELEASE={RELEASES[-2][0]} LANGUAGES='c python go'"),
     **{f"upgrade-{commit}": targets(f"test-upgrades RELEASE={commit}") for commit in UPGRADED},
