@@ -231,7 +231,15 @@ static void free_client(void *argument)
 static int wait_for_recovery(void *argument, int attempts)
 {
 	(void)argument;
-	return attempts < RECOVERY_WAIT && quorate_may_wait() && !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
+	if (attempts >= RECOVERY_WAIT || !quorate_may_wait()) {
+		return false;
+	}
+	/* The lock is not why such a statement ends. */
+	if (quorate_must_abort(quorate_running)) {
+		quorate_explain(quorate_running, SQLITE_BUSY, SQLITE_INTERRUPT, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
+		return false;
+	}
+	return !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
 }
 
 /* For the owner of the queue's lock. SQLite calls no busy handler for a transaction that has read, since it takes whoever has the WAL's

@@ -19,6 +19,7 @@ CAUSES = {
     "limits/descriptors.c": [LOST],
     "limits/quota.c": [QUOTA],
     "limits/roles.c": [ROLE],
+    "node.c": [STOP],
     "requests/arrivals.c": [PASSED_ON],
     "requests/authorizer.c": [SQL, SQL],
     "requests/callbacks.c": [SQL],
