@@ -138,7 +138,8 @@ class Campaign:
             for machine in range(self.machines):
                 self.start(machine, "write")
             with quorate.Pool(self.url) as pool:
-                pool.exec(SCHEMA, timeout=30)
+                # A write between the tables and their trigger would lack its credit.
+                pool.exec(f"BEGIN IMMEDIATE; {SCHEMA}; COMMIT", timeout=30)
         names = ["kill a node", "kill a reader", "stop a reader", "change", "stop the leader"]
         names += ["cut off the leader", "cut off a follower", "stop a follower", "transfer"] * (self.machines > 1)
         faults: Counter[str] = Counter()
