@@ -8,14 +8,19 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/sqldriver"
 )
 
-// withConn calls f with the driver's connection. The error of f is not returned to Raw, which would close a lost
-// connection: the library replaces its session.
+// withConn calls f with the driver's connection.
 func withConn(conn *sql.Conn, f func(*sqldriver.Conn) error) error {
+	return withConnAs(conn, "this call", f)
+}
+
+// withConnAs is withConn for an interface T, which the connections of the module for go-dqlite may have too. The error
+// of f is not returned to Raw, which would close a lost connection: the library replaces its session.
+func withConnAs[T any](conn *sql.Conn, call string, f func(T) error) error {
 	var failed error
 	err := conn.Raw(func(driverConn interface{}) error {
-		own, ok := driverConn.(*sqldriver.Conn)
+		own, ok := driverConn.(T)
 		if !ok {
-			return capi.Errorf(capi.KindMisuse, "this call requires a database of this driver: its connections are of type %T", driverConn)
+			return capi.Errorf(capi.KindMisuse, "%s requires a database of this driver: its connections are of type %T", call, driverConn)
 		}
 		failed = f(own)
 		return nil

@@ -19,13 +19,10 @@ func Settle(ctx context.Context, db *sql.DB, token string) (applied bool, err er
 		return false, capi.WithOutcome(err, capi.Unknown)
 	}
 	defer conn.Close()
-	err = conn.Raw(func(driverConn interface{}) error {
-		own, ok := driverConn.(interface {
-			Settle(context.Context, string) (bool, error)
-		})
-		if !ok {
-			return capi.Errorf(capi.KindMisuse, "Settle requires a database of this driver: its connections are of type %T", driverConn)
-		}
+	type settler interface {
+		Settle(context.Context, string) (bool, error)
+	}
+	err = withConnAs(conn, "Settle", func(own settler) (err error) {
 		applied, err = own.Settle(ctx, token)
 		return err
 	})

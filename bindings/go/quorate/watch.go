@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/quorate/quorate/bindings/go/internal/capi"
 	"github.com/quorate/quorate/bindings/go/internal/sqldriver"
 )
 
@@ -25,23 +24,15 @@ func Watch(ctx context.Context, db *sql.DB, tables ...string) (*Watcher, error) 
 	}
 	defer conn.Close()
 	var native sqldriver.Watching
-	// This error is not returned to Raw, which might close the connection.
-	var failed error
-	err = conn.Raw(func(driverConn interface{}) error {
-		own, ok := driverConn.(interface {
-			Watch(context.Context, []string) (sqldriver.Watching, error)
-		})
-		if !ok {
-			return capi.Errorf(capi.KindMisuse, "Watch requires a database of this driver: its connections are of type %T", driverConn)
-		}
-		native, failed = own.Watch(ctx, tables)
-		return nil
+	type watcher interface {
+		Watch(context.Context, []string) (sqldriver.Watching, error)
+	}
+	err = withConnAs(conn, "Watch", func(own watcher) (err error) {
+		native, err = own.Watch(ctx, tables)
+		return err
 	})
 	if err != nil {
 		return nil, err
-	}
-	if failed != nil {
-		return nil, failed
 	}
 	return &Watcher{native}, nil
 }
