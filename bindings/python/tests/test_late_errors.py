@@ -11,6 +11,8 @@ import pytest
 import quorate
 import sqlalchemy as sa
 
+import programs
+
 SMALL = "SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i"
 # It fails after more than `execute` receives.
 LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 20) FROM generate_series(1, 90) i"
@@ -115,6 +117,33 @@ def test_a_slow_loop_does_not_meet_the_statement_timeout(picodata: str) -> None:
         cursor = db.execute("SELECT repeat('x', 10000) FROM generate_series(1, 3000)")
         time.sleep(1.2)
         assert len(cursor.fetchall()) == 3000
+
+
+@pytest.mark.parametrize(("rows", "autocommit"), [(2000, False), (5000, True), (50000, False)])
+def test_a_cancel_ends_a_loop_over_rows_that_have_all_arrived(picodata: str, rows: int, autocommit: bool) -> None:
+    with quorate.connect(picodata, autocommit=autocommit) as db:
+        cursor = db.execute(f"SELECT repeat('x', 500) FROM generate_series(1, {rows})")
+        cursor.fetchone()
+        db.cancel()
+        with pytest.raises(quorate.OperationalError, match="cancel"):
+            list(cursor)
+        db.rollback()
+        assert db.execute("SELECT 1").fetchall() == [(1,)]
+
+
+def test_many_open_results_take_little_memory(picodata: str) -> None:
+    program = """
+        import quorate, resource, sys
+        connections = [quorate.connect(sys.argv[1]) for _ in range(12)]
+        resident = lambda: int(open("/proc/self/statm").read().split()[1]) * resource.getpagesize() >> 20
+        before = resident()
+        cursors = [one.execute("SELECT n, repeat('x', 15000) FROM generate_series(1, 1000) n") for one in connections]
+        print(resident() - before)
+        assert [{row[0] for row in rows} for rows in zip(*cursors)] == [{n} for n in range(1, 1001)]
+        for one in connections:
+            one.close()
+    """
+    assert int(programs.run(program, picodata)) < 100
 
 
 @pytest.mark.parametrize("column", ["repeat('x', 100000)", "repeat('x', 10000), pg_sleep(0.01)"])

@@ -11,6 +11,7 @@ use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::rows::Place;
 use crate::ffi::shared_connection::{BRIEF, HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::FfiResult;
+use crate::net::call::cancelled;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::value::row::{Columns, Row};
@@ -101,8 +102,8 @@ impl State {
         })
     }
 
-    /// Receives rows until they end, take `max_bytes`, come slowly unless the call `is_patient`, or `deadline` passes. They take as
-    /// little memory as when they are set aside, and can be read on afterwards, unless the call was cancelled.
+    /// Receives rows until they end, take `max_bytes`, come slowly unless the call `is_patient`, or `deadline` passes. They take
+    /// little memory, and can be read on afterwards, unless the call was cancelled.
     pub(super) fn receive_early(
         &mut self,
         columns: &Columns,
@@ -115,6 +116,7 @@ impl State {
             return Ok(());
         }
         self.begin_keeping(columns)?;
+        self.kept.be_sparing();
         loop {
             let (before, soon) = (self.kept.stored(), deadline.min(Deadline::after(SLOW_TIME)));
             let stop = self.store_rows(max_bytes.saturating_sub(before), soon, bounds.cancel)?;
@@ -136,6 +138,9 @@ impl State {
         bounds: &Bounds<'_>,
     ) -> FfiResult<()> {
         self.read_ahead(columns, SMALL_REST, bounds)?;
+        if self.has_received_all() && !self.kept.is_finished() {
+            self.cursor.failure.get_or_insert_with(cancelled);
+        }
         if self
             .cursor
             .unseen()

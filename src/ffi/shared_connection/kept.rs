@@ -1,5 +1,7 @@
 //! Copies of rows: the first ones, which the caller may read again in another form, and those that were read ahead.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use crate::error::Result;
 use crate::ffi::shared_connection::overflow::Overflow;
 use crate::value::row::{Cell, Columns, Row};
@@ -8,6 +10,28 @@ use crate::value::row::{Cell, Columns, Row};
 const KEEP_SIZE: usize = 64 * 1024;
 /// The bytes of rows that stay in memory when they are set aside. That is more than two sockets hold.
 const MOST_IN_MEMORY: usize = 16 * 1024 * 1024;
+/// Of rows that nobody has asked for yet, that much goes only to so many results of a process. Others get the smaller size.
+const MOST_LARGE_RESULTS: usize = 2;
+const SMALL_RESULT: usize = 1024 * 1024;
+
+static LARGE_RESULTS: AtomicUsize = AtomicUsize::new(0);
+
+/// One of the [`MOST_LARGE_RESULTS`].
+struct LargeResult;
+
+impl LargeResult {
+    fn claim() -> Option<Self> {
+        let more = |count| (count < MOST_LARGE_RESULTS).then_some(count + 1);
+        let claimed = LARGE_RESULTS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
+        claimed.ok().map(|_| LargeResult)
+    }
+}
+
+impl Drop for LargeResult {
+    fn drop(&mut self) {
+        LARGE_RESULTS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 /// Copies of rows, and the position up to which they were read again.
 #[derive(Default)]
@@ -27,6 +51,9 @@ pub(super) struct KeptRows {
     overflow: Option<Box<Overflow>>,
     /// Whether there is no file to be had for them.
     lacks_file: bool,
+    /// Whether they need `large` to take more memory than [`SMALL_RESULT`].
+    is_sparing: bool,
+    large: Option<LargeResult>,
 }
 
 impl KeptRows {
@@ -43,6 +70,7 @@ impl KeptRows {
         self.data.clear();
         self.starts.clear();
         (self.overflow, self.lacks_file) = (None, false);
+        (self.large, self.is_sparing) = (None, false);
         (self.before, self.next, self.is_current) = (0, 0, false);
         if self.data.capacity() > KEEP_SIZE {
             self.data.shrink_to(KEEP_SIZE);
@@ -98,9 +126,22 @@ impl KeptRows {
         row.copy_to(&mut self.cells, &mut self.data);
     }
 
+    /// Has [`store`](Self::store) use its file sooner while other results take much memory, until the rows are removed.
+    pub(super) fn be_sparing(&mut self) {
+        self.is_sparing = true;
+    }
+
+    fn is_full(&mut self) -> bool {
+        if self.is_sparing && self.large.is_none() && self.size() >= SMALL_RESULT {
+            self.large = LargeResult::claim();
+            return self.large.is_none();
+        }
+        self.size() >= MOST_IN_MEMORY
+    }
+
     /// Like [`push`](Self::push), with a file for what exceeds [`MOST_IN_MEMORY`]. After an error, the row is kept too.
     pub(super) fn store(&mut self, row: &Row<'_>) -> Result<()> {
-        if self.overflow.is_none() && !self.lacks_file && self.size() >= MOST_IN_MEMORY {
+        if self.overflow.is_none() && !self.lacks_file && self.is_full() {
             let created = Overflow::create().inspect_err(|_| self.push(row))?;
             (self.lacks_file, self.overflow) = (created.is_none(), created.map(Box::new));
         }

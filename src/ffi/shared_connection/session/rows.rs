@@ -62,6 +62,8 @@ pub(super) struct Open {
     pub(super) is_final: bool,
     may_write: bool,
     is_untouched: bool,
+    /// Whether some were received only to spare the server the wait. A cancel ends them as if they were still on their way.
+    are_early: bool,
 }
 
 impl Unread {
@@ -153,6 +155,7 @@ impl<'a> Turn<'_, 'a> {
                 self.inside.close_rows()?;
             }
         }
+        let are_early = is_whole && !self.inside.has_received_all();
         if let Some(soon) = soon {
             let bounds = self.bounds();
             (self.inside).receive_early(
@@ -176,6 +179,7 @@ impl<'a> Turn<'_, 'a> {
             is_final: commits && !has_ended,
             may_write,
             is_untouched: true,
+            are_early,
         });
         Ok(unread)
     }
@@ -208,9 +212,10 @@ impl<'a> Turn<'_, 'a> {
         let ended = "the rows have ended: their connection was used for something else";
         let open = self.of(unread).ok_or_else(|| Failure::misuse(ended))?;
         open.is_untouched = false;
-        let (is_native, statement) = (open.is_native, open.statement);
+        let (is_native, statement, are_early) = (open.is_native, open.statement, open.are_early);
         self.renew_rows(self.began.is_none().then_some(self.deadline));
-        if !is_native && !self.inside.has_received_all() && self.connection().are_rows_cancelled() {
+        let is_stream = are_early || !is_native && !self.inside.has_received_all();
+        if is_stream && self.connection().are_rows_cancelled() {
             self.inside.skip_to_cancel(&unread.columns, &NO_BOUNDS)?;
         }
         let has_handlers = self.cancel.is_some_and(CancelHandle::has_grace);
