@@ -42,8 +42,10 @@ impl DqliteSession {
         }
         let mut rewrites = false;
         for (index, item) in items.iter().enumerate() {
-            let checked = (item.params)
-                .with_values(|params| self.check_plain(params).map(|()| self.rewrites(params)));
+            let checked = (item.params).with_values(|params| {
+                self.check_plain(&item.sql, params)
+                    .map(|()| self.rewrites(params))
+            });
             rewrites |= checked.map_err(|error| error.with_item(index))?;
         }
         if !rewrites {

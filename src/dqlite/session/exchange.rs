@@ -233,10 +233,11 @@ impl DqliteSession {
         {
             return None;
         }
-        self.check_plain(params).ok()?;
+        let sql = self.native(sql).ok()?;
+        self.check_plain(&sql, params).ok()?;
         let sql = match self.rewrites(params) {
-            true => self.rewritten_at_once(self.native(sql).ok()?, params)?,
-            false => self.native(sql).ok()?,
+            true => self.rewritten_at_once(sql, params)?,
+            false => sql,
         };
         let prepared = self.statements.get(&sql).copied()?;
         let kind = prepared.kind;

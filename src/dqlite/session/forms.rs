@@ -5,12 +5,19 @@ use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::{self, Dialect, Placeholders, Text};
+use crate::sql::{self, Dialect, Flow, Placeholders, Text};
 use crate::value::ValueRef;
-use crate::value::params::{BatchItem, ParamsRef};
+use crate::value::params::{BatchItem, ParamsRef, by_position, is_list, list_as_member};
 
 /// The most bytes of a statement that a warning shows.
 const SHOWN_SQL: usize = 200;
+
+/// Refuses a list that is a member of `IN (…)`.
+pub(super) fn check_lists(flows: &[Flow], values: &[ValueRef<'_>]) -> Result<()> {
+    let is_refused = |flow: &&Flow| flow.is_member() && values.get(flow.index).is_some_and(is_list);
+    let cure = "write a `?` for each element, or `IN (SELECT value FROM json_each(?))`";
+    (flows.iter().find(is_refused)).map_or(Ok(()), |flow| Err(list_as_member(flow.index, cure)))
+}
 
 impl DqliteSession {
     pub(crate) fn with_forms(
@@ -31,10 +38,23 @@ impl DqliteSession {
         self
     }
 
-    /// With `rewrite=off`, refuses a decimal number. SQLite would compare its text as a string with any expression.
+    /// With `rewrite=off`, refuses a decimal number, and a list in `IN (…)`. SQLite would compare their texts as strings. `sql` has
+    /// SQLite's placeholders.
     #[inline]
-    pub(super) fn check_plain(&self, params: ParamsRef<'_>) -> Result<()> {
-        if self.setup.is_plain() && params.any(|value| matches!(value, ValueRef::Decimal(_))) {
+    pub(super) fn check_plain(&self, sql: &str, params: ParamsRef<'_>) -> Result<()> {
+        if !self.setup.is_plain() {
+            return Ok(());
+        }
+        if params.any(is_list) {
+            let scanned = self.texts.get(sql);
+            match params {
+                ParamsRef::Positional(values) => check_lists(scanned.flows(), values),
+                ParamsRef::Named(named) => {
+                    check_lists(scanned.flows(), &by_position(named, scanned.parameters()?)?)
+                }
+            }?;
+        }
+        if params.any(|value| matches!(value, ValueRef::Decimal(_))) {
             let text = "SQLite has no decimal numbers, and the option rewrite is off: pass a string, a float, or an integer such as cents";
             return Err(Error::new(ErrorKind::Misuse, text));
         }

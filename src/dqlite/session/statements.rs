@@ -196,8 +196,8 @@ impl DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<Statement<'a>> {
-        self.check_plain(params)?;
         let sql = self.native(text)?;
+        self.check_plain(&sql, params)?;
         match self.rewrites(params) {
             true => self.find_rewritten(text, sql, params, call),
             false => self.find(text, sql, params, call),

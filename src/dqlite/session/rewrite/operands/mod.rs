@@ -8,6 +8,7 @@ pub(super) mod times;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use crate::dqlite::session::forms::check_lists;
 use crate::dqlite::session::rewrite::operands::decimals::{
     as_number, is_number, keep_exact_quotient,
 };
@@ -18,9 +19,7 @@ use crate::error::Result;
 use crate::sql::{Comparison, Fate, Flow, Texts, Wrapping};
 use crate::value::ValueRef;
 use crate::value::decimal::check_range;
-use crate::value::params::{
-    BatchItem, Params, ParamsRef, at, by_position, is_list, list_as_member,
-};
+use crate::value::params::{BatchItem, Params, ParamsRef, at, by_position};
 
 /// From this length on, a query derives the forms of the values in a list. SQLite prepares constant expressions in quadratic time.
 const LONG_LIST: usize = 8;
@@ -87,11 +86,7 @@ fn adapt(sql: &str, flows: &[Flow], values: &[ValueRef<'_>]) -> Result<Option<St
             check_range(text).map_err(|error| at(index, error))?;
         }
     }
-    let is_refused = |flow: &&Flow| flow.is_member() && values.get(flow.index).is_some_and(is_list);
-    if let Some(flow) = flows.iter().find(is_refused) {
-        let cure = "write a `?` for each element, or `IN (SELECT value FROM json_each(?))`";
-        return Err(list_as_member(flow.index, cure));
-    }
+    check_lists(flows, values)?;
     let (mut edits, mut ties) = (Edits::new(sql, flows), Ties::default());
     for members in flows.chunk_by(|one, next| one.path.list == next.path.list) {
         if let Some(list) = long_list(members) {
