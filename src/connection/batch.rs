@@ -11,7 +11,7 @@ use crate::pool::answer::Answer;
 use crate::pool::capabilities::without_postgres_protocol;
 use crate::pool::driver::{BatchStep, ExecResult, Results};
 use crate::pool::node_pool::Lease;
-use crate::sql::{Effect, Text};
+use crate::sql::{Effect, Span, Text};
 use crate::value::convert::FromRow;
 use crate::value::params::{BatchItem, OwnedParams, Params};
 use crate::value::row::{Columns, Row};
@@ -171,6 +171,7 @@ impl BatchProgress {
             ));
         }
         self.left -= 1;
+        connection.session.batch_results += 1;
         connection.session.await_step();
         let step = self.skipped.next_step(connection);
         connection.session.end_step(step.is_ok(), self.left == 0);
@@ -566,7 +567,9 @@ impl Connection {
             self.session.texts().facts_of(&equal[0].sql).effect == Effect::RollbackTo
         };
         let mut equals = (batch.items()).chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
-        self.session.batch_undoes = by_savepoint.is_some() && equals.any(undoes);
+        let facts = (batch.items().iter()).map(|item| self.session.texts().facts_of(&item.sql));
+        let undone = equals.any(undoes).then(|| Span::undone(facts));
+        (self.session.batch_undone, self.session.batch_results) = (undone.unwrap_or_default(), 0);
         Ok(())
     }
 

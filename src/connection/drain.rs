@@ -101,6 +101,7 @@ impl Connection {
             } else {
                 next_answer(session, call)
             };
+            recovering.batch_results += usize::from(!in_rows);
             while let Some(taken) = answer {
                 recovering.report_end(taken.as_ref().map(|()| None));
                 let broken = session.is_broken();
@@ -129,6 +130,7 @@ impl Connection {
                 if broken {
                     return taken;
                 }
+                recovering.batch_results += 1;
                 answer = next_answer(session, call);
             }
             Ok(())

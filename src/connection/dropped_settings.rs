@@ -78,13 +78,17 @@ impl Drops {
 }
 
 impl Connection {
-    /// For a connection that goes back to the pool. A `foreign_keys = OFF` that it has not used was meant for the pool.
+    /// For a connection that goes back to the pool. A `PRAGMA foreign_keys` that it has not used was meant for the pool.
     pub(crate) fn drop_unused_setting(&mut self) {
-        let is_unused = std::mem::take(&mut self.session.is_only_turned_off);
         let pool = &self.session.pool;
-        if is_unused && !pool.is_forked() && pool.has_foreign_keys() {
-            pool.note_foreign_keys(false);
-            pool.warn_of_dropped("foreign_keys");
+        if let Some(is_on) = self.session.unused_foreign_keys.take()
+            && !pool.is_forked()
+            && pool.has_foreign_keys()
+        {
+            pool.note_foreign_keys(is_on);
+            if !is_on {
+                pool.warn_of_dropped("foreign_keys");
+            }
         }
     }
 
@@ -146,21 +150,26 @@ impl RecoveringSession {
                 ),
             );
         }
+        // A program that turns them off and on again says nothing of an earlier call, which may be another thread's.
+        let turns_off = (changes.settings.iter()).any(|one| one.foreign_keys() == Some(false));
         if self.is_kept {
             let made = changes
                 .settings
                 .iter()
                 .rev()
                 .find_map(Setting::foreign_keys);
+            let is_own = turns_off || self.left_foreign_keys.is_some();
             self.left_foreign_keys = made.or(self.left_foreign_keys);
-            self.is_only_turned_off = made == Some(false) && !changes.has_other_statements;
+            self.unused_foreign_keys =
+                made.filter(|is_on| !(changes.has_other_statements || *is_on && is_own));
             return;
         }
-        // A text that turns them off and on again says nothing of an earlier call, which may be another thread's.
-        let turns_off = (changes.settings.iter()).any(|one| one.foreign_keys() == Some(false));
-        // A script that ends with its transaction, as a dump does, has turned them off for itself.
-        let last = sql::statements(sql, dialect).last();
-        let is_whole = last.is_some_and(|last| Facts::of(last, dialect).effect == Effect::End);
+        // A script with a whole transaction behind the pragma, as a dump has, has turned them off for itself.
+        let mut behind = sql::statements(sql, dialect).skip_while(|one| {
+            let settings = Changes::of(one, dialect, false).settings;
+            !settings.iter().any(|one| one.foreign_keys() == Some(false))
+        });
+        let is_whole = turns_off && behind.any(|one| Facts::of(one, dialect).effect == Effect::End);
         let counts = |is_on: &bool| if *is_on { !turns_off } else { !is_whole };
         // Only the last one of a name would have stayed.
         while let Some(setting) = changes.settings.pop() {
@@ -180,7 +189,7 @@ impl RecoveringSession {
     /// Records that another pool passes the connection on. Its program may run the next statement on any other.
     #[cold]
     pub(super) fn leave_settings(&mut self) {
-        self.is_only_turned_off = false;
+        self.unused_foreign_keys = None;
         let Some(is_on) = self.left_foreign_keys.take() else {
             return;
         };

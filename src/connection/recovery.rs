@@ -68,8 +68,9 @@ pub(super) struct RecoveringSession {
     pub(super) last_error: Option<Error>,
     /// That of a statement of the open transaction, which no call has returned (`unseen`).
     pub(super) unseen: Option<Error>,
-    /// Whether the last batch in a transaction has a ROLLBACK TO, and so deals with its errors itself.
-    pub(super) batch_undoes: bool,
+    /// The statements of the last batch that it undoes itself, and how many of its results have begun.
+    pub(super) batch_undone: Vec<std::ops::Range<usize>>,
+    pub(super) batch_results: usize,
     /// Whether a savepoint had opened the transaction in which the last error occurred.
     pub(super) by_savepoint: bool,
     /// Whether settings were lost with their session, and no call has reported that yet.
@@ -78,8 +79,8 @@ pub(super) struct RecoveringSession {
     pub(super) settings: Option<Box<Settings>>,
     /// How the program has switched foreign keys since another pool last passed the connection on.
     pub(super) left_foreign_keys: Option<bool>,
-    /// Whether it has turned them off, and has run nothing since.
-    pub(super) is_only_turned_off: bool,
+    /// How it has switched them, if it has run nothing since.
+    pub(super) unused_foreign_keys: Option<bool>,
     /// Whether the session is no longer the one that was checked out.
     #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
     pub(super) is_replaced: bool,
@@ -142,12 +143,13 @@ impl RecoveringSession {
             batch_contender: None,
             last_error: None,
             unseen: None,
-            batch_undoes: false,
+            batch_undone: Vec::new(),
+            batch_results: 0,
             by_savepoint: false,
             lost_session_state: false,
             settings: None,
             left_foreign_keys: None,
-            is_only_turned_off: false,
+            unused_foreign_keys: None,
             is_replaced: false,
             answer,
             waited: Duration::ZERO,

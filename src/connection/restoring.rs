@@ -76,8 +76,8 @@ impl RecoveringSession {
             // SQLite applies a pragma when it prepares it.
             let new = || Settings::new(dialect, had_state && dialect.is_postgres());
             self.settings.get_or_insert_with(new).note(sql, texts, ran);
-            self.is_only_turned_off &=
-                sql.is_empty() || texts.facts(sql).verb == sql::Keyword::Pragma;
+            (self.unused_foreign_keys)
+                .take_if(|_| !sql.is_empty() && texts.facts(sql).verb != sql::Keyword::Pragma);
             let may_mark = dialect.is_postgres() || !sql::is_ordinary(sql);
             // The first statements of a text that fails have run.
             let has_run =
@@ -104,7 +104,7 @@ impl RecoveringSession {
             // A statement may end with a comment.
             let script = counted.collect::<Vec<_>>().join("\n;");
             self.note_dropped(&script, was_in_transaction);
-            self.is_only_turned_off = false;
+            self.unused_foreign_keys = None;
         }
     }
 }

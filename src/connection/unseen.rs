@@ -6,7 +6,7 @@
 use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::sql::{Keyword, Text};
+use crate::sql::{Keyword, Span, Text};
 
 /// PostgreSQL's code for a statement after an error in its transaction.
 const FAILED_TRANSACTION: &str = "25P02";
@@ -27,13 +27,22 @@ impl RecoveringSession {
         }
     }
 
-    /// Records a statement of a batch that has succeeded. On PostgreSQL, only a rollback does after an error. On dqlite, one
-    /// that the batch has may have been this one.
+    /// Records a statement of a batch that has succeeded. On PostgreSQL, only a rollback does after an error. On dqlite, the
+    /// error ends with the ROLLBACK TO that undoes its statement.
     #[inline]
     pub(super) fn note_step_succeeded(&mut self, in_transaction: bool) {
-        let is_postgres = || self.pool.config.dialect().is_postgres();
-        if self.unseen.is_some() && (!in_transaction || self.batch_undoes || is_postgres()) {
+        if self.unseen.is_none() {
+            return;
+        }
+        let (undone, index) = (&mut self.batch_undone, self.batch_results.saturating_sub(1));
+        let is_rollback = undone
+            .binary_search_by_key(&index, |range| range.end)
+            .is_ok();
+        if !in_transaction || is_rollback || self.pool.config.dialect().is_postgres() {
             self.unseen = None;
+        } else if !Span::is_undone(undone, index) {
+            // The later ones go back to savepoints behind the error.
+            undone.clear();
         }
     }
 

@@ -103,8 +103,10 @@ impl Changes {
         if !statement.marks_sqlite() {
             return;
         }
-        let of_main = pragma(statement.text())
-            .filter(|one| one.schema.as_deref().is_none_or(|name| name == "main"));
+        // SQLite ignores the schema before `foreign_keys`.
+        let of_main = pragma(statement.text()).filter(|one| {
+            one.name == "foreign_keys" || one.schema.as_deref().is_none_or(|name| name == "main")
+        });
         let name = of_main.map(|one| one.name).unwrap_or_default();
         let is_known = match (name.as_str(), in_transaction) {
             // SQLite ignores it there.
