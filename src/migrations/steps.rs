@@ -197,15 +197,30 @@ impl<'c> Plain<'c> {
             failure: None,
         }
     }
+
+    /// Runs a text, and takes back its change of PostgreSQL's `search_path`, by which the history is found.
+    fn run(&mut self, sql: &str) -> Result<()> {
+        const PATH: &str = "SELECT pg_catalog.current_setting('search_path')";
+        let connection = &mut *self.connection;
+        let is_postgres = connection.dialect().is_postgres();
+        let before = is_postgres.then(|| connection.query_row::<String>(PATH, ()));
+        let before = before.transpose()?;
+        connection.exec(sql, ())?;
+        if let Some(path) = before
+            && connection.query_row::<String>(PATH, ())? != path
+        {
+            let restore = "SELECT pg_catalog.set_config('search_path', $1, false)";
+            connection.exec(restore, [path])?;
+        }
+        Ok(())
+    }
 }
 
 impl Transaction for Plain<'_> {
     type Error = Error;
 
     fn execute<'a, T: Iterator<Item = &'a str>>(&mut self, mut texts: T) -> Result<usize> {
-        let count = texts.try_fold(0, |count, sql| {
-            self.connection.exec(sql, ()).map(|_| count + 1)
-        });
+        let count = texts.try_fold(0, |count, sql| self.run(sql).map(|()| count + 1));
         count.map_err(|error| self.failure.insert(error).copy())
     }
 }

@@ -146,6 +146,22 @@ fn postgres_applies_each_migration_once_and_whole() {
 }
 
 #[test]
+fn the_search_path_of_a_migration_ends_with_it() {
+    on_postgres(|url| {
+        let mut pool = Pool::open(url).unwrap();
+        let runner = runner(&[
+            "CREATE TABLE IF NOT EXISTS t (n int); INSERT INTO t VALUES (1)",
+            "SET search_path = pg_temp, public; UPDATE public.t SET n = n + 1",
+            "SELECT set_config('search_path', '', false); UPDATE public.t SET n = n + 1",
+            "UPDATE t SET n = n + 1",
+        ]);
+        assert_eq!(versions(&runner.run(&mut pool).unwrap()), [1, 2, 3, 4]);
+        assert_eq!(column(&pool, HISTORY), [1, 2, 3, 4]);
+        assert_eq!(column(&pool, "SELECT n FROM t"), [4]);
+    });
+}
+
+#[test]
 fn picodata_is_refused() {
     let servers = PicodataCluster::builder().instances(1).start();
     let mut pool = Pool::open(&servers.url(0)).unwrap();
