@@ -46,7 +46,13 @@ fn json_of(value: ValueRef<'_>) -> String {
             let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             string(&format!("\\x{digits}"))
         }
-        ValueRef::Timestamp(at) => string(&time::with_whole_minutes(at).to_rfc3339()),
+        // In the format of a single parameter, with which SQLite compares it as a string.
+        ValueRef::Timestamp(at) => {
+            let at = time::with_whole_minutes(at);
+            let mut text = at.date_naive().to_string();
+            time::push_clock(&mut text, &at);
+            string(&text)
+        }
         ValueRef::Date(date) => string(&date.to_string()),
         ValueRef::Uuid(uuid) => string(&uuid.to_string()),
     }

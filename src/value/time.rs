@@ -1,7 +1,8 @@
 //! Timestamps: the text formats that dqlite's clients write, and the numbers that PostgreSQL sends.
 
 use chrono::{
-    DateTime, Datelike, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone, Utc,
+    DateTime, Datelike, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone,
+    Timelike, Utc,
 };
 
 /// Parses a timestamp in any of the formats that go-dqlite accepts (`internal/protocol/message.go`,
@@ -78,6 +79,27 @@ pub(crate) fn with_whole_minutes(time: DateTime<FixedOffset>) -> DateTime<FixedO
         Some(offset) => time.with_timezone(&offset),
         None => time,
     }
+}
+
+/// Appends what follows the date in the format that dqlite gets: ` HH:MM:SS±HH:MM`, with the digits that a fraction needs.
+pub(crate) fn push_clock(text: &mut String, time: &DateTime<FixedOffset>) {
+    let (local, minutes) = (time.naive_local(), time.offset().local_minus_utc() / 60);
+    let nanosecond = local.nanosecond();
+    // chrono counts a leap second in the nanoseconds of the previous second.
+    let second = local.second() + nanosecond / 1_000_000_000;
+    text.push_str(&format!(
+        " {:02}:{:02}:{second:02}",
+        local.hour(),
+        local.minute()
+    ));
+    let fraction = nanosecond % 1_000_000_000;
+    if fraction != 0 {
+        let digits = format!(".{fraction:09}");
+        text.push_str(digits.trim_end_matches('0'));
+    }
+    let sign = if minutes < 0 { '-' } else { '+' };
+    let minutes = minutes.unsigned_abs();
+    text.push_str(&format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60));
 }
 
 fn utc(time: NaiveDateTime) -> DateTime<FixedOffset> {

@@ -88,6 +88,13 @@ fn check_arrays(url: &str) {
         "jsonb",
         vec![json!("1"), json!({"a": [1]}), json!(true)],
     );
+    if pool.config().database() == quorate::Database::Dqlite {
+        let at = Utc.timestamp_opt(1_700_000_000, 500_000_000).unwrap();
+        pool.exec("CREATE TABLE times (at TIMESTAMP)", ()).unwrap();
+        pool.exec("INSERT INTO times VALUES (?)", [at]).unwrap();
+        let sql = "SELECT count(*) FROM times WHERE at IN (SELECT value FROM json_each(?))";
+        assert_eq!(pool.query_row::<i64>(sql, [Array(vec![at])]).unwrap(), 1);
+    }
     let read = |sql| pool.query_row::<Array<u8>>(sql, ());
     assert_says(
         read("SELECT '[1, 300]' AS n"),

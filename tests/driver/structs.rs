@@ -95,6 +95,14 @@ fn check_types(url: &str) {
     echo_same(pool, "date", other.date());
     echo_same(pool, "uuid", Uuid::from_u128(u128::MAX / 3 * 2));
     echo_same(pool, "numeric", Decimal::new(1999, 2));
+    let long: Decimal = "12345678901234567890.12345678".parse().unwrap();
+    let list = match pool.config().database() {
+        quorate::Database::Dqlite => "json",
+        _ => "numeric[]",
+    };
+    echo(pool, list, vec![long]);
+    echo(pool, list, vec![Some(long), None]);
+    echo(pool, "json", Box::new(serde_json::json!("12")));
     echo_same(pool, "json", json!({"a": [0.1, null]}));
     echo_same(pool, "json", json!("1"));
     assert_eq!(echo(pool, "text", None::<String>), Value::Null);

@@ -4,7 +4,7 @@
 //! to a whole word, and the values. Without values, nothing is written: a server takes an exhausted body for an empty
 //! tuple, and go-dqlite sends one in this way.
 
-use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, Timelike};
+use chrono::{DateTime, Datelike, FixedOffset, NaiveDate};
 use uuid::Uuid;
 
 use crate::dqlite::wire::error::{Place, Problem, WireError};
@@ -15,6 +15,7 @@ use crate::dqlite::wire::{
     TYPE_NULL, TYPE_TEXT,
 };
 use crate::value::ValueRef;
+use crate::value::time::{push_clock, with_whole_minutes};
 
 /// What becomes of a text with a NUL. Only the native protocol has a type for it.
 #[derive(Clone, Copy)]
@@ -137,29 +138,9 @@ pub(super) fn encode_value(
 /// An offset with seconds, which only historical times have, is cut to minutes. The text still means the same
 /// instant.
 pub(crate) fn timestamp_text(time: &DateTime<FixedOffset>) -> Result<String, Problem> {
-    let minutes = time.offset().local_minus_utc() / 60;
-    let time = match FixedOffset::east_opt(minutes * 60) {
-        Some(offset) => time.with_timezone(&offset),
-        None => *time,
-    };
-    let local = time.naive_local();
-    let mut text = date_text(local.date())?;
-    let nanosecond = local.nanosecond();
-    // chrono counts a leap second in the nanoseconds of the previous second.
-    let second = local.second() + nanosecond / 1_000_000_000;
-    text.push_str(&format!(
-        " {:02}:{:02}:{second:02}",
-        local.hour(),
-        local.minute()
-    ));
-    let fraction = nanosecond % 1_000_000_000;
-    if fraction != 0 {
-        let digits = format!(".{fraction:09}");
-        text.push_str(digits.trim_end_matches('0'));
-    }
-    let sign = if minutes < 0 { '-' } else { '+' };
-    let minutes = minutes.unsigned_abs();
-    text.push_str(&format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60));
+    let time = with_whole_minutes(*time);
+    let mut text = date_text(time.date_naive())?;
+    push_clock(&mut text, &time);
     Ok(text)
 }
 

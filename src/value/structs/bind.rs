@@ -65,6 +65,9 @@ pub(super) fn value_of<T: Serialize + ?Sized>(field: &T) -> Bound {
     if type_name::<T>().trim_start_matches('&') == type_name::<DateTime<FixedOffset>>() {
         return through::<DateTime<FixedOffset>>(field);
     }
+    if type_name::<T>().trim_start_matches('&') == type_name::<Box<serde_json::Value>>() {
+        return through::<serde_json::Value>(field);
+    }
     known!(
         DateTime<Utc>,
         NaiveDateTime,

@@ -207,6 +207,17 @@ impl<'de> Deserializer<'de> for Column<'_, 'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
+        // JSON's numbers would pass through f64.
+        #[cfg(feature = "rust_decimal")]
+        if is::<V::Value, Vec<rust_decimal::Decimal>>()
+            || is::<V::Value, Vec<Option<rust_decimal::Decimal>>>()
+        {
+            let crate::value::array::Array::<Option<rust_decimal::Decimal>>(numbers) =
+                self.get()?;
+            let texts = numbers.iter().map(|one| one.map(|one| one.to_string()));
+            let document: serde_json::Value = texts.collect();
+            return document.deserialize_any(visitor).map_err(Fault::custom);
+        }
         let is_bytes = match self.cell() {
             Cell::Blob(_) => true,
             Cell::Json(_) => false,
