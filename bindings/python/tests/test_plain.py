@@ -109,3 +109,22 @@ def test_rows_that_are_read_ahead_may_refer_to_later_ones(dqlite: str, option: s
             return
         assert db.executemany("INSERT INTO t VALUES (?, ?)", rows()).rowcount == 3
         assert db.execute("SELECT * FROM t").fetchall() == [(1, 2), (2, 3), (3, 1)]
+
+
+@pytest.mark.parametrize("use", ["rollback()", "commit()", "execute('DELETE FROM t WHERE n = 1')"])
+def test_rows_that_are_read_ahead_come_before_a_call_of_their_iterator(dqlite: str, use: str) -> None:
+    def outcome(db):
+        def rows():
+            yield from [(1,), (2,)]
+            exec(f"db.{use}", {"db": db})
+            seen.append(db.execute("SELECT n FROM t").fetchall())
+
+        seen = []
+        with closing(db):
+            db.execute("CREATE TABLE t (n)")
+            count = db.executemany("INSERT INTO t VALUES (?)", rows()).rowcount
+            db.commit()
+            return seen, count, db.execute("SELECT n FROM t").fetchall()
+
+    ours = quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}read_ahead=on")
+    assert outcome(ours) == outcome(sqlite3.connect(":memory:"))

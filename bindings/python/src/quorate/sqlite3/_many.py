@@ -101,7 +101,12 @@ class Many:
             part: list[Parameters] = []
             try:
                 try:
-                    taken = len(_many.take(rest, size, part))
+                    fill, self._are_plain = partial(_many.take, rest, size, part), False
+                    # If the iterator uses the connection, as for a rollback, its rows so far come first.
+                    if self._is_adapted:
+                        taken = _many.read_ahead(cursor.connection, part, fill, self._write, False)
+                    else:
+                        taken = bool(fill())
                 finally:
                     self._adapt(part)
             except Exception:
