@@ -9,6 +9,7 @@ from __future__ import annotations
 import itertools
 import os
 import sqlite3
+import zlib
 from contextlib import closing, suppress
 from operator import setitem
 
@@ -214,10 +215,12 @@ def test_a_blob_ends_with_its_table(db, script, begin, access):
 
 @pytest.mark.parametrize("access", NEXT)
 def test_a_blob_ends_when_vacuum_gives_its_rowid_away(db, access):
-    db.executescript("CREATE TABLE u (v); INSERT INTO u VALUES (0), (x'00000000'), (x'01020304')")
+    # These have the same CRC.
+    own, other = (text + zlib.crc32(text).to_bytes(4, "little") for text in (b"bob", b"eve"))
+    db.executescript(f"CREATE TABLE u (v); INSERT INTO u VALUES (0), (x'{own.hex()}'), (x'{other.hex()}')")
     db.execute("DELETE FROM u WHERE rowid = 1")
     blob = db.blobopen("u", "v", 2)
-    assert db.execute("VACUUM").execute("SELECT hex(v) FROM u WHERE rowid = 2").fetchall() == [("01020304",)]
+    assert db.execute("VACUUM").execute("SELECT v FROM u WHERE rowid = 2").fetchall() == [(other,)]
     assert expires(NEXT[access], blob)
 
 

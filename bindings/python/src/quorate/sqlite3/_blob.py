@@ -21,7 +21,6 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, NoReturn, SupportsIndex, TypeVar, overload
-from zlib import crc32
 
 from quorate._errors import Error, mark_unknown
 from quorate._statements import Statement, quoted, read
@@ -215,7 +214,7 @@ class Blob:
 
     def _sum_before_writes(self) -> int | None:
         if self._first_sum is None and self._receive(self._value, self._length):
-            self._first_sum = crc32(self._value)
+            self._first_sum = hash(bytes(self._value))
         return self._first_sum
 
     def _stored_sum(self) -> int | None:
@@ -228,7 +227,9 @@ class Blob:
             if error.code != _ERROR:
                 raise
             return None
-        return crc32(value) if (kind, length) == (self._type, self._length) and twin._receive(value, length) else None
+        is_whole = (kind, length) == (self._type, self._length) and twin._receive(value, length)
+        # All records that end with their own CRC have the same CRC.
+        return hash(bytes(value)) if is_whole else None
 
     def _where(self) -> str:
         whole = f"CAST({self._column} AS BLOB)"
