@@ -379,7 +379,7 @@ def test_a_watch_wakes_for_what_an_extension_may_read(url: str, library: Path) -
                 assert watch.wait(30), name
 
 
-def test_python_takes_paths_in_any_form(url: str, library: Path) -> None:
+def test_python_takes_paths_in_any_form(url: str, library: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for value in (bytes(library), {library}, iter([str(library)])):
         with quorate.Pool(url, extensions=value) as pool:
             assert pool.query_row("SELECT twice(2)") == (4,)
@@ -387,3 +387,6 @@ def test_python_takes_paths_in_any_form(url: str, library: Path) -> None:
         pool.query_row("SELECT twice(2)")
     with pytest.raises(TypeError, match="a path or a list"):
         quorate.Pool(url, extensions=3)
+    monkeypatch.setenv("QUORATE_EXTENSIONS", str(library).replace(",", "\\,"))
+    with quorate.Pool(url, extensions=None) as pool:
+        assert pool.query_row("SELECT twice(2)") == (4,)

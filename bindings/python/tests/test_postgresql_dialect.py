@@ -71,6 +71,14 @@ def attempt(run, *arguments, **options):
         return error.orig.sqlstate
 
 
+@pytest.mark.parametrize("values", [{"a": "x"}, [{"a": "x"}, {"a": "y"}]])
+def test_a_parameter_within_quotes_is_refused(picodata, table, values):
+    with engines(picodata, table) as both, both[1].connect() as db:
+        with pytest.raises(sa.exc.ProgrammingError, match="within quotes"):
+            db.execute(sa.text("INSERT INTO t VALUES (length('is :a'))"), values)
+        assert db.execute(sa.text("SELECT count(*) FROM t -- WHERE n = :a"), {"a": 1}).all() == [(0,)]
+
+
 @pytest.mark.parametrize("start", ["AUTOCOMMIT", "no transaction", "after a write"])
 def test_several_statements(picodata, table, start):
     def outcome(engine, script, end):

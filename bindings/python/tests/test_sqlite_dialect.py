@@ -176,3 +176,12 @@ def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
         db.connection.dbapi_connection.create_function("one", 0, lambda: 1)
         assert attempt(db, "SELECT one()") == [(1,)]
     assert os.listdir(tmp_path) == [name] * (name != ":memory:")
+
+
+@needs_engine
+@pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
+def test_the_folder_of_a_path_with_options_may_come_after_the_engine(tmp_path):
+    with engine_at(f"sqlite+quorate:///{tmp_path}/later/db?storage=disk&uri=false") as engine:
+        (tmp_path / "later").mkdir()
+        with engine.connect() as db:
+            assert attempt(db, "PRAGMA secure_delete") == [(2,)]

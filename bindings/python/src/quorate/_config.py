@@ -102,7 +102,7 @@ def configured(
         for name, value in options.items():
             if name == "password" and callable(value):
                 set_password(config, value)
-            else:
+            elif name != "extensions" or value is not None:
                 set_option(config, name, value)
         if log is not None:
             set_log(config, log)

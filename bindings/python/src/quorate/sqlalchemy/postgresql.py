@@ -5,6 +5,8 @@ A parameter has the type of its value, and a cast only where it has one there.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote
 
@@ -13,6 +15,8 @@ from sqlalchemy.dialects.postgresql import HSTORE, base, ranges
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 from sqlalchemy.engine import URL
 
+from quorate._errors import ProgrammingError
+from quorate._statements import names
 from quorate._statements import parameters as places_of
 from quorate.sqlalchemy import postgres_scripts
 from quorate.sqlalchemy.addresses import ADDRESSES
@@ -24,6 +28,7 @@ _OURS: dict[Any, Any] = PostgresDialect.colspecs
 _THEIRS: dict[Any, Any] = PGDialect_psycopg.colspecs
 # That dialect converts their values with classes of psycopg.
 _NEED_MODULE = (sqltypes.JSON, ranges.AbstractRange)
+_COMMENT = re.compile(r"--.*|/\*[^*]*\*/")
 
 
 class PostgresqlDialect(PostgresDialect):
@@ -56,16 +61,27 @@ class PostgresqlDialect(PostgresDialect):
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         if parameters:
+            _check_used(statement, parameters)
             super().do_execute(cursor, _without_escapes(statement), parameters)
         else:
             self.do_execute_no_params(cursor, _without_escapes(statement))
 
     def do_executemany(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        _check_used(statement, parameters[0] if parameters else ())
         cursor.executemany(_without_escapes(statement), parameters)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
         execute = super().do_execute
         postgres_scripts.run(cursor, statement, lambda cursor, sql: execute(cursor, sql, ()), self.do_commit)
+
+
+def _check_used(statement: str, parameters: Any) -> None:
+    """Refuse a parameter that SQLAlchemy has found only within quotes, where the server would take its placeholder for text."""
+    if isinstance(parameters, Mapping) and len(parameters) > len(used := names(statement, False)):
+        for name in parameters.keys() - used:
+            if f"%({name})s" in _COMMENT.sub("", statement):
+                cure = f"join it to the text with ||, or write \\:{name} for a colon"
+                raise ProgrammingError(f"the parameter {name!r} stands within quotes; {cure}")
 
 
 def _without_escapes(statement: str) -> str:

@@ -8,6 +8,7 @@ from urllib.parse import quote, urlencode
 from sqlalchemy import event
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.engine import URL, Engine
+from sqlalchemy.util import asbool
 
 from quorate._options import Options
 from quorate.sqlalchemy.common import change_user, connection_string, leave_to_parent, without_receipts
@@ -16,6 +17,8 @@ from quorate.sqlite3._place import place_of
 
 # The options of a URL that are arguments of `sqlite3.connect`.
 _ARGUMENTS = ("uri", "timeout", "isolation_level", "detect_types", "check_same_thread", "cached_statements")
+# The argument that carries the driver's options beside a path.
+_OPTIONS = "quorate_options"
 
 
 def _is_cluster(url: URL) -> bool:
@@ -61,11 +64,17 @@ class SqliteDialect(SQLiteDialect_pysqlite):
 
     def _arguments_of_path(self, url: URL) -> Any:
         own = {name: value for name, value in url.query.items() if name in Options.__annotations__ and name not in _ARGUMENTS}
-        if not own or "uri" in url.query:
+        if not own or asbool(url.query.get("uri", False)):
             return super().create_connect_args(url)
-        [path], arguments = super().create_connect_args(url.difference_update_query(own))
-        place = "dqlite://:memory:" if path == ":memory:" else place_of(path, uri=False).url
-        return [f"{place}?{urlencode(own, doseq=True, quote_via=quote)}"], arguments
+        path, arguments = super().create_connect_args(url.difference_update_query(own))
+        return path, {**arguments, _OPTIONS: urlencode(own, doseq=True, quote_via=quote)}
+
+    def connect(self, *given: Any, **arguments: Any) -> Any:
+        if options := arguments.pop(_OPTIONS, None):
+            # Only now does the folder have to exist.
+            place = "dqlite://:memory:" if given[0] == ":memory:" else place_of(given[0], uri=False).url
+            given = (f"{place}?{options}", *given[1:])
+        return super().connect(*given, **arguments)
 
     def on_connect(self) -> Any:
         # The parent defines `regexp` and `floor` in Python. The node has both, and a cluster could not call back.
