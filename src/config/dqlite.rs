@@ -150,6 +150,11 @@ impl NodeOptions {
         self.0.keys().next().copied()
     }
 
+    /// Returns the name of an option that keeps the node within its memory, if one was given.
+    pub(crate) fn any_of_memory(&self) -> Option<&'static str> {
+        (["storage", "quota"].into_iter()).find(|name| self.0.contains_key(name))
+    }
+
     /// Returns the files of the option `extensions`, if it was given.
     pub(crate) fn extensions(&self) -> Option<Vec<PathBuf>> {
         parse_extensions(self.0.get("extensions")?)

@@ -130,7 +130,8 @@ def test_concurrent_writers_of_several_databases_share_the_quota_of_a_follower(t
         with closing(wire.Client(nodes.address(0), PATIENCE)) as plain, pytest.raises(wire.Failure, match="quota of 8388608"):
             plain.open("a").exec("BEGIN; INSERT INTO t VALUES (zeroblob(100000)); COMMIT")
         cli("sql", nodes.url("a"), f".dump {tmp_path}/a.db")
-        assert "quota of" in cli("restore", tmp_path / "a.db", nodes.url("c"), status=1)
+        refusal = cli("restore", tmp_path / "a.db", nodes.url("c"), status=1)
+        assert "quota of" in refusal and f"the voter {nodes.address(1)} sets" in refusal
         one.exec("DELETE FROM t; VACUUM")
         assert fill(other) > 0
         other.exec("BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")

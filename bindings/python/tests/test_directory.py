@@ -19,6 +19,8 @@ import sqlalchemy as sa
 
 import programs
 
+needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
+
 
 @pytest.fixture
 def own(tmp_path: Path) -> str:
@@ -415,3 +417,28 @@ def test_a_path_of_a_database_on_servers_names_the_dialect_for_it(dialect: str) 
     url = sa.make_url(f"{dialect}:///data/app")
     with pytest.raises(sa.exc.ArgumentError, match=r"quorate\+dqlite:///directory/name"):
         url.get_dialect()().create_connect_args(url)
+
+
+@needs_engine
+@pytest.mark.parametrize("option", ["storage=disk", "quota=50MiB"])
+def test_a_limit_of_memory_that_comes_too_late_is_told_once(own: str, tmp_path: Path, option: str) -> None:
+    program = """
+        import quorate, sys
+        for _ in range(3):
+            quorate.connect(sys.argv[1]).execute("SELECT 1").connection.close()
+    """
+    with quorate.connect(own) as first:
+        first.execute("SELECT 1")
+        _, errors = programs.start(program, f"{own}?{option}").communicate(timeout=30)
+    assert errors.count(f"such as {option.partition('=')[0]}, take effect only when it starts") == 1
+    same = f"dqlite://{tmp_path}/same/app?{option}"
+    with quorate.connect(same) as first:
+        first.execute("SELECT 1")
+        programs.run(program, same)
+
+
+def test_a_path_from_a_file_with_crlf_makes_no_second_directory(own: str, tmp_path: Path) -> None:
+    make(own)
+    with pytest.raises(quorate.Error, match="carriage return"):
+        quorate.Node(1, programs.address(), f"{tmp_path}/data\r").start()
+    assert os.listdir(tmp_path) == ["data"]

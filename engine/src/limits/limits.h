@@ -218,6 +218,8 @@ struct quota {
 	pthread_mutex_t lock;
 	/* That of the voters; the databases with their commits that are under way; and what deletions have added beyond the limit. */
 	uint64_t limit, size, borrowed;
+	/* The address of the other voter whose limit that is, or empty. */
+	char voter[64];
 	/* Until when the last refusal counts. */
 	uint64_t full_until;
 };

@@ -7,6 +7,7 @@
 #include "requests/requests.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -136,6 +137,7 @@ static void count(struct patches *patches)
 	}
 	uint64_t limit = quota->own;
 	bool is_enforced = quota->option != 0;
+	const char *voter = "";
 	for (unsigned i = 0; raft->state == RAFT_LEADER && i < quota->member_count; i++) {
 		const struct raft_server *member = configurationGet(&raft->configuration, quota->members[i].id);
 		uint64_t other = quota->members[i].features & DATA_LIMIT_MASK;
@@ -145,12 +147,14 @@ static void count(struct patches *patches)
 		if (member != NULL && member->role == RAFT_VOTER && (has_quota == is_enforced ? is_smaller : has_quota)) {
 			limit = other;
 			is_enforced = has_quota;
+			voter = member->address;
 		}
 	}
 	pthread_mutex_lock(&quota->lock);
 	quota->size = quorate_count_sizes(&patches->node->vfs, quota->is_enforced) * patches->node->config.vfs.page_size;
 	quota->is_enforced = is_enforced;
 	quota->limit = limit;
+	snprintf(quota->voter, sizeof quota->voter, "%s", voter);
 	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
 	quota->is_full =
 		is_enforced && raft->state == RAFT_LEADER && quorate_now() < quota->full_until && quota->size / FULL_PERCENT >= limit / 100;
@@ -221,7 +225,7 @@ void quorate_quota_tick(struct patches *patches)
 			     size / MIB, quota->limit / MIB);
 	} else {
 		quorate_tell("the databases have %" PRIu64 " MiB, and the memory is safe for %" PRIu64
-			     " MiB: add memory, or set the option "
+			     " MiB: add memory, use storage=disk, or set the option "
 			     "quota, so that writes are refused before the node runs out",
 			     size / MIB, quota->limit / MIB);
 	}
@@ -276,13 +280,18 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 		quota->size = size;
 		quorate_admit_pages(client->file, pages);
 	}
-	pthread_mutex_unlock(&quota->lock);
-	if (!fits) {
+	if (!fits && quota->voter[0] != '\0') {
+		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
+				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes, which the voter %s "
+				"sets; give it more room, storage=disk or a larger quota, or delete rows",
+				limit, quota->voter);
+	} else if (!fits) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
 				"database, shrink another with VACUUM, or raise the option quota of the nodes, which needs the memory "
 				"for it or storage=disk",
 				limit);
 	}
+	pthread_mutex_unlock(&quota->lock);
 	return fits;
 }

@@ -1,4 +1,4 @@
-//! The connection strings of an embedded database that are refused, because they would not do what they seem to say.
+//! The connection strings of an embedded database that are refused or warned of, because they would not do what they seem to say.
 
 use std::path::Path;
 
@@ -75,5 +75,23 @@ pub(super) fn check_address(config: &Config, address: &str) -> Result<()> {
             ),
         )),
         _ => Ok(()),
+    }
+}
+
+/// For a node that runs with other options than `config` has. A program that relies on a limit of memory is told even
+/// without a logger.
+pub(super) fn warn_of_unapplied_options(config: &Config, directory: &Path) {
+    let of_memory = config.dqlite.node.any_of_memory();
+    let Some(option) = of_memory.or(config.dqlite.node.any()) else {
+        return;
+    };
+    let message = format!(
+        "the node of {} already runs, with another connection string: options of the node, such as {option}, take effect \
+         only when it starts. Give all its users the same ones, and close them all once",
+        directory.display()
+    );
+    match of_memory {
+        Some(_) => config.logger.warn_once(&message, format_args!("{message}")),
+        None => config.logger.warn(format_args!("{message}")),
     }
 }

@@ -22,7 +22,9 @@ use crate::config::{Config, NodeProcess};
 use crate::dqlite::backend::{DqliteBackend, LocalNode};
 use crate::embedded::app::files::store_path;
 pub(crate) use crate::embedded::home::checks::check_not_sqlite_file;
-use crate::embedded::home::checks::{check_address, check_not_data_directory, check_tls_is_on};
+use crate::embedded::home::checks::{
+    check_address, check_not_data_directory, check_tls_is_on, warn_of_unapplied_options,
+};
 use crate::embedded::home::extensions::Claim;
 use crate::embedded::home::members::Members;
 use crate::embedded::home::shared::Home;
@@ -196,12 +198,8 @@ impl DirectoryUser {
         let is_applied = state.node_options.as_ref() == Some(&config.dqlite.node);
         let checks_port = config.tls.mode() != TlsMode::Disable && !state.is_port_checked;
         drop(state);
-        if let Some(option) = config.dqlite.node.any().filter(|_| !is_applied) {
-            config.logger.warn(format_args!(
-                "the node of {} already runs, with another connection string: options of the node, such as {option}, \
-                 take effect only when it starts",
-                home.path.display()
-            ));
+        if !is_applied {
+            warn_of_unapplied_options(config, &home.path);
         }
         let user = DirectoryUser {
             home: Own::new(Some(Arc::clone(&home))),

@@ -95,7 +95,7 @@ pub(crate) fn launch(directory: &Path, config: &Config, call: &Call<'_>) -> Resu
                     let directory = directory.display();
                     let message = format!(
                         "the process of the node in {directory} was killed at its start: there may not be enough memory \
-                         for the databases"
+                         for the databases; give it more, or the option storage=disk"
                     );
                     return Ok(Launched::Killed(Error::new(ErrorKind::Node, message)));
                 }

@@ -108,6 +108,16 @@ impl Directory {
                 format!("the data directory {path:?} contains a NUL"),
             ));
         }
+        // A new directory beside the one that was meant would look like lost data.
+        if let Some(meant) = path.to_str().and_then(|text| text.strip_suffix('\r'))
+            && !path.exists()
+            && fs::read_dir(meant).is_ok_and(|mut files| files.next().is_some())
+        {
+            let text = format!(
+                "the data directory {path:?} ends with a carriage return: save the file that names it with the line ends of Unix"
+            );
+            return Err(Error::new(ErrorKind::Config, text));
+        }
         if path.exists() && !path.is_dir() {
             return Err(failed(
                 "cannot use",

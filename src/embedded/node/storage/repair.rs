@@ -71,7 +71,7 @@ pub(crate) fn keep_copy(directory: &Path, more: &[&str]) -> Result<PathBuf> {
     fill().map_err(|error| {
         // A part of a copy is of no use, and may have filled the disk. The first error is the one to report.
         let _ = fs::remove_dir_all(&copy);
-        unwritable(&copy)(error).context("nothing was changed, because no copy can be kept")
+        unwritable(&copy)(error).context("nothing was changed, because no copy can be kept, which needs as much room as the node's files")
     })?;
     Ok(copy)
 }
