@@ -131,6 +131,19 @@ def test_a_cancel_ends_a_loop_over_rows_that_have_all_arrived(picodata: str, row
         assert db.execute("SELECT 1").fetchall() == [(1,)]
 
 
+def test_a_cancel_of_rows_that_have_all_arrived_does_not_deny_their_write(picodata: str) -> None:
+    with quorate.connect(picodata, autocommit=True) as db:
+        db.execute("CREATE TEMP TABLE t (n int)")
+        write = "INSERT INTO t SELECT generate_series(1, 5000) RETURNING n"
+        cursor = db.execute(f"WITH w AS ({write}) SELECT repeat('x', 500) FROM w")
+        cursor.fetchone()
+        db.cancel()
+        with pytest.raises(quorate.OperationalError, match="cancel") as raised:
+            list(cursor)
+        assert db.execute("SELECT count(*) FROM t").fetchall() == [(5000,)]
+        assert raised.value.outcome == quorate.Outcome.UNKNOWN
+
+
 def test_many_open_results_take_little_memory(picodata: str) -> None:
     program = """
         import quorate, resource, sys

@@ -139,7 +139,8 @@ impl State {
     ) -> FfiResult<()> {
         self.read_ahead(columns, SMALL_REST, bounds)?;
         if self.has_received_all() && !self.kept.is_finished() {
-            self.cursor.failure.get_or_insert_with(cancelled);
+            let failure = cancelled().with_outcome(self.rows_outcome());
+            self.cursor.failure.get_or_insert(failure);
         }
         if self
             .cursor
