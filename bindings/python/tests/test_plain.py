@@ -128,3 +128,20 @@ def test_rows_that_are_read_ahead_come_before_a_call_of_their_iterator(dqlite: s
 
     ours = quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}read_ahead=on")
     assert outcome(ours) == outcome(sqlite3.connect(":memory:"))
+
+
+def test_an_iterator_does_not_commit_behind_a_row_that_has_failed(dqlite: str) -> None:
+    def outcome(db):
+        def rows():
+            yield from [(1,), (1,)]
+            db.commit()
+
+        with closing(db):
+            db.execute("CREATE TABLE t (n UNIQUE)")
+            with pytest.raises(db.IntegrityError):
+                db.executemany("INSERT INTO t VALUES (?)", rows())
+            db.rollback()
+            return db.execute("SELECT n FROM t").fetchall()
+
+    ours = quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}read_ahead=on")
+    assert outcome(ours) == outcome(sqlite3.connect(":memory:"))

@@ -240,8 +240,8 @@ def read_ahead(
     connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], bool], is_atomic: bool
 ) -> bool:
     """Have `fill` add sets to `part`, and return whether there are any. If the program uses the connection meanwhile, `write`
-    first gets those so far, which leave `part` unless it declines. With `is_atomic`, only a commit counts, and fails with
-    them: programs of `quorate.connect` rely on reading ahead."""
+    first gets those so far, which leave `part` unless it declines. A commit fails with them. With `is_atomic`, only a commit
+    counts: programs of `quorate.connect` rely on reading ahead."""
     unsent, thread, sent, is_sending = connection._unsent, _interrupt.get_ident(), 0, False
     failures: list[BaseException] = []
     filling: Any = (fill() for _ in range(1))
@@ -266,7 +266,7 @@ def read_ahead(
                     is_sending = False
         if failures and not isinstance(failures[0], Error):
             raise failures[0]
-        if failures and is_atomic:
+        if failures and is_commit:
             raise ProgrammingError("a row of the running executemany has failed, so this call was not made") from failures[0]
 
     outer = unsent.get(thread)
