@@ -5,7 +5,7 @@ use refinery_core::traits::sync::{self, Migrate, Query, Transaction};
 use refinery_core::{Migration, Report, Target};
 
 use crate::connection::Connection;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::migrations::foreign_keys::{self, Orphans};
 use crate::migrations::history;
 use crate::sql::{Facts, TransactionMode};
@@ -165,6 +165,7 @@ impl Run<'_> {
                 "it would end the transaction that records it; remove its BEGIN, COMMIT and ROLLBACK",
             ));
         }
+        let home = self.schema_of_history(connection)?;
         let mut plain = Plain::new(connection);
         let done = sync::migrate(
             &mut plain,
@@ -175,7 +176,21 @@ impl Run<'_> {
         );
         // The transaction has no COMMIT of its own, and gets none after this.
         let failure = plain.failure.map(Error::into_rolled_back);
-        done.map_err(|error| failure.unwrap_or_else(|| misuse(error.to_string())))
+        let report = done.map_err(|error| failure.unwrap_or_else(|| misuse(error.to_string())))?;
+        if self.schema_of_history(connection)? != home {
+            let text = "it changes the first schema of the search_path, where a new history would begin and all migrations would \
+                        run again; give set_migration_table_name the history's name with its schema";
+            return Err(misuse(text).with_outcome(Outcome::Rejected));
+        }
+        Ok(report)
+    }
+
+    /// Returns the schema in which refinery creates its table if that lacks it, where PostgreSQL's `search_path` decides.
+    fn schema_of_history(&self, connection: &mut Connection) -> Result<Option<String>> {
+        if !connection.dialect().is_postgres() || self.table.contains('.') {
+            return Ok(None);
+        }
+        connection.query_row("SELECT pg_catalog.current_schema()::text", ())
     }
 }
 
