@@ -103,9 +103,10 @@ impl Changes {
         if !statement.marks_sqlite() {
             return;
         }
-        // SQLite ignores the schema before `foreign_keys`.
-        let of_main = pragma(statement.text()).filter(|one| {
-            one.name == "foreign_keys" || one.schema.as_deref().is_none_or(|name| name == "main")
+        // The schema before `foreign_keys` only has to exist, as `temp` does in any session.
+        let of_main = pragma(statement.text()).filter(|one| match one.schema.as_deref() {
+            None | Some("main") => true,
+            Some(schema) => schema == "temp" && one.name == "foreign_keys",
         });
         let name = of_main.map(|one| one.name).unwrap_or_default();
         let is_known = match (name.as_str(), in_transaction) {
@@ -212,6 +213,8 @@ mod tests {
             ("BEGIN; PRAGMA foreign_keys = 1; END", false, ""),
             ("PRAGMA user_version = 1; PRAGMA auto_vacuum = 1", false, ""),
             ("PRAGMA temp.cache_size = 1", false, "+"),
+            ("PRAGMA temp.foreign_keys = 1", false, "foreign_keys"),
+            ("PRAGMA aux.foreign_keys = 1", false, "+"),
             ("ATTACH '' AS a; PRAGMA threads = 1", false, "threads +"),
         ] {
             let found = names(sql, Dialect::Sqlite, in_transaction);

@@ -76,7 +76,8 @@ def test_a_parameter_within_quotes_is_refused(picodata, table, values):
     with engines(picodata, table) as both, both[1].connect() as db:
         with pytest.raises(sa.exc.ProgrammingError, match="within quotes"):
             db.execute(sa.text("INSERT INTO t VALUES (length('is :a'))"), values)
-        assert db.execute(sa.text("SELECT count(*) FROM t -- WHERE n = :a"), {"a": 1}).all() == [(0,)]
+        for comment in ("-- WHERE n = :a", "/* SELECT *\nFROM t WHERE n = :a */"):
+            assert db.execute(sa.text(f"SELECT count(*) FROM t {comment}"), {"a": 1}).all() == [(0,)]
 
 
 @pytest.mark.parametrize("start", ["AUTOCOMMIT", "no transaction", "after a write"])

@@ -28,7 +28,7 @@ _OURS: dict[Any, Any] = PostgresDialect.colspecs
 _THEIRS: dict[Any, Any] = PGDialect_psycopg.colspecs
 # That dialect converts their values with classes of psycopg.
 _NEED_MODULE = (sqltypes.JSON, ranges.AbstractRange)
-_COMMENT = re.compile(r"--.*|/\*[^*]*\*/")
+_COMMENT = re.compile(r"--.*|/\*[\s\S]*?\*/")
 
 
 class PostgresqlDialect(PostgresDialect):
