@@ -17,7 +17,7 @@ CAUSES = {
     "disk/fetches.c": [NO_STATEMENT],
     "disk/places.c": [OTHER],
     "limits/descriptors.c": [LOST],
-    "limits/quota.c": [QUOTA],
+    "limits/quota.c": [QUOTA, QUOTA],
     "limits/roles.c": [ROLE],
     "node.c": [STOP],
     "requests/arrivals.c": [PASSED_ON],

@@ -55,7 +55,9 @@ def test_sqlite_judges_the_rows_the_bytes_and_the_texts(dqlite: str, seed: int) 
             sql = chance.choice(STATEMENTS).format(
                 c=chance.choice("abcd"), compares=chance.choice(["=", "<>", "<", ">=", "IS"])
             )
-            values, texts = zip(*chance.choices(VALUES, k=sql.count("?")))
+            # A list in IN is refused.
+            allowed = [one for one in VALUES if not (isinstance(one[0], list) and " IN (" in sql)]
+            values, texts = zip(*chance.choices(allowed, k=sql.count("?")))
             ours, theirs = db.execute(sql, values), judge.execute(sql, texts)
             rows = theirs.fetchall()
             assert (ours.fetchall() if ours.description else [], ours.rowcount) == (rows, theirs.rowcount), (sql, values)
