@@ -164,20 +164,16 @@ fn the_search_path_of_a_migration_ends_with_it() {
 #[test]
 fn a_migration_may_not_hide_the_history_behind_a_new_schema() {
     on_postgres(|url| {
-        let pool = Pool::open(url).unwrap();
-        let mut connection = pool.acquire().unwrap();
-        let path = "SET search_path = later, public";
-        connection.exec(path, ()).unwrap();
+        let mut pool = Pool::open(url).unwrap();
         let mut runner = runner(&[
             "CREATE TABLE IF NOT EXISTS public.t (n int); INSERT INTO t VALUES (1)",
-            "CREATE SCHEMA IF NOT EXISTS later",
+            "CREATE SCHEMA IF NOT EXISTS app",
             "UPDATE t SET n = n + 1",
         ]);
-        let refused = runner.run(&mut *connection).unwrap_err().to_string();
-        assert!(refused.contains("set_migration_table_name"), "{refused}");
+        assert_says(runner.run(&mut pool), &["set_migration_table_name"]);
         assert_eq!(column(&pool, HISTORY), [1]);
         runner.set_migration_table_name("public.refinery_schema_history");
-        assert_eq!(versions(&runner.run(&mut *connection).unwrap()), [2, 3]);
+        assert_eq!(versions(&runner.run(&mut pool).unwrap()), [2, 3]);
         assert_eq!(column(&pool, "SELECT n FROM t"), [2]);
     });
 }

@@ -11,7 +11,7 @@ pub(crate) fn on_dqlite(nodes: usize, test: impl FnOnce(&str)) {
 
 pub(crate) fn on_postgres(test: impl FnOnce(&str)) {
     let cluster = PostgresCluster::start(&PostgresOptions::new().user("app", "", Auth::Trust));
-    cluster.sql("GRANT ALL ON SCHEMA public TO app");
+    cluster.sql("GRANT ALL ON SCHEMA public TO app; GRANT CREATE ON DATABASE postgres TO app");
     test(&format!("postgres://app@{}/postgres?", cluster.address()));
 }
 
