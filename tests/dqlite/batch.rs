@@ -732,9 +732,12 @@ fn a_lock_leaves_no_doubt_about_the_statements_behind_it() {
         .query_row::<i64>("SELECT count(*) FROM t", ())
         .unwrap();
     let _holder = db.begin(TransactionMode::Immediate).unwrap();
-    proxy.cut_after(LOCKED);
+    // Unlike a cut, a hold does not count the bytes of the pool's other connections.
+    proxy.hold_after(Direction::ToClient, LOCKED);
     let mut results = transaction.send_batch(&batch).unwrap();
-    let [first, second] = [(); 2].map(|()| results.exec().unwrap_err());
+    let first = results.exec().unwrap_err();
+    proxy.close();
+    let second = results.exec().unwrap_err();
     assert_error(&first, ErrorKind::Busy, Outcome::Rejected, "locked");
     assert_error(
         &second,
