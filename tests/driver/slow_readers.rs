@@ -46,14 +46,14 @@ fn is_bounded(pool: &Pool, many: &str) {
 }
 
 #[test]
-fn rows_of_dqlite_end_in_time_for_a_slow_reader() {
+fn timed_rows_of_dqlite_end_in_time_for_a_slow_reader() {
     let database = TestDatabase::new("");
     let many = "WITH RECURSIVE t(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t LIMIT 2000000) SELECT n FROM t";
     is_bounded(&database, many);
 }
 
 #[test]
-fn rows_of_postgresql_end_in_time_for_a_slow_reader() {
+fn timed_rows_of_postgresql_end_in_time_for_a_slow_reader() {
     let options = PostgresOptions::new().user("app", "", Auth::Trust);
     let cluster = PostgresCluster::start(&options);
     let url = format!("postgres://app@{}/postgres?topology=off", cluster.address());
