@@ -40,6 +40,11 @@ def number_as_text(program: Program, step: Step, ours: Answer, plain: Answer) ->
     return isinstance(step, Rows) and bool(step.target) and not ours.kind and bool(re.search(refusal, plain.message))
 
 
+def copy_into_view(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
+    """PostgreSQL refuses COPY into a view, which takes an INSERT (docs/copy.md)."""
+    return isinstance(step, Rows) and bool(step.target) and ours.is_refusal and "cannot copy to view" in ours.message
+
+
 def functions_without_rows(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
     """A transaction whose functions have written no row has no receipt (docs/exactly-once.md). `note(1)` writes none."""
     if not isinstance(step, Retried) or step.loses is None or plain.kind:
@@ -53,6 +58,7 @@ RULES = (
     Rule("the error of many rows", error_of_rows, ends_comparison=False),
     Rule("no right to the table of receipts", no_right_to_receipts, ends_comparison=True),
     Rule("a number for a text by COPY", number_as_text, ends_comparison=True),
+    Rule("COPY into a view", copy_into_view, ends_comparison=True),
     Rule("a lost commit of functions without rows", functions_without_rows, ends_comparison=False),
 )
 
