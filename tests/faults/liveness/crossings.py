@@ -104,7 +104,7 @@ def live(plan: Plan) -> tuple[bool, str]:
             await_health(nodes, contents)
             worsen(nodes, plan.condition)
             for step in plan.incidents:
-                with causes.injected():
+                with causes.injected("leadership transfer failed" * (step == "fall-behind")):
                     INCIDENTS[step](nodes, contents, random)
                     waits.append(round(await_health(nodes, contents), 1))
     except (Violation, causes.Uncaused, quorate.Error) as error:
