@@ -323,7 +323,9 @@ impl PostgresSession {
         response: &Response,
         count: u64,
     ) -> Result<ExecResult> {
-        if self.transaction.note_run(kind, response.was_rolled_back) {
+        // The server does not notice a new table that hides the one of a prepared statement (PostgreSQL's manual, PREPARE).
+        let may_hide = kind.facts.creates && !self.is_picodata();
+        if self.transaction.note_run(kind, response.was_rolled_back) || may_hide {
             // They may return other columns now. The server refuses to run them, which would abort a transaction.
             self.statements.clear();
         }

@@ -88,6 +88,8 @@ pub(crate) struct Facts {
     pub(crate) drops_prepared: bool,
     /// PostgreSQL: it may change the schemas in which names are found.
     pub(crate) renames: bool,
+    /// PostgreSQL: it may create a table, although it does not begin with CREATE.
+    pub(crate) creates: bool,
     /// PostgreSQL: it has a LISTEN.
     pub(crate) listens: bool,
 }
@@ -124,6 +126,7 @@ impl Facts {
         copies: false,
         drops_prepared: false,
         renames: false,
+        creates: false,
         listens: false,
     };
 
@@ -269,6 +272,7 @@ impl Facts {
         self.copies |= statement.copies_to_program();
         self.drops_prepared |= statement.is_word(0, &["deallocate", "discard"]);
         self.renames |= statement.renames();
+        self.creates |= statement.creates_within();
         self.listens |= statement.is_word(0, &["listen"]);
     }
 

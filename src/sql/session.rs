@@ -138,6 +138,17 @@ impl Statement<'_> {
                 && self.mentions(&["search_path", "schema", "role", "authorization"])
     }
 
+    /// Reports whether the statement shows that it may create a table without beginning with CREATE.
+    pub(super) fn creates_within(&self) -> bool {
+        let has_create = |token: &Token| {
+            let mut words =
+                (token.text(self.sql)).split(|c: char| !c.is_alphanumeric() && c != '_');
+            words.any(|word| word.eq_ignore_ascii_case("create"))
+        };
+        self.is_word(0, &["do", "explain"]) && self.tokens.iter().any(has_create)
+            || self.selects_into()
+    }
+
     /// Reports whether the statement is a SET that outlasts the transaction. `local.tenant` is the name of a setting.
     fn sets_for_session(&self) -> bool {
         let third = self.tokens.get(2);

@@ -297,6 +297,31 @@ fn a_literal_time_follows_the_time_zone() {
 }
 
 #[test]
+fn a_new_table_hides_the_one_of_a_cached_statement() {
+    let (_cluster, pool) = start();
+    let mut connection = pool.acquire().unwrap();
+    // The server plans all statements again when a session has its first temporary table.
+    connection
+        .exec("CREATE TEMP TABLE first (n int)", ())
+        .unwrap();
+    let insert = "INSERT INTO note VALUES ($1)";
+    for create in [
+        "CREATE TEMP TABLE note (n int)",
+        "DO $$ BEGIN CREATE TEMP TABLE note (n int); END $$",
+        "DO 'BEGIN EXECUTE ''create temp table note (n int)''; END'",
+        "SELECT 1 AS n INTO TEMP note WHERE false",
+        "EXPLAIN ANALYZE CREATE TEMP TABLE note AS SELECT 1 AS n WHERE false",
+    ] {
+        connection.exec(insert, [1]).unwrap();
+        connection.exec(create, ()).unwrap();
+        connection.exec(insert, [2]).unwrap();
+        let hidden = connection.query_row::<i64>("SELECT count(*) FROM pg_temp.note", ());
+        assert_eq!(hidden.unwrap(), 1, "{create}");
+        connection.exec("DROP TABLE pg_temp.note", ()).unwrap();
+    }
+}
+
+#[test]
 fn a_string_is_not_read_as_the_type_of_another_tenant() {
     let (_cluster, pool) = start();
     pool.exec("CREATE SCHEMA other; CREATE TABLE other.note (n text)", ())
