@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from calls import Answer
 from features import RECEIPTS
-from program import Call, Program, Retried, Rows, Statement, Step
+from program import Batch, Call, Program, Retried, Rows, Statement, Step
 
 
 class Rule(NamedTuple):
@@ -45,6 +45,15 @@ def copy_into_view(program: Program, step: Step, ours: Answer, plain: Answer) ->
     return isinstance(step, Rows) and bool(step.target) and ours.is_refusal and "cannot copy to view" in ours.message
 
 
+def untyped_in_batch(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
+    """Behind a statement that names `search_path`, a batch has no types for its parameters (docs/postgres.md). With receipts,
+    its writes are sent one at a time (docs/exactly-once.md), so they have."""
+    if not isinstance(step, Batch) or RECEIPTS not in program.features:
+        return False
+    is_untyped = any("search_path" in write.sql for write in step.writes[:-1])
+    return is_untyped and bool(re.search(r'invalid input syntax for type \w+: "-?\d+\.0"', plain.message))
+
+
 def functions_without_rows(program: Program, step: Step, ours: Answer, plain: Answer) -> bool:
     """A transaction whose functions have written no row has no receipt (docs/exactly-once.md). `note(1)` writes none."""
     if not isinstance(step, Retried) or step.loses is None or plain.kind:
@@ -59,6 +68,7 @@ RULES = (
     Rule("no right to the table of receipts", no_right_to_receipts, ends_comparison=True),
     Rule("a number for a text by COPY", number_as_text, ends_comparison=True),
     Rule("COPY into a view", copy_into_view, ends_comparison=True),
+    Rule("a whole float without a type in a batch", untyped_in_batch, ends_comparison=True),
     Rule("a lost commit of functions without rows", functions_without_rows, ends_comparison=False),
 )
 
