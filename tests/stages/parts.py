@@ -137,7 +137,8 @@ PARTS = {
     "go-suites": targets("suite-xorm", "matrix-go"),
     "sqlite3-suites": targets("suites-sqlite3", "suite-cpython"),
     "values": targets("suite-psycopg", "suite-orm-values"),
-    **{f"sqlalchemy-{name}": targets(f"suite-sqlalchemy DIALECTS={name}") for name in ("postgresql", "sqlite")},
+    "sqlalchemy-postgresql": targets("suite-sqlalchemy DIALECTS='postgresql+quorate quorate+postgres'"),
+    "sqlalchemy-sqlite": targets("suite-sqlalchemy DIALECTS='sqlite+quorate quorate+dqlite'"),
     **{f"django-{name}": targets(f"suite-django DJANGO_RELEASE={name}") for name in ("long-term", "newest")},
 }
 
