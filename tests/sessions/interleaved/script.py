@@ -15,6 +15,7 @@ class Script:
         # Few keys and queries, so that reads meet the writes, and run again with their statements and pages cached.
         self.keys = self.random.sample(range(1, sql.ACCOUNTS + 1), 5)
         self.queries = [sql.POINT, *self.random.sample(sql.READS, 8)]
+        self.with_temporary_table: set[int] = set()
 
     def steps(self, turns: int) -> Iterator[Step]:
         weights = {
@@ -32,10 +33,25 @@ class Script:
                 may_stay = actor.connection.in_transaction and (step.kind == "read" or step.sql == "COMMIT")
                 if actor.cursor and not may_stay:
                     yield Step(step.actor, "fetch" if self.happens(0.8) else "close")
-                yield step._replace(key=self.random.choice(self.keys))
+                step = step._replace(key=self.random.choice(self.keys))
+                if step.sql.startswith("CREATE TEMP"):
+                    self.with_temporary_table.add(step.actor)
+                if step.sql.startswith("ALTER"):
+                    # SQLite would report a duplicate column from an outdated schema.
+                    yield Step(step.actor, "read", sql.POINT)
+                if not self.needs_lock_only_on_node(step):
+                    yield step
                 if "OR ROLLBACK" in step.sql:
                     # If that undoes a write to FTS5, SQLite 3.40 keeps the old snapshot for one more statement.
                     yield Step(step.actor, "read", sql.POINT)
+
+    def needs_lock_only_on_node(self, step: Step) -> bool:
+        """A node takes the write lock for a temporary table too, and before it refuses a VACUUM in a transaction."""
+        actor = self.actors[step.actor]
+        is_open = actor.connection.in_transaction
+        is_temporary = step.kind == "write" and "churn" in step.sql and step.actor in self.with_temporary_table
+        may_conflict = is_open or any(other.has_lock for other in self.actors)
+        return may_conflict and not actor.has_lock and (is_temporary or (is_open and step.sql == "VACUUM"))
 
     def happens(self, probability: float) -> bool:
         return self.random.random() < probability
