@@ -166,12 +166,10 @@ equivalence equivalence-quick:
 # Generated programs on sqlite3 and on quorate.sqlite3: tests/sessions/README.md.
 .PHONY: sessions
 sessions: SESSIONS ?= --programs 2000 --all-paths --first $(SEED)
-sessions: INTERLEAVED ?= --programs 500 --first $(SEED)
 sessions:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
 	$(PYTHON) tests/sessions/run.py $(SESSIONS)
-	$(PYTHON) tests/sessions/interleaved/run.py $(INTERLEAVED)
 
 # Statements beside open results: tests/results/README.md.
 .PHONY: open-results

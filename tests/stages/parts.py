@@ -123,6 +123,7 @@ PARTS = {
     "soak": targets("soak MINUTES=30"),
     "equivalence": targets("equivalence"),
     "sessions": targets("sessions"),
+    "interleaved": Part([*BASE, test("interleaved", "python3 tests/sessions/interleaved/run.py --programs 500 --first $SEED")]),
     "open-results": targets("open-results"),
     "sessions-go": targets("sessions-go"),
     "logins": targets("test-logins"),
