@@ -118,27 +118,21 @@ test-power-quick: faults-judge
 	printf '%s\n' 'cluster convert' 'alone embedded' 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
 
 # Continuous backup and point-in-time recovery: tests/archive/README.md.
-.PHONY: test-archive test-archive-quick
+.PHONY: test-archive test-archive-brief archive-campaign test-offsite
 test-archive: engine
-test-archive: CAMPAIGN ?= --seed $(SEED)
-test-archive-quick: CAMPAIGN = --rounds 1 --restores 10
-test-archive-quick: SHARING = --runs 1
-test-archive test-archive-quick:
+test-archive-brief: PYTEST = -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind \
+	or any_machine or keeps_off and False-False or is_resumed or list_of_nodes'
+test-archive test-archive-brief:
 	@scripts/install-deps.sh python
 	@scripts/install-deps.sh archive
 	$(DEBUG_BUILD)
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive
-	python3 tests/archive/campaign.py $(CAMPAIGN)
-	python3 tests/archive/sharing.py --seed $(SEED) $(SHARING)
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive $(PYTEST)
 
-.PHONY: test-archive-brief test-offsite
-BRIEF_ARCHIVE = commands_of_the_manual or each_moment_and_its_parts or wait_behind \
-	or any_machine or keeps_off and False-False or is_resumed or list_of_nodes
-test-archive-brief:
-	@scripts/install-deps.sh python
+archive-campaign: engine
 	@scripts/install-deps.sh archive
 	$(DEBUG_BUILD)
-	$(PYTHON) -m pytest -q -p no:cacheprovider tests/archive -k '$(BRIEF_ARCHIVE)'
+	python3 tests/archive/campaign.py --seed $(SEED) $(CAMPAIGN)
+	python3 tests/archive/sharing.py --seed $(SEED)
 
 test-offsite: engine
 	@scripts/install-deps.sh offsite
