@@ -69,6 +69,9 @@ def test_no_stage_of_the_earlier_release_is_left_out(earlier, rules):
     program = "import json, stages; print(json.dumps({s.name: s.command for tier in stages.TIERS.values() for s in tier}))"
     commands = json.loads(subprocess.check_output([sys.executable, "-c", program], cwd=earlier / "tests/stages"))
     assert len(commands) > 50
+    # Its tests and its campaign are two parts now.
+    commands.pop("archive")
+    assert left_out({"test-archive", "archive-campaign"}, rules) == set()
     # The last test of this file accounts for these, test by test.
     names = {name for name in commands if not re.fullmatch("rust-.*-alone", name)}
     assert names - {stage.name for stage in STAGES if stage.kind != Kind.CAMPAIGN} == set()
