@@ -38,7 +38,19 @@ def nameless_files(node):
         return sum("/#" in os.readlink(file) for file in Path(f"/proc/{node.pid}/fd").iterdir())
 
 
-def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit):
+def version_of(reader):
+    """Return the number of updates that an open transaction sees, or None if the node has ended it."""
+    try:
+        return reader.execute("SELECT n FROM t ORDER BY id DESC LIMIT 1").fetchone()[0]
+    except quorate.OperationalError as error:
+        if "was idle and kept old versions" not in str(error):
+            raise
+        return None
+
+
+# `ulimit -d` does not count the shared pages, so old versions would fill the machine before they reach it.
+@pytest.mark.parametrize("limit", ["as", pytest.param("cgroup", marks=pytest.mark.long)], indirect=True)
+def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit, request):
     with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
         db, readers = stack.enter_context(connect(nodes)), []
         fill(db, 20)
@@ -52,9 +64,13 @@ def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit):
         readers.append(stack.enter_context(connect(nodes)))
         readers[-1].executescript("BEGIN; SELECT n FROM t WHERE id = 1")
         update(db, 20)
-        assert readers[-1].execute("SELECT min(n), max(n) FROM t").fetchone() == (len(readers) - 1,) * 2
-        with pytest.raises(quorate.OperationalError, match="was idle and kept old versions"):
-            readers[0].execute("SELECT max(n) FROM t")
+        # The newest first, since a read can itself end those that are still idle.
+        seen = [version_of(reader) for reader in reversed(readers)][::-1]
+        ended = seen.count(None)
+        assert ended > 0 and seen == [None] * ended + list(range(ended, len(readers)))
+        # Under a ulimit, a commit needs a free block in the heap, which the pages of many versions may not leave.
+        if request.node.callspec.params["limit"] == "cgroup":
+            assert ended < len(readers) / 2
         # No later statement runs outside of the transaction.
         for _ in range(2):
             with pytest.raises(wire.Failure, match="was idle and kept old versions"):
