@@ -32,6 +32,8 @@ TIMEOUT, GRACE = 10, 2
 # The writes that each client must have had acknowledged in each state of the cluster.
 WRITES = 30
 NODE_OPTIONS = ["--snapshot-threshold", "128", "--snapshot-trailing", "256", "--roles-interval", "1000"]
+# A follower drops a snapshot that arrives while it takes its own. The leaders of these releases send it again after so many seconds.
+RESENDS_AFTER = {"9393329b": 30}
 CLIENT_OPTIONS = {"plain": "", "once": "&exactly_once=on&group_commit=on"}
 
 
@@ -80,7 +82,8 @@ class Nodes(DqliteNodes):
 
     def start_as(self, index: int, build: Build) -> None:
         self.builds[index] = build
-        self.restart(index)
+        self.launch(index)
+        self.running(index).wait_until_ready(DEADLINE + max(RESENDS_AFTER.get(one.folder.name, 0) for one in self.builds))
 
     def await_voters(self) -> None:
         def all_vote() -> bool:
