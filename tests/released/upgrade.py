@@ -32,7 +32,7 @@ TIMEOUT, GRACE = 10, 2
 # The writes that each client must have had acknowledged in each state of the cluster.
 WRITES = 30
 NODE_OPTIONS = ["--snapshot-threshold", "128", "--snapshot-trailing", "256", "--roles-interval", "1000"]
-# A follower drops a snapshot that arrives while it takes its own. The leaders of these releases send it again after so many seconds.
+# A follower drops a snapshot that arrives while it takes its own. These releases send it again after so many seconds.
 RESENDS_AFTER = {"9393329b": 30}
 CLIENT_OPTIONS = {"plain": "", "once": "&exactly_once=on&group_commit=on"}
 
