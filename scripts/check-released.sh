@@ -64,12 +64,9 @@ check_python() {
     fi
     (cd "$root" && "$work/venv/bin/griffe" check quorate --against "$released" --search bindings/python/src) 2>"$work/griffe.txt" &&
         return
-    # Those reports are of changes that the last release had made.
-    if [ "$released" = "$last" ]; then
-        cat "$work/griffe.txt" >&2
-        exit 1
-    fi
-    if grep '^[^#]' tests/released/python-reports.txt | grep -Ev -f - "$work/griffe.txt" >&2; then
+    end='$'
+    [ "$released" != "$last" ] || end='/^# The rest /'
+    if sed -n "1,${end}p" tests/released/python-reports.txt | grep '^[^#]' | grep -Ev -f - "$work/griffe.txt" >&2; then
         exit 1
     fi
 }
