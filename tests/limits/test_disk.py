@@ -81,6 +81,24 @@ def test_generated_work_has_the_results_of_sqlite(tmp_path, snapshots, is_long):
     assert reads > 1000
 
 
+def test_a_writer_waits_for_segments_that_close_late(tmp_path, limit, request):
+    mebibytes = 128 if request.node.callspec.params["limit"] == "cgroup" else 320
+    hold = tmp_path / "hold"
+    prefix = [*limit(mebibytes * MIB), *preloading("held_renames.c", hold)]
+    with DiskNodes(tmp_path, ["disk"], limits=[prefix], quota="auto", environment=None) as nodes:
+        with nodes.connect() as db, ThreadPoolExecutor() as threads:
+            hold.touch()
+            filling, before = threads.submit(fill, db, mebibytes, rows=2048), None
+            while before != (applied := nodes.progress(0).applied):
+                before = applied
+                time.sleep(2)
+            has_waited = not filling.done()
+            hold.unlink()
+            filling.result()
+            assert has_waited and count_right(db) == mebibytes * 1024
+        nodes.check()
+
+
 def test_the_data_is_larger_than_the_memory(tmp_path, limit, request):
     mebibytes = 128 if request.node.callspec.params["limit"] == "cgroup" else 320
     size = mebibytes + 64

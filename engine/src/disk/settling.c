@@ -121,11 +121,13 @@ bool quorate_settle_log(struct patches *patches, bool is_urgent)
 	bool has_freed = cool_entries(patches, is_urgent ? 0 : disk->kept_log);
 	has_freed |= settle_pages(patches, is_urgent ? 0 : disk->kept_log);
 	quorate_make_moves(&patches->node->vfs);
+	patches->limits.relief.shortenings += has_freed;
 	/* Other callers may be within a callback of raft's files, where no snapshot can begin. */
 	if (is_urgent && disk->is_short) {
 		quorate_take_early_snapshot(patches);
 	}
-	return has_freed || (disk->loading[FOR_PAGES] != NULL && !disk->is_short) || raft->snapshot.put.data != NULL;
+	bool is_closing = ((const struct uv *)raft->io->impl)->finalize_work.data != NULL;
+	return has_freed || is_closing || (disk->loading[FOR_PAGES] != NULL && !disk->is_short) || raft->snapshot.put.data != NULL;
 }
 
 /* A large entry would otherwise stay in memory until the next one. */

@@ -368,8 +368,10 @@ bool quorate_await_claim(struct client *client, int64_t *claim, enum demand dema
 			/* Light work is refused last. A larger write would keep the lock from those whose end it waits for. */
 			has_hope = relief->answer || (demand == LIGHT_WORK && relief->has_busy_others) ||
 				   (writes && relief->large_readers > 0 && client->memory.waited < 2 * READER_PATIENCE);
-			fits = (tries_each_round || shortenings != relief->shortenings) && quorate_claim(claim, demand, bytes);
+			uint64_t before = shortenings;
 			shortenings = relief->shortenings;
+			/* The last try counts too: one fails if another thread takes addresses at that moment. */
+			fits = (tries_each_round || shortenings != before || !has_hope) && quorate_claim(claim, demand, bytes);
 			asked = 0;
 		}
 	}
