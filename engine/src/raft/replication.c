@@ -80,11 +80,23 @@ void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int 
 	}
 }
 
+/* A new node votes only once it has had more than parts (src/embedded/node/consensus/guard.rs). If it became the second voter before
+ * that, a restart of the first would leave both without a leader for ever. */
+static void defer_second_voter(struct raft *raft, unsigned index)
+{
+	raft_index part_end = raft->leader_state.progress[index].part_end;
+	if (raft->leader_state.promotee_id == raft->configuration.servers[index].id && quorate_is_only_voter(raft, raft->id) &&
+	    raft->leader_state.round_index <= part_end) {
+		raft->leader_state.round_index = part_end + 1;
+	}
+}
+
 bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
 {
 	struct raft_progress *follower = &raft->leader_state.progress[index];
 	raft_time time = raft->io->time(raft->io);
 	raft_index end = logLastIndex(raft->log);
+	defer_second_voter(raft, index);
 	if (quorate_is_busy(follower)) {
 		follower->snapshot_last_send = time;
 		if (answer->last_log_index == 0) {
