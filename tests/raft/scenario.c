@@ -5,6 +5,8 @@
 #define WRITE_LIMIT 25000
 #define CATCH_UP_LIMIT 20000
 #define FAILOVER_LIMIT 2500
+/* Almost half of the election timeout. Slower syncs can split the votes many times: a known issue in docs/reliability.md. */
+#define SPLITTING_SYNC 1200
 
 static uint64_t slowest_sync;
 
@@ -199,7 +201,8 @@ static void await_replicas(void)
 
 static void await_recovery(void)
 {
-	uint64_t outage = await_write(WRITE_LIMIT + 25 * slowest_sync, "a majority takes no write");
+	uint64_t syncs = slowest_sync < SPLITTING_SYNC ? 25 : 100;
+	uint64_t outage = await_write(WRITE_LIMIT + syncs * slowest_sync, "a majority takes no write");
 	if (slowest_sync < 100 && outage > counts->longest_outage) {
 		counts->longest_outage = outage;
 	}
