@@ -279,11 +279,52 @@ static void delay_transfer(void)
 	}
 }
 
-void run_scenario(void)
+static void write_many(uint64_t count)
 {
-	machine_count = one_in(20) ? 1 : (unsigned)between(2, MOST_MACHINES);
+	for (; count > 0; count--) {
+		on_leader(write_once, NULL);
+		pass(15);
+	}
+}
+
+/* The second node starts late, gets parts or a snapshot, and both restart at the moment of its promotion. */
+static void restart_at_promotion(void)
+{
+	slowest_sync = 10;
+	start(machines);
+	pass(500);
+	struct raft *first = &machines->process->node.raft;
+	unsigned entries = one_in(2) ? 8 : 1024;
+	raft_set_snapshot_threshold(first, entries);
+	raft_set_snapshot_trailing(first, entries);
+	write_many(between(1, 40));
+	for (int step = 0; step < 2; step++) {
+		on_leader(change_member, machines + 1);
+		pass(100);
+	}
+	write_many(between(0, 60));
+	start(machines + 1);
+	for (uint64_t began = now; configurationVoterCount(&first->configuration) < 2; pass(1)) {
+		if (now - began > CATCH_UP_LIMIT) {
+			violated("a node is not promoted");
+		}
+	}
+	machines->to[1].is_cut = true;
+	crash(machines + 1);
+	pass(15);
+	crash(machines);
+	pass(100);
+	heal();
+	start(machines);
+	start(machines + 1);
+	await_recovery();
+}
+
+void run_scenario(bool is_storm)
+{
+	machine_count = !is_storm ? 2 : one_in(20) ? 1 : (unsigned)between(2, MOST_MACHINES);
 	has_fast_elections = !one_in(4);
-	keeps_roles = one_in(2);
+	keeps_roles = one_in(2) && is_storm;
 	quorate_part_size = 1024;
 	bool has_slow_links = one_in(5), has_slow_disks = one_in(6), are_all_slow = one_in(2);
 	EACH(machine) {
@@ -297,6 +338,9 @@ void run_scenario(void)
 		}
 	}
 	found_cluster(machines);
+	if (!is_storm) {
+		return restart_at_promotion();
+	}
 	EACH(machine) {
 		start(machine);
 		for (int step = one_in(8); step < 2; step++) {

@@ -147,4 +147,4 @@ void check_safety(struct process *process);
 void submit(struct process *process, int type, action *run, void *argument);
 
 /* scenario.c */
-void run_scenario(void);
+void run_scenario(bool is_storm);

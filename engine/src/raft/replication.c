@@ -80,14 +80,21 @@ void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int 
 	}
 }
 
-/* A new node votes only once it has had more than parts (src/embedded/node/consensus/guard.rs). If it became the second voter before
- * that, a restart of the first would leave both without a leader for ever. */
-static void defer_second_voter(struct raft *raft, unsigned index)
+/* A new node votes only once it has stored the leader's whole log (src/embedded/node/consensus/guard.rs). If it became the second voter
+ * before that, a restart of both would leave them without a leader for ever. So a round of catching up that ends on a part or on a
+ * snapshot is followed by another, as far as raft allows rounds. */
+static void defer_second_voter(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
 {
-	raft_index part_end = raft->leader_state.progress[index].part_end;
-	if (raft->leader_state.promotee_id == raft->configuration.servers[index].id && quorate_is_only_voter(raft, raft->id) &&
-	    raft->leader_state.round_index <= part_end) {
-		raft->leader_state.round_index = part_end + 1;
+	const struct raft_progress *follower = &raft->leader_state.progress[index];
+	raft_index stored = answer->last_log_index, end = logLastIndex(raft->log);
+	bool ends_round = raft->leader_state.promotee_id == raft->configuration.servers[index].id && answer->rejected == 0 &&
+			  stored >= raft->leader_state.round_index;
+	bool is_partial = stored < end && (stored <= follower->part_end || stored <= follower->snapshot_index);
+	if (ends_round && is_partial && quorate_is_only_voter(raft, raft->id) &&
+	    raft->leader_state.round_number < raft->max_catch_up_rounds) {
+		raft->leader_state.round_number++;
+		raft->leader_state.round_index = end;
+		raft->leader_state.round_start = raft->io->time(raft->io);
 	}
 }
 
@@ -96,7 +103,7 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 	struct raft_progress *follower = &raft->leader_state.progress[index];
 	raft_time time = raft->io->time(raft->io);
 	raft_index end = logLastIndex(raft->log);
-	defer_second_voter(raft, index);
+	defer_second_voter(raft, index, answer);
 	if (quorate_is_busy(follower)) {
 		follower->snapshot_last_send = time;
 		if (answer->last_log_index == 0) {

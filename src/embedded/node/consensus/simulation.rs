@@ -149,10 +149,7 @@ fn a_simulated_cluster_is_safe_and_recovers() {
         let library = libloading::Library::new(folder.join("libdqlite.so.0")).unwrap();
         let simulate =
             library.get::<extern "C" fn(&Library, u64, u64) -> u64>(b"quorate_engine_simulate");
-        let simulate = simulate.unwrap();
-        // A second voter is due for its promotion when it has had only parts of the log. A single seed would print its events.
-        let rare = (count > 1).then(|| simulate(&rust, 195_486_139, 2));
-        simulate(&rust, first, count) + rare.unwrap_or(0)
+        simulate.unwrap()(&rust, first, count)
     };
     assert_eq!(failures, 0);
 }
