@@ -89,7 +89,7 @@ static void defer_second_voter(struct raft *raft, unsigned index, const struct r
 	raft_index stored = answer->last_log_index, end = logLastIndex(raft->log);
 	bool ends_round = raft->leader_state.promotee_id == raft->configuration.servers[index].id && answer->rejected == 0 &&
 			  stored >= raft->leader_state.round_index;
-	bool is_partial = stored < end && (stored <= follower->part_end || stored <= follower->snapshot_index);
+	bool is_partial = stored < end && (stored <= follower->part_end || stored <= logSnapshotIndex(raft->log));
 	if (ends_round && is_partial && quorate_is_only_voter(raft, raft->id) &&
 	    raft->leader_state.round_number < raft->max_catch_up_rounds) {
 		raft->leader_state.round_number++;
