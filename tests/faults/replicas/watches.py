@@ -170,8 +170,12 @@ class Campaign:
                 nodes.network.reset(leader)
                 yield
             else:
-                with quorate.Cluster(nodes.url()) as cluster, suppress(quorate.OperationalError):
-                    cluster.transfer(others[0] + 1)
+                try:
+                    with quorate.Cluster(nodes.url()) as cluster:
+                        cluster.transfer(others[0] + 1)
+                except quorate.Error as error:
+                    causes.note(error)
+                    print(f"not done: {name}: {error}")
                 yield
 
     def write(self, threads: ThreadPoolExecutor, count: int, is_alone: bool) -> None:
