@@ -2,10 +2,12 @@
 
 import itertools
 import os
+import shutil
 import sqlite3
 import tarfile
+import tempfile
 import time
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -109,12 +111,20 @@ def test_the_directory_shrinks_with_its_data(tmp_path):
         until("a small directory", has_shrunk)
 
 
+@contextmanager
+def mounted(disk, mebibytes):
+    disk.mkdir()
+    assert os.system(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {disk}") == 0
+    try:
+        yield disk
+    finally:
+        assert os.system(f"umount {disk}") == 0
+
+
 @pytest.fixture
 def disk(tmp_path):
-    (disk := tmp_path / "0").mkdir()
-    assert os.system(f"mount -t tmpfs -o size=400m,mode=700 none {disk}") == 0
-    yield disk
-    assert os.system(f"umount {disk}") == 0
+    with mounted(tmp_path / "0", 400) as disk:
+        yield disk
 
 
 def take_the_rest(disk):
@@ -154,6 +164,34 @@ def test_idle_readers_do_not_fill_the_disk(tmp_path, disk):
         with pytest.raises(quorate.OperationalError, match="was idle and kept old versions"):
             count_right(readers[0])
         assert "cannot write" not in nodes.running(0).output()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("taker", ["reader", "sort", "another program"])
+def test_only_the_files_of_others_lower_the_automatic_quota(tmp_path, taker):
+    with mounted(tmp_path / "0", 900) as disk, ExitStack() as stack:
+        nodes = stack.enter_context(DiskNodes(tmp_path, ["disk"], FREQUENT, quota="auto", environment=None))
+        db, other = stack.enter_context(nodes.connect()), stack.enter_context(nodes.connect())
+        before = nodes.figure(0, "data_limit_bytes")
+        fill(db, 50)
+        if taker == "reader":
+            other.executescript("BEGIN; SELECT max(id) FROM t")
+            for step in range(100):
+                db.execute("UPDATE t SET body = '1' || substr(body, 2) WHERE id % 50 = ?", (step % 50,))
+                db.execute(f"PRAGMA user_version = {step}")
+        elif taker == "sort":
+            other.execute("CREATE TEMP TABLE sorted AS SELECT * FROM t ORDER BY body DESC")
+        else:
+            stack.enter_context(tempfile.TemporaryFile(dir=disk, buffering=0)).write(bytes(50 * MIB))
+        quotas, end = [], time.monotonic() + 40
+        while time.monotonic() < end:
+            quotas.append(nodes.figure(0, "data_limit_bytes"))
+            time.sleep(0.5)
+        assert shutil.disk_usage(disk).used - sum(path.stat().st_blocks * 512 for path in disk.iterdir()) > 25 * MIB
+        if taker == "another program":
+            assert quotas[-1] == pytest.approx(before - 10 * MIB, abs=2 * MIB)
+        else:
+            assert min(quotas) >= before - 2 * MIB and max(quotas) <= before + 2 * MIB
 
 
 @pytest.mark.long

@@ -50,8 +50,10 @@ struct on_disk {
 	struct incoming *delivered, *installing;
 	/* fetches.c */
 	struct fetch *fetches;
-	/* room.c: the bytes of the directory and of the free space beside it, and the latter alone. */
-	uint64_t capacity, free, next_measure;
+	/* room.c: the bytes of the node's files and of the free space, as the most of this period and the one before, and of this one. */
+	uint64_t capacity, most_in_period, period_end;
+	/* The free space at the last measurement. */
+	uint64_t free, next_measure;
 };
 
 /* places.c. The file takes over the descriptor and `sums`, also if this returns NULL. Those are NULL for a snapshot; a segment has the

@@ -6,9 +6,13 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "src/raft/uv.h"
 
@@ -66,21 +70,62 @@ bool quorate_make_room(struct raft_io *io, uint64_t size)
 	return free_space(files->dir) >= needed;
 }
 
-static uint64_t capacity_of(const char *directory)
+/* Returns the bytes of the files without a name that this process has open in a directory: those that raft has removed, and the
+ * temporary ones. What cannot be learned counts as none. */
+static uint64_t size_without_names(int directory)
 {
-	uint64_t bytes = free_space(directory);
-	DIR *listing = opendir(directory);
-	int descriptor = listing == NULL ? -1 : dirfd(listing);
-	for (const struct dirent *entry; descriptor >= 0 && (entry = readdir(listing)) != NULL;) {
+	char number[16], own[PATH_MAX], path[PATH_MAX];
+	DIR *descriptors = opendir("/proc/self/fd");
+	if (descriptors == NULL) {
+		return 0;
+	}
+	snprintf(number, sizeof number, "%d", directory);
+	ssize_t length = readlinkat(dirfd(descriptors), number, own, sizeof own);
+	uint64_t bytes = 0;
+	/* A file may be open several times. */
+	ino_t *known = NULL;
+	size_t count = 0;
+	for (const struct dirent *entry; length > 0 && (entry = readdir(descriptors)) != NULL;) {
 		struct stat status;
-		if (fstatat(descriptor, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(status.st_mode)) {
+		if (readlinkat(dirfd(descriptors), entry->d_name, path, sizeof path) <= length || path[length] != '/' ||
+		    memcmp(path, own, (size_t)length) != 0 || fstatat(dirfd(descriptors), entry->d_name, &status, 0) != 0 ||
+		    !S_ISREG(status.st_mode) || status.st_nlink != 0) {
+			continue;
+		}
+		size_t i = 0;
+		while (i < count && known[i] != status.st_ino) {
+			i++;
+		}
+		ino_t *more = i < count ? NULL : realloc(known, (count + 1) * sizeof *known);
+		if (more != NULL) {
+			known = more;
+			known[count++] = status.st_ino;
 			bytes += (uint64_t)status.st_blocks * 512;
 		}
 	}
-	if (listing != NULL) {
-		closedir(listing);
+	free(known);
+	closedir(descriptors);
+	return bytes;
+}
+
+/* Returns the free space and what the node takes, or 0. In this order, the bytes of a file that grows, is removed or is closed meanwhile
+ * may be missed, but do not count twice. */
+static uint64_t capacity_of(const char *directory)
+{
+	DIR *listing = opendir(directory);
+	if (listing == NULL) {
+		return 0;
 	}
-	return listing == NULL ? 0 : bytes;
+	uint64_t before = free_space(directory), bytes = size_without_names(dirfd(listing));
+	for (const struct dirent *entry; (entry = readdir(listing)) != NULL;) {
+		struct stat status;
+		if (fstatat(dirfd(listing), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(status.st_mode)) {
+			bytes += (uint64_t)status.st_blocks * 512;
+		}
+	}
+	closedir(listing);
+	uint64_t after = free_space(directory);
+	return bytes + (before < after ? before : after);
 }
 
 struct measuring {
@@ -101,7 +146,14 @@ static void on_measured(struct chore *chore)
 {
 	struct measuring *measuring = (struct measuring *)chore;
 	struct on_disk *disk = &measuring->patches->disk;
-	disk->capacity = measuring->capacity == 0 ? disk->capacity : measuring->capacity;
+	/* The blocks of a file are free only some time after its end, so one low measurement proves nothing. */
+	if (measuring->capacity != 0 && measuring->began >= disk->period_end) {
+		disk->capacity = disk->most_in_period;
+		disk->most_in_period = 0;
+		disk->period_end = measuring->began + MEASURE_PAUSE;
+	}
+	disk->most_in_period = measuring->capacity > disk->most_in_period ? measuring->capacity : disk->most_in_period;
+	disk->capacity = measuring->capacity > disk->capacity ? measuring->capacity : disk->capacity;
 	disk->free = measuring->free;
 	disk->next_measure = disk->snapshot_at > measuring->began ? 0 : quorate_now() + MEASURE_PAUSE;
 	free(measuring);
