@@ -149,7 +149,8 @@ class Campaign:
     def fault(self, name: str) -> Iterator[None]:
         nodes, leader = self.nodes, self.nodes.leader()
         others = [index for index in range(3) if index != leader]
-        with causes.injected("leadership transfer failed"):
+        # dqlite gives up a transfer to a node that has not caught up within an election timeout.
+        with causes.injected("leadership transfer failed" * (name not in ("transfer", "reset"))):
             if name == "kill the leader":
                 nodes.kill(leader)
                 yield
@@ -174,6 +175,8 @@ class Campaign:
                     with quorate.Cluster(nodes.url()) as cluster:
                         cluster.transfer(others[0] + 1)
                 except quorate.Error as error:
+                    if "leadership transfer failed" not in str(error):
+                        raise
                     causes.note(error)
                     print(f"not done: {name}: {error}")
                 yield
