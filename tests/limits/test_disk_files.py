@@ -167,6 +167,27 @@ def test_idle_readers_do_not_fill_the_disk(tmp_path, disk):
 
 
 @pytest.mark.long
+def test_busy_readers_do_not_fill_the_disk(tmp_path, disk):
+    with DiskNodes(tmp_path, ["disk"], quota="auto", environment=None) as nodes, ExitStack() as stack:
+        db, readers, ended = stack.enter_context(nodes.connect()), [], []
+        fill(db, 40)
+        for number in range(1, 10):
+            readers.append(stack.enter_context(nodes.connect()))
+            readers[-1].executescript("BEGIN; SELECT max(id) FROM t")
+            for first in range(0, 40960, 1024):
+                db.execute("UPDATE t SET body = ?1 || substr(body, 2) WHERE id BETWEEN ?2 AND ?2 + 1023", (str(number), first))
+                for reader in readers.copy():
+                    try:
+                        assert reader.execute("SELECT max(id) FROM t").fetchall() == [(40960,)]
+                    except quorate.OperationalError as error:
+                        readers.remove(reader)
+                        ended.append(str(error))
+                # After a failed snapshot, the log grows for 10 s.
+                time.sleep(0.1)
+        assert ended and all("kept old versions" in error for error in ended)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("taker", ["reader", "sort", "another program"])
 def test_only_the_files_of_others_lower_the_automatic_quota(tmp_path, taker):
     with mounted(tmp_path / "0", 900) as disk, ExitStack() as stack:

@@ -181,7 +181,9 @@ void quorate_watch_room(struct patches *patches)
 	quorate_count_pages(&patches->node->vfs, &pages);
 	measure_if_due(patches);
 	if (patches->node->running && patches->disk.free < 2 * pages.data_size + BASE_SIZE && quorate_keeps_removed_files(patches)) {
-		quorate_end_readers_of_files(patches, patches->disk.snapshot_at);
+		/* Only a snapshot shortens the log. So after one has failed for lack of room, busy readers would fill the disk. */
+		bool is_stuck = quorate_now() < patches->disk.next_snapshot && patches->disk.free < pages.data_size + ROOM_FOR_LOG;
+		quorate_end_readers_of_files(patches, patches->disk.snapshot_at, is_stuck);
 	}
 }
 

@@ -163,8 +163,9 @@ void quorate_read_account(uint64_t figures[FIGURES]);
 bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes);
 /* For the loop. The first reports whether more memory may be free in a moment. The last is for when a statement has woken it. */
 bool quorate_relieve(struct patches *patches, enum urgency urgency);
-/* Ends the idle read transactions that began before that time of quorate_now and keep pages in their files, and idle backups. */
-void quorate_end_readers_of_files(struct patches *patches, uint64_t before);
+/* Ends the idle read transactions that began before that time of quorate_now and keep pages in their files, and idle backups. With
+ * `also_busy`, any pause between two statements of a long transaction counts as idle. */
+void quorate_end_readers_of_files(struct patches *patches, uint64_t before, bool also_busy);
 void quorate_relief_tick(struct patches *patches);
 void quorate_answer_waiters(struct patches *patches);
 /* Returns the bytes of the entries in memory behind `after`, up to `last`. */

@@ -187,15 +187,18 @@ static void end_oldest_readers(struct patches *patches, uint64_t now)
 	warn(patches, now, "has ended idle read transactions, whose old pages it had no memory for");
 }
 
-void quorate_end_readers_of_files(struct patches *patches, uint64_t before)
+void quorate_end_readers_of_files(struct patches *patches, uint64_t before, bool also_busy)
 {
 	uint64_t now = quorate_now();
 	queue *item;
 	QUEUE_FOREACH (item, &patches->node->conns) {
 		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
 		sqlite3_file *file = idle_file(connection);
-		if (file != NULL && !connection->gateway.leader->client->has_lock && quorate_keeps_files(file) &&
-		    session_of(connection)->transaction_at < before && session_of(connection)->changed_at + IDLE_READER <= now) {
+		if (file == NULL || connection->gateway.leader->client->has_lock || !quorate_keeps_files(file)) {
+			continue;
+		}
+		const struct session *session = session_of(connection);
+		if (session->transaction_at < before && (also_busy ? session->transaction_at : session->changed_at) + IDLE_READER <= now) {
 			connection->origin.has_lost_snapshot = true;
 			conn__on_leadership_lost(connection);
 			warn(patches, now, "has ended idle read transactions, whose old files it had no disk space for");
