@@ -76,20 +76,18 @@ static uint64_t size_without_names(int directory)
 {
 	char number[16], own[PATH_MAX], path[PATH_MAX];
 	DIR *descriptors = opendir("/proc/self/fd");
-	if (descriptors == NULL) {
-		return 0;
-	}
+	int listed = descriptors == NULL ? -1 : dirfd(descriptors);
 	snprintf(number, sizeof number, "%d", directory);
-	ssize_t length = readlinkat(dirfd(descriptors), number, own, sizeof own);
+	ssize_t length = listed < 0 ? 0 : readlinkat(listed, number, own, sizeof own);
 	uint64_t bytes = 0;
 	/* A file may be open several times. */
 	ino_t *known = NULL;
 	size_t count = 0;
 	for (const struct dirent *entry; length > 0 && (entry = readdir(descriptors)) != NULL;) {
 		struct stat status;
-		if (readlinkat(dirfd(descriptors), entry->d_name, path, sizeof path) <= length || path[length] != '/' ||
-		    memcmp(path, own, (size_t)length) != 0 || fstatat(dirfd(descriptors), entry->d_name, &status, 0) != 0 ||
-		    !S_ISREG(status.st_mode) || status.st_nlink != 0) {
+		if (readlinkat(listed, entry->d_name, path, sizeof path) <= length || path[length] != '/' ||
+		    memcmp(path, own, (size_t)length) != 0 || fstatat(listed, entry->d_name, &status, 0) != 0 || !S_ISREG(status.st_mode) ||
+		    status.st_nlink != 0) {
 			continue;
 		}
 		size_t i = 0;
@@ -104,7 +102,9 @@ static uint64_t size_without_names(int directory)
 		}
 	}
 	free(known);
-	closedir(descriptors);
+	if (descriptors != NULL) {
+		closedir(descriptors);
+	}
 	return bytes;
 }
 
@@ -116,10 +116,11 @@ static uint64_t capacity_of(const char *directory)
 	if (listing == NULL) {
 		return 0;
 	}
-	uint64_t before = free_space(directory), bytes = size_without_names(dirfd(listing));
-	for (const struct dirent *entry; (entry = readdir(listing)) != NULL;) {
+	int descriptor = dirfd(listing);
+	uint64_t before = free_space(directory), bytes = size_without_names(descriptor);
+	for (const struct dirent *entry; descriptor >= 0 && (entry = readdir(listing)) != NULL;) {
 		struct stat status;
-		if (fstatat(dirfd(listing), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(status.st_mode)) {
+		if (fstatat(descriptor, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(status.st_mode)) {
 			bytes += (uint64_t)status.st_blocks * 512;
 		}
 	}
