@@ -358,6 +358,8 @@ bool quorate_may_campaign(struct raft *raft);
 void quorate_return_to_pre_vote(struct raft *raft);
 /* Raft's clock stands still while the loop waits for the disk. */
 void quorate_update_time(struct raft *raft);
+/* Does so for a candidate that has been storing its term and its vote since `began`. */
+void quorate_await_voters(struct raft *raft, uint64_t began);
 
 /* replication.c. Returns how many entries of a message are to be sent to the member at `index`. `request` is only compared. */
 unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_append_entries *message, const void *request);

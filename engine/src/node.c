@@ -152,7 +152,9 @@ void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds
 void quorate_take_advance(struct patches *patches)
 {
 	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
-	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches)) {
+	struct raft *raft = &patches->node->raft;
+	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches) &&
+	    (raft->state != RAFT_CANDIDATE || raft->io->time(raft->io) >= patches->advance.not_before)) {
 		patches->lead += milliseconds;
 	}
 }

@@ -25,6 +25,8 @@ struct patches {
 	/* What another thread wants added to that, and the lease's `heard` before it decided so. */
 	struct {
 		_Atomic uint64_t milliseconds, heard;
+		/* For the loop: a candidate takes none before this time of raft. */
+		uint64_t not_before;
 	} advance;
 	/* The function of raft_io that was replaced. */
 	__typeof__(((struct raft_io *)0)->time) time;

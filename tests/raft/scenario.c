@@ -5,8 +5,10 @@
 #define WRITE_LIMIT 25000
 #define CATCH_UP_LIMIT 20000
 #define FAILOVER_LIMIT 2500
-/* Almost half of the election timeout. Slower syncs can split the votes many times: a known issue in docs/reliability.md. */
-#define SPLITTING_SYNC 1200
+/* A rival may begin its own election during the two syncs of a candidate. So slow disks split the votes at random, any number of times:
+ * a known issue in docs/reliability.md. That elects nobody, so few leaders may come and go before a write. */
+#define SYNCS_OF_RECOVERY 100
+#define MOST_LEADERS 4
 
 static uint64_t slowest_sync;
 
@@ -201,8 +203,11 @@ static void await_replicas(void)
 
 static void await_recovery(void)
 {
-	uint64_t syncs = slowest_sync < SPLITTING_SYNC ? 25 : 100;
+	uint64_t elections = counts->elections, syncs = slowest_sync < 100 ? 25 : SYNCS_OF_RECOVERY;
 	uint64_t outage = await_write(WRITE_LIMIT + syncs * slowest_sync, "a majority takes no write");
+	if (counts->elections - elections > MOST_LEADERS) {
+		violated("each new leader is deposed");
+	}
 	if (slowest_sync < 100 && outage > counts->longest_outage) {
 		counts->longest_outage = outage;
 	}

@@ -25,8 +25,8 @@ bool quorate_is_only_voter(const struct raft *raft, uint64_t id)
 static unsigned former_voters(struct raft *raft)
 {
 	struct raft_configuration before;
-	if (raft->configuration_uncommitted_index == 0 || replicationInstallSnapshotBusy(raft) || raft->configuration_committed_index == 0 ||
-	    membershipFetchLastCommittedConfiguration(raft, &before) != 0) {
+	if (raft->configuration_uncommitted_index == 0 || replicationInstallSnapshotBusy(raft) ||
+	    raft->configuration_committed_index == 0 || membershipFetchLastCommittedConfiguration(raft, &before) != 0) {
 		return 0;
 	}
 	unsigned count = votes_in(&before, raft->id) ? configurationVoterCount(&before) : 0;
@@ -66,6 +66,17 @@ void quorate_update_time(struct raft *raft)
 	}
 }
 
+/* The voters need about as long to store their votes as the candidate did, and may first have to finish one for a rival. An early
+ * election before that would begin the next term, and so depose the winner of this one. */
+void quorate_await_voters(struct raft *raft, uint64_t began)
+{
+	quorate_update_time(raft);
+	if (raft->patches != NULL) {
+		raft_time now = raft->io->time(raft->io);
+		raft->patches->advance.not_before = now + 2 * (now - began);
+	}
+}
+
 /* Behind its votes, a candidate has those of the election of its term, if it `has_begun` that one. */
 static bool *earlier_votes(const struct raft *raft)
 {
@@ -92,7 +103,8 @@ bool quorate_take_vote(struct raft *raft, uint64_t id, const struct raft_request
 	unsigned count = configurationVoterCount(&raft->configuration), granted = 0;
 	/* The first version of the answer does not tell a vote from a pre-vote. */
 	bool is_vote = answer->version > 1 && !answer->pre_vote && answer->vote_granted && answer->term == raft->current_term;
-	if (raft->state == RAFT_CANDIDATE && raft->candidate_state.yields && answer->version > 1 && answer->pre_vote && answer->vote_granted) {
+	if (raft->state == RAFT_CANDIDATE && raft->candidate_state.yields && answer->version > 1 && answer->pre_vote &&
+	    answer->vote_granted) {
 		return true;
 	}
 	if (!is_vote || raft->state != RAFT_CANDIDATE || !raft->candidate_state.in_pre_vote || !raft->candidate_state.has_begun ||
