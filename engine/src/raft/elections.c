@@ -72,8 +72,9 @@ void quorate_await_voters(struct raft *raft, uint64_t began)
 {
 	quorate_update_time(raft);
 	if (raft->patches != NULL) {
-		raft_time now = raft->io->time(raft->io);
-		raft->patches->advance.not_before = now + 2 * (now - began);
+		raft_time now = raft->io->time(raft->io), taken = now - began;
+		/* After a stall, the wait must not outlast this election. */
+		raft->patches->advance.not_before = now + 2 * (taken < raft->election_timeout ? taken : raft->election_timeout);
 	}
 }
 

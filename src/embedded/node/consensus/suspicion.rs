@@ -7,6 +7,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(100);
 /// The silence after which the lease of a leader has ended, with a margin for clocks that differ in their rate.
 const LEASE_ENDED: Duration = Duration::from_millis(350);
 /// The most elections that are started for one lost leader. A cluster without a majority returns to raft's pace.
+/// So does one with slow disks, since those count too that the engine ignores while a candidate awaits its votes.
 const ATTEMPTS: u32 = 6;
 
 /// What a follower knows of its leader.
