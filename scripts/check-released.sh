@@ -42,8 +42,9 @@ check_c() {
 check_go() {
     sh scripts/install-deps.sh go
     # Nothing is linked, so the header is enough. Go's cache does not know what pkg-config prints, but it knows CGO_CFLAGS.
+    # Those name this folder, or else later builds would take the package from the cache and look for their library here.
     sed -e "s|@PREFIX@|$root|" -e "s|@LIBDIR@|$work|" -e 's|@VERSION@|0|' scripts/quorate.pc.in >"$work/quorate.pc"
-    export PKG_CONFIG_PATH="$work" CGO_CFLAGS="-I$root/include"
+    export PKG_CONFIG_PATH="$work" CGO_CFLAGS="-I$root/include -I$work"
     [ -e "$work/bin/apidiff" ] || GOBIN=$work/bin go install golang.org/x/exp/cmd/apidiff@latest
     module=$(sed -n 's/^module //p' bindings/go/go.mod)
     (cd "$old/bindings/go" && "$work/bin/apidiff" -m -w "$work/released.api" "$module")
