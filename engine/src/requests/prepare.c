@@ -46,7 +46,8 @@ static void on_prepared(struct raft_io_async_work *work, int code)
 {
 	struct exec *request = work->data;
 	struct client *client = quorate_client_of(request->data);
-	if (request->leader->close_cb != NULL) {
+	/* A verdict closes the connection too, and has its own error. */
+	if (request->leader->close_cb != NULL && client->request.error.kind != VERDICT) {
 		leader_exec_result(request, RAFT_LEADERSHIPLOST);
 	}
 	/* The loop has set any status that it has by now. dqlite finalizes no statement of a request that has failed here. */
