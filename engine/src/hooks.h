@@ -349,6 +349,8 @@ void quorate_tell_links(struct raft_io *io, uint64_t id, bool is_answer, uint64_
 
 /* elections.c. The first returns false if the node may not become a candidate now. */
 bool quorate_begin_term_alone(struct raft *raft);
+/* For a node that has become the leader. */
+void quorate_note_own_term(struct raft *raft);
 /* A candidate sees the request of another. Returns a code of raft. */
 int quorate_note_rival(struct raft *raft, uint64_t id, const struct raft_request_vote *request);
 /* Reports whether it has dealt with the answer, with the result `code`. */

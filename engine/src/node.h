@@ -28,6 +28,8 @@ struct patches {
 		/* For the loop: a candidate takes none before this time of raft. */
 		uint64_t not_before;
 	} advance;
+	/* elections.c: the last term in which the node has led since its start. */
+	raft_term led_term;
 	/* The function of raft_io that was replaced. */
 	__typeof__(((struct raft_io *)0)->time) time;
 	struct filter filter;

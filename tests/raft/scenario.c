@@ -325,8 +325,40 @@ static void restart_at_promotion(void)
 	await_recovery();
 }
 
-void run_scenario(bool is_storm)
+static void leave(struct process *process, void *nothing)
 {
+	(void)nothing;
+	static struct raft_change request;
+	if (raft_remove(&process->node.raft, &request, process->machine->id, NULL) != 0) {
+		violated("the leader cannot leave");
+	}
+}
+
+/* The leader of two removes itself, and the other cannot store a new term. It must not lead in that of the first. */
+static void leave_to_full_disk(void)
+{
+	slowest_sync = 10;
+	start(machines);
+	start(machines + 1);
+	for (int step = 0; step < 2; step++) {
+		pass(500);
+		on_leader(change_member, machines + 1);
+	}
+	pass(2000);
+	write_many(between(1, 20));
+	on_leader(leave, NULL);
+	pass(60);
+	uint64_t failed = counts->failed_terms;
+	machines[1].disk.is_full = true;
+	serve(10000);
+	counts->full_survivors += counts->failed_terms > failed;
+	heal();
+	await_recovery();
+}
+
+void run_scenario(uint64_t seed)
+{
+	bool is_storm = seed % 25 != 0;
 	machine_count = !is_storm ? 2 : one_in(20) ? 1 : (unsigned)between(2, MOST_MACHINES);
 	has_fast_elections = !one_in(4);
 	keeps_roles = one_in(2) && is_storm;
@@ -344,7 +376,7 @@ void run_scenario(bool is_storm)
 	}
 	found_cluster(machines);
 	if (!is_storm) {
-		return restart_at_promotion();
+		return seed % 100 == 0 ? leave_to_full_disk() : restart_at_promotion();
 	}
 	EACH(machine) {
 		start(machine);

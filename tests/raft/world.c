@@ -151,7 +151,7 @@ uint64_t quorate_engine_simulate(const struct library *rust, uint64_t first, uin
 		pid_t child = fork();
 		if (child == 0) {
 			chance = seed;
-			run_scenario(seed % 25 != 0);
+			run_scenario(seed);
 			_exit(0);
 		}
 		int status;

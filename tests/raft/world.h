@@ -90,7 +90,7 @@ struct process {
 /* What the runs have reached; tests/raft/README.md. */
 #define COUNTS(X) X(writes) X(reads) X(elections) X(early_elections) X(role_changes) X(transfers) X(handovers) X(crashes) \
 	X(installed_snapshots) X(truncations) X(failed_writes) X(failed_installs) X(failed_terms) X(stuck_leaders) \
-	X(partial_majorities) X(failovers) X(outdated_decisions) X(deposed_heartbeats) X(late_transfers)
+	X(partial_majorities) X(failovers) X(outdated_decisions) X(deposed_heartbeats) X(late_transfers) X(full_survivors)
 #define FIELD(name) uint64_t name;
 struct counts {
 	COUNTS(FIELD)
@@ -147,4 +147,4 @@ void check_safety(struct process *process);
 void submit(struct process *process, int type, action *run, void *argument);
 
 /* scenario.c */
-void run_scenario(bool is_storm);
+void run_scenario(uint64_t seed);

@@ -51,12 +51,20 @@ bool quorate_begin_term_alone(struct raft *raft)
 		if (raft->io->set_term(raft->io, raft->current_term + 1) == 0) {
 			raft->current_term++;
 			raft->voted_for = 0;
-		} else if (!is_alone) {
-			/* The next tick tries again. A node by itself serves reads from a full disk. */
+		} else if (!is_alone || (patches->node->running && patches->led_term != raft->current_term)) {
+			/* The next tick tries again. A node by itself serves reads from a full disk, in a term that is its own.
+			 * At a start, dqlite asserts that it leads. */
 			return false;
 		}
 	}
 	return true;
+}
+
+void quorate_note_own_term(struct raft *raft)
+{
+	if (raft->patches != NULL) {
+		raft->patches->led_term = raft->current_term;
+	}
 }
 
 void quorate_update_time(struct raft *raft)
