@@ -344,10 +344,13 @@ static void leave_to_full_disk(void)
 		pass(500);
 		on_leader(change_member, machines + 1);
 	}
-	pass(2000);
-	write_many(between(1, 20));
+	serve(CATCH_UP_LIMIT);
 	on_leader(leave, NULL);
-	pass(60);
+	for (uint64_t began = now; committed_members.n > 1; pass(1)) {
+		if (now - began > WRITE_LIMIT) {
+			violated("the leader does not leave");
+		}
+	}
 	uint64_t failed = counts->failed_terms;
 	machines[1].disk.is_full = true;
 	serve(10000);
