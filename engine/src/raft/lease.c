@@ -390,12 +390,17 @@ static void wait_for_earlier_lease(struct lease *lease, const struct raft *raft)
 	}
 }
 
+static bool lacks_vote(const struct raft *raft)
+{
+	return configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n;
+}
+
 /* A follower without a vote names no leader, so the thread that starts early elections may still judge an earlier one. Its leader may
- * already count it as a voter. */
+ * already count it as a voter, and the node may have become one since that thread decided. */
 bool quorate_owes_lease(struct patches *patches)
 {
 	const struct raft *raft = &patches->node->raft;
-	return raft->state == RAFT_FOLLOWER && configurationIndexOfVoter(&raft->configuration, raft->id) == raft->configuration.n &&
+	return raft->state == RAFT_FOLLOWER && (lacks_vote(raft) || patches->lease.has_heard_without_vote) &&
 	       now(&patches->lease) < patches->lease.heard + duration(raft);
 }
 
@@ -406,6 +411,7 @@ void quorate_note_heard(struct raft *raft)
 		/* The election timer would begin when the loop last read its clock, which may be before the question. */
 		quorate_update_time(raft);
 		patches->lease.heard = now(&patches->lease);
+		patches->lease.has_heard_without_vote = lacks_vote(raft);
 		patches->lease.is_asked_to_vote = false;
 	}
 }

@@ -19,6 +19,8 @@ struct lease {
 	uint64_t started, last_time;
 	/* When a leader was last heard, or 0. Other threads read it. */
 	_Atomic uint64_t heard;
+	/* For the loop: whether the node had no vote then. */
+	bool has_heard_without_vote;
 	/* Whether a candidate has called since. */
 	atomic_bool is_asked_to_vote;
 	/* The term that the rest belongs to. */
