@@ -182,9 +182,41 @@ def test_busy_readers_do_not_fill_the_disk(tmp_path, disk):
                     except quorate.OperationalError as error:
                         readers.remove(reader)
                         ended.append(str(error))
-                # After a failed snapshot, the log grows for 10 s.
+                # After a failed snapshot, the log grows until the node has found the room for another.
                 time.sleep(0.1)
         assert ended and all("kept old versions" in error for error in ended)
+
+
+@pytest.mark.long
+def test_room_that_returns_is_for_the_snapshot(tmp_path, disk):
+    def write():
+        db.execute("UPDATE t SET body = randomblob(950) WHERE id <= 1024")
+        time.sleep(0.05)
+
+    def leave_free(mebibytes):
+        with (disk / "other").open("ab") as other:
+            size = other.tell() + shutil.disk_usage(disk).free - mebibytes * MIB
+            other.truncate(size)
+            os.posix_fallocate(other.fileno(), 0, size)
+
+    with DiskNodes(tmp_path, ["disk"], environment=None) as nodes:
+        with nodes.connect() as db:
+            fill(db, 80)
+        nodes.stop(0)
+        # A snapshot needs 112 MiB. With a second name, the node's files free nothing when it removes them.
+        for path in [*disk.glob("0*-0*"), *nodes.snapshots(0)]:
+            os.link(path, disk / f"kept-{path.name}")
+        leave_free(110)
+        nodes.restart(0)
+        with nodes.connect() as db:
+            while "cannot write a snapshot" not in nodes.running(0).output():
+                write()
+            # This is less than the log would grow in the pause after a failure.
+            for path in disk.glob("kept-*"):
+                path.unlink()
+            leave_free(170)
+            for _ in range(200):
+                write()
 
 
 @pytest.mark.long

@@ -43,7 +43,9 @@ struct on_disk {
 	/* snapshots.c. The thread that writes a snapshot has `layout` until it ends. */
 	struct layout *layout;
 	struct stored_file *newest;
-	uint64_t next_snapshot;
+	/* The end of the pause after a failure, the bytes of the data then, and how many pauses have ended early since the last success. */
+	uint64_t next_snapshot, failed_size;
+	unsigned early_tries;
 	/* When the last one has ended or failed, and the bytes of the last two. */
 	uint64_t snapshot_at, newer_size, older_size;
 	/* incoming.c: the snapshot that raft is being told of, and the one that it installs. */

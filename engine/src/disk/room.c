@@ -28,6 +28,8 @@
 #define DATA_FOR_MEMORY 20
 /* Milliseconds. */
 #define MEASURE_PAUSE 10000
+/* A snapshot can fail for other reasons than room, and each try may write all the data. */
+#define EARLY_TRIES 3
 
 /* A file system that tells nothing has room. */
 static uint64_t free_space(const char *directory)
@@ -60,10 +62,15 @@ static void remove_spare_files(struct uv *files)
 	raft_free(segments);
 }
 
+static uint64_t room_for_snapshot(uint64_t size)
+{
+	return size / SLOT_SIZE * PAGED_STRIDE + (size < ROOM_FOR_LOG ? size : ROOM_FOR_LOG);
+}
+
 bool quorate_make_room(struct raft_io *io, uint64_t size)
 {
 	struct uv *files = io->impl;
-	uint64_t needed = size / SLOT_SIZE * PAGED_STRIDE + (size < ROOM_FOR_LOG ? size : ROOM_FOR_LOG);
+	uint64_t needed = room_for_snapshot(size);
 	if (free_space(files->dir) < needed) {
 		remove_spare_files(files);
 	}
@@ -156,7 +163,14 @@ static void on_measured(struct chore *chore)
 	disk->most_in_period = measuring->capacity > disk->most_in_period ? measuring->capacity : disk->most_in_period;
 	disk->capacity = measuring->capacity > disk->capacity ? measuring->capacity : disk->capacity;
 	disk->free = measuring->free;
-	disk->next_measure = disk->snapshot_at > measuring->began ? 0 : quorate_now() + MEASURE_PAUSE;
+	/* Room that returns during the pause is for the snapshot. The log would take it, and then nothing could shorten the log. */
+	bool awaits_room = quorate_now() < disk->next_snapshot && disk->early_tries < EARLY_TRIES;
+	bool is_stale = disk->snapshot_at > measuring->began;
+	if (awaits_room && !is_stale && disk->free >= room_for_snapshot(disk->failed_size)) {
+		disk->next_snapshot = 0;
+		disk->early_tries++;
+	}
+	disk->next_measure = is_stale || awaits_room ? 0 : quorate_now() + MEASURE_PAUSE;
 	free(measuring);
 }
 

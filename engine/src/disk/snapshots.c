@@ -204,8 +204,13 @@ void quorate_end_snapshot(struct patches *patches)
 	}
 	struct on_disk *disk = &patches->disk;
 	if (disk->layout == NULL) {
+		struct page_totals pages;
+		quorate_count_pages(&patches->node->vfs, &pages);
 		disk->settled = disk->settled_before;
 		disk->next_snapshot = quorate_now() + PAUSE;
+		disk->failed_size = pages.data_size;
+	} else {
+		disk->early_tries = 0;
 	}
 	note_snapshot(disk);
 	quorate_release_file(disk->newest);
