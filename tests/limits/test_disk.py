@@ -82,20 +82,29 @@ def test_generated_work_has_the_results_of_sqlite(tmp_path, snapshots, is_long):
 
 
 def test_a_writer_waits_for_segments_that_close_late(tmp_path, limit, request):
-    mebibytes = 128 if request.node.callspec.params["limit"] == "cgroup" else 320
+    def write(db):
+        """Under a ulimit, it ends with the statement that has waited: the heap may get too fragmented for more."""
+        written = 0
+        while written < mebibytes and (is_cgroup or hold.exists()):
+            fill(db, 2, rows=2048)
+            written += 2
+        return written
+
+    is_cgroup = request.node.callspec.params["limit"] == "cgroup"
+    mebibytes = 128 if is_cgroup else 320
     hold = tmp_path / "hold"
     prefix = [*limit(mebibytes * MIB), *preloading("held_renames.c", hold)]
     with DiskNodes(tmp_path, ["disk"], limits=[prefix], quota="auto", environment=None) as nodes:
         with nodes.connect() as db, ThreadPoolExecutor() as threads:
             hold.touch()
-            filling, before = threads.submit(fill, db, mebibytes, rows=2048), None
+            filling, before = threads.submit(write, db), None
             while before != (applied := nodes.progress(0).applied):
                 before = applied
                 time.sleep(2)
             has_waited = not filling.done()
             hold.unlink()
-            filling.result()
-            assert has_waited and count_right(db) == mebibytes * 1024
+            written = filling.result()
+            assert has_waited and count_right(db) == written * 1024
         nodes.check()
 
 
