@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::common::cluster::{Cluster, DEADLINE, spawn};
 use crate::common::{TempDir, build_directory, loopback, program_path, wait_for};
 use quorate::Pool;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
 /// The options of a node that runs the system's libdqlite.
 const SYSTEM: [&str; 2] = ["--library", "libdqlite.so.0"];
@@ -192,6 +192,15 @@ fn an_upsert_beside_a_generated_column_keeps_each_digit() {
     }
 }
 
+/// Sends a signal that no other thread can take. One that is sent to the process goes to whichever first unblocks it, such as a new one.
+#[allow(unsafe_code)]
+pub(crate) fn kill_thread(process: Pid, thread: Pid, signal: Signal) {
+    let (process, thread) = (process.as_raw_pid(), thread.as_raw_pid());
+    // SAFETY: the call takes three numbers.
+    let result = unsafe { libc::syscall(libc::SYS_tgkill, process, thread, signal.as_raw()) };
+    assert_eq!(result, 0, "{}", std::io::Error::last_os_error());
+}
+
 #[test]
 fn a_crash_prints_a_backtrace_whose_lines_the_debug_symbols_have() {
     if built("dqlite").is_none() {
@@ -199,16 +208,19 @@ fn a_crash_prints_a_backtrace_whose_lines_the_debug_symbols_have() {
     }
     for (signal, name) in [(Signal::SEGV, "SIGSEGV"), (Signal::ABORT, "SIGABRT")] {
         let cluster = Cluster::start(1);
-        // The kernel prefers the thread whose id it is given.
+        let node = Pid::from_raw(cluster.pid(0).try_into().unwrap()).unwrap();
         let event_loop = wait_for("the loop waits", DEADLINE, || {
             let threads = fs::read_dir(format!("/proc/{}/task", cluster.pid(0))).ok()?;
             threads.flatten().find_map(|thread| {
                 let call = fs::read_to_string(thread.path().join("syscall")).ok()?;
                 call.strip_prefix(&format!("{} ", libc::SYS_epoll_pwait))?;
+                // The relay waits in the same call.
+                let name = fs::read_to_string(thread.path().join("comm")).ok()?;
+                (name.trim_end() != "quorate-relay").then_some(())?;
                 Pid::from_raw(thread.file_name().to_str()?.parse().ok()?)
             })
         });
-        kill_process(event_loop, signal).unwrap();
+        kill_thread(node, event_loop, signal);
         wait_for("the end", DEADLINE, || {
             cluster.has_lost_a_node().then_some(())
         });

@@ -121,7 +121,8 @@ fn a_crash_is_the_error_of_one_call_and_names_the_statement() {
         attempts += 1;
         transaction.exec("INSERT INTO t VALUES (2)", ())?;
         let mut rows = transaction.query(sql, ())?;
-        kill_process(host(&directory), Signal::ABORT).unwrap();
+        let main_thread = host(&directory);
+        crate::engine::kill_thread(main_thread, main_thread, Signal::ABORT);
         while rows.next()?.is_some() {}
         Ok::<_, quorate::Error>(())
     });
