@@ -103,7 +103,9 @@ pub(crate) fn say(text: &str) -> Result<(), Stop> {
 
 /// Writes lines to standard error, with control characters escaped. Ignores an error.
 pub(crate) fn tell(text: &str) {
-    let _ = writeln!(io::stderr(), "{}", for_terminal(text, false));
+    // One write, so that the report of a crash does not begin within the line.
+    let line = format!("{}\n", for_terminal(text, false));
+    let _ = io::stderr().write_all(line.as_bytes());
 }
 
 /// Reports whether an argument is a connection string, `scheme://…` or `keyword=…`, and not a statement or an

@@ -62,9 +62,12 @@ extern "C" fn report(signal: c_int) {
         );
         unblock(libc::SIGALRM);
         libc::alarm(REPORT_TIME);
-        for text in [CRASH, name.map_or("\n", |(_, name)| name)] {
-            libc::write(libc::STDERR_FILENO, text.as_ptr().cast(), text.len());
-        }
+        // One call, since other threads go on logging.
+        let line = [CRASH, name.map_or("\n", |(_, name)| name)].map(|text| libc::iovec {
+            iov_base: text.as_ptr().cast_mut().cast(),
+            iov_len: text.len(),
+        });
+        libc::writev(libc::STDERR_FILENO, line.as_ptr(), 2);
     }
     if let Some(print) = PRINT_BACKTRACE.get() {
         print();
