@@ -49,7 +49,7 @@ pub fn report_crashes() {
 extern "C" fn report(signal: c_int) {
     let name = FAULTS.iter().find(|(number, _)| *number == signal);
     let first = SIGNAL.compare_exchange(0, signal, Ordering::SeqCst, Ordering::SeqCst);
-    // SAFETY: these functions of libc are async-signal-safe, and the texts are constants.
+    // SAFETY: writev is a bare system call, the other functions are async-signal-safe, and the texts are constants.
     unsafe {
         if first.is_err() {
             loop {
