@@ -551,29 +551,78 @@ impl Drop for Mount {
     }
 }
 
-#[test]
-fn a_leader_whose_disk_is_full_goes_on_or_says_why_it_stops() {
+/// Starts three nodes, the first on a tmpfs with these options.
+fn with_small_disk(options: &str) -> Option<(Cluster, Mount)> {
     let mut cluster = Cluster::start(0);
     let disk = cluster.data_directory(0);
     fs::create_dir_all(&disk).unwrap();
     let mut mount = Command::new("mount");
     mount
-        .args(["-t", "tmpfs", "-o", "size=40m", "none"])
+        .args(["-t", "tmpfs", "-o", options, "none"])
         .arg(&disk);
     if !mount.output().unwrap().status.success() {
-        return not_run("only root can make a small disk");
+        not_run("only root can make a small disk");
+        return None;
     }
-    let _mount = Mount(disk.clone());
+    let mount = Mount(disk);
     for index in 0..3 {
         cluster.add();
         cluster.join(index);
     }
     if !cluster.has_own_engine() {
-        return not_run("it needs the engine");
+        not_run("it needs the engine");
+        return None;
     }
+    Some((cluster, mount))
+}
+
+#[test]
+fn a_former_leader_that_cannot_truncate_its_log_says_why_it_stops() {
+    // A segment that is closed gives back its unused blocks, but no inode.
+    let Some((mut cluster, disk)) = with_small_disk("size=100m,nr_inodes=100") else {
+        return;
+    };
+    make_leader(&cluster, 0);
+    let mut writer = on_leader(&cluster, "test");
+    writer.set_timeout(DEADLINE);
+    writer.exec("CREATE TABLE t AS SELECT 1 AS a").unwrap();
+    writer.exec("BEGIN; INSERT INTO t VALUES (10)").unwrap();
+    cluster.kill(1);
+    cluster.kill(2);
+    writer.exec("COMMIT").unwrap_err();
+    cluster.stop(0);
+    let filler = disk.0.join("filler");
+    fs::create_dir(&filler).unwrap();
+    assert!((0..100).any(|name| fs::write(filler.join(name.to_string()), "").is_err()));
+    cluster.restart(1);
+    cluster.restart(2);
+    let others = format!("{},{}", cluster.address(1), cluster.address(2));
+    let others = Pool::open(&format!("dqlite://{others}/test?timeout=60s")).unwrap();
+    others.exec("INSERT INTO t VALUES (100)", ()).unwrap();
+    cluster.cont(0);
+    wait_for("the node stops", DEADLINE, || {
+        cluster.has_lost_a_node().then_some(())
+    });
+    let log = cluster.log(0);
+    assert!(log.contains("cannot truncate the log"), "{log}");
+    assert!(log.contains("make room on the disk"), "{log}");
+    assert!(!log.contains("fatal signal"), "{log}");
+    fs::remove_dir_all(filler).unwrap();
+    cluster.kill(0);
+    cluster.restart(0);
+    make_leader(&cluster, 0);
+    let sum = open(&cluster, "test").query_row::<i64>("SELECT sum(a) FROM t", ());
+    assert_eq!(sum.unwrap(), 101);
+}
+
+#[test]
+fn a_leader_whose_disk_is_full_goes_on_or_says_why_it_stops() {
+    let Some((cluster, disk)) = with_small_disk("size=40m") else {
+        return;
+    };
     let pool = open(&cluster, "test");
     pool.exec("CREATE TABLE t (a)", ()).unwrap();
-    fs::write(disk.join("filler"), vec![0; 40 << 20]).unwrap_err();
+    fs::write(disk.0.join("filler"), vec![0; 40 << 20]).unwrap_err();
     let write = |_: &_| {
         pool.exec("INSERT INTO t VALUES (zeroblob(400000))", ())
             .is_ok()
