@@ -238,6 +238,8 @@
 /* These bits are the bytes of data that it can hold. With the next, it has the option quota (quota.c). */
 #define DATA_LIMIT_MASK 0x00fffffffffff000
 #define HAS_QUOTA 0x0800000000000000
+/* It is new or may have lost entries, and votes only once it has stored a leader's whole log (src/embedded/node/consensus/guard.rs). */
+#define ABSTAINS 0x0400000000000000
 
 /* "PEERNAME". In CONNECT, it may follow the caller's address, with a number that tells the caller's starts apart, its term, and the id
  * and the address of the node that it means (peers.c). Other servers ignore these. The engine answers with VERDICT_SIZE bytes: this word,

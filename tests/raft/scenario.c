@@ -292,9 +292,23 @@ static void write_many(uint64_t count)
 	}
 }
 
-/* The second node starts late, gets parts or a snapshot, and both restart at the moment of its promotion. */
+/* The leader makes one change at a time. */
+static void change_in_turn(const struct raft *raft, struct machine *machine)
+{
+	for (uint64_t began = now; raft->leader_state.change != NULL; pass(1)) {
+		if (now - began > CATCH_UP_LIMIT) {
+			violated("a change of the members does not end");
+		}
+	}
+	on_leader(change_member, machine);
+	pass(100);
+}
+
+/* The last node starts late, gets parts or a snapshot, and crashes with the leader at the moment of its promotion.
+ * The leader returns only if the others make no majority. */
 static void restart_at_promotion(void)
 {
+	struct machine *last = machines + machine_count - 1;
 	slowest_sync = 10;
 	start(machines);
 	pass(500);
@@ -302,26 +316,31 @@ static void restart_at_promotion(void)
 	unsigned entries = one_in(2) ? 8 : 1024;
 	raft_set_snapshot_threshold(first, entries);
 	raft_set_snapshot_trailing(first, entries);
-	write_many(between(1, 40));
-	for (int step = 0; step < 2; step++) {
-		on_leader(change_member, machines + 1);
-		pass(100);
+	for (struct machine *machine = machines + 1; machine < last; machine++) {
+		start(machine);
+		change_in_turn(first, machine);
+		change_in_turn(first, machine);
 	}
+	write_many(between(1, 40));
+	change_in_turn(first, last);
+	change_in_turn(first, last);
 	write_many(between(0, 60));
-	start(machines + 1);
-	for (uint64_t began = now; configurationVoterCount(&first->configuration) < 2; pass(1)) {
+	start(last);
+	for (uint64_t began = now; configurationVoterCount(&first->configuration) < machine_count; pass(1)) {
 		if (now - began > CATCH_UP_LIMIT) {
 			violated("a node is not promoted");
 		}
 	}
-	machines->to[1].is_cut = true;
-	crash(machines + 1);
-	pass(15);
+	machines->to[last->id - 1].is_cut = true;
+	crash(last);
+	pass(50);
 	crash(machines);
 	pass(100);
 	heal();
-	start(machines);
-	start(machines + 1);
+	start(last);
+	if (!majority_runs()) {
+		start(machines);
+	}
 	await_recovery();
 }
 
@@ -362,7 +381,7 @@ static void leave_to_full_disk(void)
 void run_scenario(uint64_t seed)
 {
 	bool is_storm = seed % 25 != 0;
-	machine_count = !is_storm ? 2 : one_in(20) ? 1 : (unsigned)between(2, MOST_MACHINES);
+	machine_count = seed % 100 == 0 ? 2 : !is_storm ? 2 + seed / 25 % 3 : one_in(20) ? 1 : (unsigned)between(2, MOST_MACHINES);
 	has_fast_elections = !one_in(4);
 	keeps_roles = one_in(2) && is_storm;
 	quorate_part_size = 1024;

@@ -116,6 +116,7 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
 	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
 		amended.append_entries_result.last_log_index = summary.index;
 		amended.append_entries_result.rejected = summary.rejected;
+		amended.append_entries_result.features |= summary.entries != 0 ? ABSTAINS : 0;
 	} else if (message->type == RAFT_IO_REQUEST_VOTE_RESULT) {
 		amended.request_vote_result.term = summary.term;
 	}

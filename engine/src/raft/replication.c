@@ -80,17 +80,16 @@ void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int 
 	}
 }
 
-/* A new node votes only once it has stored the leader's whole log (src/embedded/node/consensus/guard.rs). If it became the second voter
- * before that, a restart of both would leave them without a leader for ever. So a round of catching up that ends on a part or on a
- * snapshot is followed by another, as far as raft allows rounds. */
-static void defer_second_voter(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
+/* A voter that ABSTAINS makes the majority larger and is no part of it. If the leader stopped then, the others might elect nobody, and
+ * so nobody would send it the rest. Another round of catching up follows, as far as raft allows rounds.
+ * Raft makes no round for a node that it remembers as complete: a known issue in docs/reliability.md. */
+static void defer_promotion(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
 {
-	const struct raft_progress *follower = &raft->leader_state.progress[index];
 	raft_index stored = answer->last_log_index, end = logLastIndex(raft->log);
 	bool ends_round = raft->leader_state.promotee_id == raft->configuration.servers[index].id && answer->rejected == 0 &&
 			  stored >= raft->leader_state.round_index;
-	bool is_partial = stored < end && (stored <= follower->part_end || stored <= logSnapshotIndex(raft->log));
-	if (ends_round && is_partial && quorate_is_only_voter(raft, raft->id) &&
+	/* With the whole log stored, no later answer would confirm more, so another round would never end. */
+	if (ends_round && (answer->features & ABSTAINS) != 0 && stored < end &&
 	    raft->leader_state.round_number < raft->max_catch_up_rounds) {
 		raft->leader_state.round_number++;
 		raft->leader_state.round_index = end;
@@ -103,7 +102,7 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 	struct raft_progress *follower = &raft->leader_state.progress[index];
 	raft_time time = raft->io->time(raft->io);
 	raft_index end = logLastIndex(raft->log);
-	defer_second_voter(raft, index, answer);
+	defer_promotion(raft, index, answer);
 	if (quorate_is_busy(follower)) {
 		follower->snapshot_last_send = time;
 		if (answer->last_log_index == 0) {

@@ -7,7 +7,7 @@
 //!    reaches as far as its own may have; or if it has heard all voters, and none has a newer log. The second way lets a
 //!    cluster start whose nodes were all damaged: it loses only what no voter has.
 //! 3. It has caught up once it has stored the whole log of a leader. It judges that itself, because the leader remembers
-//!    the entries that it has lost as stored.
+//!    the entries that it has lost as stored. Until then its answers say that it abstains.
 //! 4. A leader that lacks an entry which this node knows to be committed is not followed, so the entry stays on this disk.
 
 mod abstention;
@@ -272,6 +272,9 @@ impl Filter for Guard {
         {
             // The node only waits again after its next start.
             log::debug!(target: "quorate", "{error}");
+        }
+        if message.kind == ENTRIES_RESULT && memory.abstention.is_some() {
+            message.note_abstention();
         }
     }
 

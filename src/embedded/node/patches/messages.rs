@@ -28,6 +28,7 @@ pub(crate) struct Message {
     pub(crate) index: u64,
     /// The term of that entry.
     pub(crate) log_term: u64,
+    /// Their number, or 1 for the answer of a follower that [abstains](Message::note_abstention).
     pub(crate) entries: u64,
     /// The term of the first of them.
     pub(crate) first_term: u64,
@@ -44,6 +45,12 @@ impl Message {
     /// Reports whether these are entries behind which the leader's log goes on. Otherwise a leader sends all up to its last one.
     pub(crate) fn is_part(&self) -> bool {
         self.kind == ENTRIES && self.rejected != 0
+    }
+
+    /// Makes an [`ENTRIES_RESULT`] say that its follower does not vote yet. It has no field of its own, since engines of earlier
+    /// releases fix the size of a message; they ignore it.
+    pub(crate) fn note_abstention(&mut self) {
+        self.entries = 1;
     }
 
     /// Returns a message that has only what all kinds have.
@@ -123,8 +130,8 @@ pub(crate) trait Filter: Send + Sync {
     /// Reports whether raft may see a message that has arrived.
     fn admit(&self, state: &State, message: &Message) -> bool;
 
-    /// Sees a message before it is sent. It may change `index` and `rejected` of an [`ENTRIES_RESULT`], and `term` of a
-    /// [`VOTE_RESULT`].
+    /// Sees a message before it is sent. It may change `index`, `entries` and `rejected` of an [`ENTRIES_RESULT`], and
+    /// `term` of a [`VOTE_RESULT`].
     fn amend(&self, state: &State, message: &mut Message);
 
     /// Called after raft has handled a message that was admitted.
