@@ -70,12 +70,18 @@ def test_damage_stops_the_node_and_does_not_spread(tmp_path, snapshots, finder):
             fill(db, 4, rows=64)
         damage_node(nodes, leader := nodes.leader())
         numbers = itertools.count(1)
+        # The node may stop before its error is out. A backup then begins again on the next leader.
         with nodes.connect() as db:
             if finder == "query":
-                with pytest.raises(quorate.OperationalError, match="a file of the node is damaged"):
+                with pytest.raises(quorate.OperationalError, match=r"a file of the node is damaged|disconnected"):
                     db.execute("SELECT body FROM t WHERE id = 100").fetchall()
             elif finder == "backup":
-                assert "damaged" in cli("backup", nodes.url(), tmp_path / "backup", status=1)
+                said = cli("backup", nodes.url(), tmp_path / "backup", status=None)
+                if copies := [*tmp_path.glob("backup/backup-*/test*")]:
+                    with closing(sqlite3.connect(*copies)) as copy:
+                        assert count_right(copy) == 4096
+                else:
+                    assert "is damaged" in said
             while finder == "snapshot" and nodes.running(leader).poll() is None:
                 with suppress(quorate.OperationalError):
                     db.execute(f"PRAGMA user_version = {next(numbers)}")
