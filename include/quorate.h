@@ -144,7 +144,7 @@ struct ArrowArrayStream {
 /**
  * The minor version of this header.
  */
-#define QUORATE_VERSION_MINOR 6
+#define QUORATE_VERSION_MINOR 7
 
 /**
  * The patch version of this header.

@@ -398,3 +398,35 @@ fn directories_with_an_identity_and_their_merged_archive_open_whole() {
     let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-27");
     assert_all_and_archive_open(&directories("c5710b4d"), "127.9.8.6", check);
 }
+
+#[test]
+fn directories_in_both_modes_of_storage_open_whole() {
+    let check = |pool: &Pool| assert_has_tables_and_filler(pool, "2026-12-29");
+    let directory = directories("39227735");
+    assert_all_and_archive_open(&directory, "127.9.8.7", check);
+
+    let url = format!("dqlite://{}/disk/main", directory.path().display());
+    let disk = Pool::open(&url).unwrap();
+    check(&disk);
+    disk.close().unwrap();
+    for name in ["disk", "cluster/2", "cluster/3"] {
+        let mark = directory.path().join(name).join("quorate-on-disk");
+        assert!(mark.exists(), "{name} has lost storage=disk");
+    }
+}
+
+/// In a cluster, only the leader answers, and it would repair a member that had lost its data.
+#[test]
+fn each_member_with_storage_on_disk_has_all_data_by_itself() {
+    let directory = directories("39227735");
+    for name in ["cluster/2", "cluster/3"] {
+        let member = directory.path().join(name);
+        let mut recover = quorate();
+        recover.arg("recover").arg(&member);
+        let recovered = recover.args(["--no-port", "--yes"]).output().unwrap();
+        assert!(recovered.status.success(), "{recovered:?}");
+        let pool = Pool::open(&format!("dqlite://{}/main", member.display())).unwrap();
+        assert_has_tables_and_filler(&pool, "2026-12-29");
+        pool.close().unwrap();
+    }
+}

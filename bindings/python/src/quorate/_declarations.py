@@ -8,7 +8,7 @@ from ctypes import c_uint64, c_void_p
 from typing import Any
 
 VERSION_MAJOR = 0
-VERSION_MINOR = 6
+VERSION_MINOR = 7
 VERSION_PATCH = 0
 MAILBOX_SIZE = 16376
 TIMEOUT_DEFAULT = -1
