@@ -2414,7 +2414,7 @@ quorate_status quorate_config_new(const char *url,
  * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new one has `memory`. `disk` needs the engine
  * - `extensions`: the files of [loadable extensions](extensions.md), separated by commas; without it, those of `QUORATE_EXTENSIONS`. Their code is run, as that of `library` is. It needs the engine
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
- * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
+ * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without it: on in a directory that quorate has set up, unless `network_latency` is given
  * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
  * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit (libdqlite 1.18.2)
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
