@@ -15,7 +15,7 @@ DEBUG_BUILD = $(ENGINE_BUILD) $(DEBUG_CARGO)
 
 .DEFAULT_GOAL := build
 
-.PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-archive bench-backup bench-proofs fuzz install-deps
+.PHONY: help demo check lint check-workflows check-toolchains directory-load bench bench-archive bench-backup bench-proofs fuzz install-deps
 
 help:
 	@echo "make               the libraries, the CLI and the engine; with ENGINE=system, no engine"
@@ -62,10 +62,6 @@ check-toolchains:
 	@scripts/install-deps.sh check
 	scripts/check-oldest.sh
 	scripts/check-macos.sh
-
-check-released:
-	@scripts/install-deps.sh check
-	scripts/check-released.sh
 
 directory-load: engine
 	@scripts/install-deps.sh rust

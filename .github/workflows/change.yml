@@ -22,7 +22,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The tests of the last release are read from its commit.
+          # The manual and the interfaces of the last release are read from its commit.
           fetch-depth: 0
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -192,7 +192,7 @@ limits limits-quick: debug-library
 
 # Clusters that meet, and restores into a live one: tests/recovery/README.md.
 .PHONY: recovery recovery-quick
-recovery: PYTEST = --long -s --earlier="$$(tests/released/build.sh 413025cf '$(RELEASE_BUILDS)')/quorate"
+recovery: PYTEST = --long -s --earlier="$$(tests/released/build.sh)/quorate"
 recovery recovery-quick: debug-library
 	@scripts/install-deps.sh python
 	$(PYTHON) -m pytest -q -p no:cacheprovider -o tmp_path_retention_policy=failed tests/recovery $(PYTEST)
@@ -215,40 +215,30 @@ test-installs: engine
 	@scripts/install-deps.sh wheel
 	$(PYTHON) -m pytest -v -p no:cacheprovider tests/builds/test_installs.py
 
-# The tests of a release on today's code: make test-released RELEASE=413025cf LANGUAGES='c python'. The last release and all
-# languages unless set. tests/released/changes has what the last two releases need.
-.PHONY: test-released test-released-quick test-upgrades
-test-released: engine
-	@scripts/install-deps.sh all
-	$(DEBUG_BUILD)
-	tests/released/run.sh $(or $(RELEASE),last) $(LANGUAGES)
-
-test-released-quick:
-	@scripts/install-deps.sh deb
-	python3 tests/released/packages.py
+# The promises to the last release: tests/released/README.md.
+.PHONY: test-released check-released test-upgrades
+COMPARE = GOTOOLCHAIN=go1.27.5+auto $(WITH_DEBUG_LIBRARY) $(PYTHON) tests/released/check.py
+test-released: debug-library
 	@scripts/install-deps.sh python
-	$(DEBUG_BUILD)
-	tests/released/run.sh --quick last c python
+	@scripts/install-deps.sh go
+	@scripts/install-deps.sh deb
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/released
+	python3 tests/released/packages.py
+	$(COMPARE) $(or $(CHECKS),options c python manual)
 
-# A rolling upgrade from each release that has an engine, or from RELEASE. Each is built once, into RELEASE_BUILDS.
-RELEASE_BUILDS ?= target/released/builds
+check-released: debug-library
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh go
+	cargo semver-checks --version || cargo install --locked cargo-semver-checks
+	$(COMPARE) go rust
+
 UPGRADE := QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so \
 	PYTHONPATH=bindings/python/src:bindings/testing:tests/faults:tests/faults/operations python3 tests/released/upgrade.py
 test-upgrades: engine
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	releases=$$(tests/released/list.sh $(or $(RELEASE),engine)) && status=0 && for release in $$releases; do \
-		old=$$(tests/released/build.sh $$release '$(RELEASE_BUILDS)') && $(UPGRADE) "$$old" || status=1; \
-		QUORATE_OLD_BUILD=$$old $(PYTHON) -m pytest -q bindings/python/tests/test_rolling_deploy.py || status=1; \
-	done && exit $$status
-
-# tests/released/judge/README.md
-.PHONY: test-judge test-judge-quick
-test-judge-quick: JUDGE := --recorded
-test-judge test-judge-quick: debug-library
-	@scripts/install-deps.sh python
-	@scripts/install-deps.sh go
-	RELEASE_BUILDS='$(RELEASE_BUILDS)' $(PYTHON) tests/released/judge/run.py $(RELEASE) $(JUDGE)
+	old=$$(tests/released/build.sh) && $(UPGRADE) "$$old" && \
+		QUORATE_OLD_BUILD=$$old $(PYTHON) -m pytest -q bindings/python/tests/test_rolling_deploy.py
 
 # The wheel and the archive for Go, each in a place that has nothing else.
 package-test: python-package-test go-package-test

@@ -12,7 +12,7 @@ from contextlib import ExitStack
 import pytest
 from archives import PROGRAM, TABLE, Archiver, Refused, end_of, files, insert, moved_copy, now, numbers, run, wait_for
 from buckets import Bucket
-from releases import build_of
+from releases import last_build
 from sharing import predecessor
 
 
@@ -264,7 +264,7 @@ def test_a_successor_that_is_stopped_at_once_still_uploads(node, archive, bucket
 
 @pytest.mark.parametrize("keeps_folder", [True, False])
 def test_the_remote_of_a_release_is_continued(node, archive, bucket, keeps_folder):
-    program = str(build_of("c5710b4d") / "quorate")
+    program = str(last_build() / "quorate")
     old = Archiver(node.url(), archive, "--remote", bucket.remote)
     old.command[old.command.index(PROGRAM)] = program
     with old:

@@ -36,8 +36,8 @@ conformance-lint: conformance-runners
 	$(call check-types,bindings/python/src:tests/faults,faults/operations,faults/liveness)
 	$(call check-types,bindings/python/src:tests/faults:tests/faults/operations,faults/operations,faults/replicas)
 	$(call check-types,bindings/testing:tests/faults,conformance,picodata/campaign)
-	$(call check-types,bindings/testing:tests/faults:tests/released/judge,conformance,harmless)
+	$(call check-types,bindings/testing:tests/faults,conformance,harmless)
 	$(call check-types,bindings/python/src:bindings/testing:tests/conformance,conformance,errors)
 	$(call check-types,bindings/python/src:bindings/testing,conformance,conformance)
-	$(call check-types,bindings/python/src:bindings/testing:tests/conformance:tests/manual,conformance,released/judge)
+	$(call check-types,tests/manual,conformance,released/check.py tests/released/test_check.py tests/released/packages.py)
 	python3 -m unittest discover --start-directory tests/picodata/campaign

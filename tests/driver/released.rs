@@ -1,7 +1,6 @@
-//! Compatibility with the releases: a program that was written for the first one compiles and runs, and files
-//! that they wrote open with all their data.
+//! Files that the releases wrote open with all their data, and a program with the everyday calls compiles and runs.
 //!
-//! The function `program` is such a program. A change that needs it edited breaks its users.
+//! A change that needs the function `program` edited breaks its users, and needs a row under "Upgrading" in the changelog.
 
 use std::fs;
 use std::path::{Path, PathBuf};

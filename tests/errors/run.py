@@ -46,8 +46,8 @@ class Node(DqliteNodes):
 class Site:
     """The servers, and a runner of Python that prepares and reads their tables."""
 
-    def __init__(self, folder: Path, stack: ExitStack, release: Path | None) -> None:
-        self.folder, self.stack, self.release = folder, stack, release
+    def __init__(self, folder: Path, stack: ExitStack) -> None:
+        self.folder, self.stack = folder, stack
         self.runners: dict[tuple[str, str], Runner] = {}
         # For each database, the connection string of the judge and of the programs.
         self.urls: dict[str, tuple[str, str]] = {}
@@ -57,12 +57,6 @@ class Site:
         if (name, use) not in self.runners:
             runner = self.runners[name, use] = Runner("python", self.folder)
             runner.command = PLAYERS[name]
-            if self.release and not use:
-                (self.folder / "lib").mkdir(exist_ok=True)
-                if not (link := self.folder / "lib/libquorate.so.0").exists():
-                    link.symlink_to(self.release / "libquorate.so")
-                runner.environment |= {"QUORATE_LIBRARY": str(link), "LD_LIBRARY_PATH": str(link.parent)}
-                runner.environment["PYTHONPATH"] = str(self.release / "python")
             self.stack.callback(runner.end)
         return self.runners[name, use]
 
@@ -78,7 +72,7 @@ class Site:
             server = servers.start(name, self.folder / name)
             self.stack.callback(server.end)
             return (server.url.format(hosts=server.addresses[0]) + "?sslmode=disable",) * 2
-        program = self.release / "quorate" if self.release else default_program()
+        program = default_program()
         arguments, logins, tls = ["--quota", str(QUOTA)], ["sslmode=disable"] * 2, self.folder / "tls"
         if name == "dqlite with roles":
             for more in ([], ["--name", "reader", "--role", "read", "--database", "test"]):
@@ -176,9 +170,6 @@ def run(site: Site, seeds: range, counts: Counter[str]) -> Counter[str]:
     broken = Counter[str]()
     for seed in seeds:
         program = draw(seed)
-        # Rust's runner has today's library in it.
-        if site.release and program.interface == "rust":
-            continue
         for limit in LIMITS:
             faults = trial(site, program, limit, counts)
             if program.cause not in ("deadline", "cancel") or not any(fault.startswith("no cause") for fault in faults):
@@ -194,12 +185,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--first", type=int, default=1, help="the first seed")
     parser.add_argument("--programs", type=int, default=600)
-    parser.add_argument("--release", type=Path, help="judge the build of a release in this folder: tests/released/build.sh")
     arguments, counts = parser.parse_args(), Counter[str]()
     with tempfile.TemporaryDirectory(prefix="quorate-errors-") as folder, ExitStack() as stack:
         # PostgreSQL runs as another user if this process runs as root.
         os.chmod(folder, 0o755)
-        site = Site(Path(folder), stack, arguments.release)
+        site = Site(Path(folder), stack)
         broken = run(site, range(arguments.first, arguments.first + arguments.programs), counts)
     print(
         "programs with a failure, and how they have learnt of it:",
@@ -211,7 +201,7 @@ def main() -> int:
         f"{database}: {way}" for database in ("postgres", "dqlite") for way in ("own call", "later call", "commit", "log")
     }
     wanted |= {"dqlite: not run behind a refusal", *(f"also through {peer}" for peer in PEERS)}
-    if arguments.programs >= parser.get_default("programs") and not arguments.release:
+    if arguments.programs >= parser.get_default("programs"):
         broken.update(f"never reached: {name}" for name in wanted if not counts[name])
     print(*(f"FAILED {count} times: {rule}" for rule, count in sorted(broken.items())), sep="\n")
     return int(bool(broken))

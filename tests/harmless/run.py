@@ -6,7 +6,6 @@ import argparse
 import math
 import multiprocessing
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -17,32 +16,18 @@ from typing import Any, NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "bindings/testing"))
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "faults"))
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "released/judge"))
 
 import on_picodata
 import on_postgres
-from builds import TODAY, Build
 from network import Network
 from not_run import not_run
-from scene import CLIENT, Scene
+from scene import ROOT, Scene
 
+LIBRARIES = ROOT / "target/debug-library"
 EVENTS: dict[str, tuple[type[Scene], Callable[[Any], None]]] = {
     **{f"postgres/{event.__name__}": (on_postgres.Postgres, event) for event in on_postgres.EVENTS},
     **{f"picodata/{event.__name__}": (on_picodata.Picodata, event) for event in on_picodata.EVENTS},
 }
-
-
-def client_of(release: Build) -> Path:
-    """Build the client with the Go package and the library of a release."""
-    folder = CLIENT.parent / release.name
-    shutil.copytree(Path(__file__).parent / "client", folder, dirs_exist_ok=True)
-    flags = {"CGO_CFLAGS": f"-I{release.source / 'include'}", "PKG_CONFIG_PATH": str(release.libraries)}
-    for command in (
-        ["go", "mod", "edit", f"-replace=github.com/quorate/quorate/bindings/go={release.source / 'bindings/go'}"],
-        ["go", "build", "-mod=mod", "-o", "client", "."],
-    ):
-        subprocess.run(command, cwd=folder, env=os.environ | flags, check=True)
-    return folder / "client"
 
 
 class Played(NamedTuple):
@@ -54,14 +39,14 @@ class Played(NamedTuple):
     fault: str = ""
 
 
-def play(task: tuple[str, int, Path, Path]) -> Played:
-    """Play an event with a number of processes, a client and the folder of its library. It uses up this process."""
-    name, processes, client, libraries = task
+def play(task: tuple[str, int]) -> Played:
+    """Play an event with a number of processes. It uses up this process."""
+    name, processes = task
     kind, event = EVENTS[name]
-    os.environ["LD_LIBRARY_PATH"] = str(libraries)
+    os.environ["LD_LIBRARY_PATH"] = str(LIBRARIES)
     Network(0)
     try:
-        with tempfile.TemporaryDirectory() as directory, kind(Path(directory), processes, client) as scene:
+        with tempfile.TemporaryDirectory() as directory, kind(Path(directory), processes) as scene:
             scene.start()
             event(scene)
             # Other calls would show the pool that its server is alive.
@@ -83,7 +68,6 @@ def main() -> int:
     parser.add_argument("events", nargs="*", default=[""], help="beginnings of the names of events")
     parser.add_argument("--jobs", type=int, default=1 if os.environ.get("QUORATE_PICODATA") else 3)
     parser.add_argument("--processes", type=int, default=1, help="how many of each driver make the calls")
-    parser.add_argument("--release", type=Build, action="append", default=[], help="a commit that plays the events too")
     options = parser.parse_args()
     names = [name for name in EVENTS if name.startswith(tuple(options.events))]
     if not names:
@@ -92,20 +76,12 @@ def main() -> int:
         not_run("harmless events", "a network of their own needs root")
         return 0
     faults = []
-    clients = [(CLIENT, Build(TODAY).libraries), *((client_of(one), one.libraries) for one in options.release)]
-    tasks = [(name, options.processes, *client) for name in names for client in clients]
-    drivers = ["quorate", "the peer", *(one.name for one in options.release)]
-    print(f"| event | calls |{''.join(f' {one} fails |' for one in drivers)}\n|{' --- |' * (2 + len(drivers))}", flush=True)
+    print("| event | calls | quorate fails | the peer fails |\n| --- | --- | --- | --- |", flush=True)
     with multiprocessing.get_context("spawn").Pool(options.jobs, maxtasksperchild=1) as pool:
-        results = pool.imap(play, tasks)
-        for name in names:
-            today, *released = (next(results) for _ in clients)
-            # A release may break a condition of the event itself.
-            others = [len(today.theirs), *(None if one.fault else len(one.ours) for one in released)]
-            counts = ["-" if count is None else count for count in (today.calls, len(today.ours), *others)]
-            print(f"| `{name}` |", *(f"{count} |" for count in counts), flush=True)
-            if today.fault or any(count is not None and is_worse(len(today.ours), count) for count in others):
-                faults.append(f"{name}: {today.fault or today.ours[0]}")
+        for name, played in zip(names, pool.imap(play, [(name, options.processes) for name in names])):
+            print(f"| `{name}` | {played.calls} | {len(played.ours)} | {len(played.theirs)} |", flush=True)
+            if played.fault or is_worse(len(played.ours), len(played.theirs)):
+                faults.append(f"{name}: {played.fault or played.ours[0]}")
     print(*faults, sep="\n", file=sys.stderr)
     return bool(faults)
 

@@ -38,9 +38,9 @@ class Scene(ExitStack):
     drivers: tuple[str, str]
     work: list[str]
 
-    def __init__(self, directory: Path, processes: int, client: Path) -> None:
+    def __init__(self, directory: Path, processes: int) -> None:
         super().__init__()
-        self.processes, self.client = processes, client
+        self.processes = processes
         self.directory = directory
         self.clients: list[subprocess.Popen[str]] = []
         self.calls = 0
@@ -81,7 +81,7 @@ class Scene(ExitStack):
             script = 'GODEBUG=netdns=cgo exec "$@" 3>"$0"'
             for number in range(self.processes):
                 answers = self.write(f"{driver}-{number}", "")
-                self.clients.append(self.launch("sh", "-c", script, answers, self.client, driver, url, lifetime))
+                self.clients.append(self.launch("sh", "-c", script, answers, CLIENT, driver, url, lifetime))
         self.call("SELECT 1")
         self.finish()
         self.run(1)

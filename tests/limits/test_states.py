@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import pytest
 import quorate
 from dqlite_testing import Node, default_program
-from releases import build_of
+from releases import last_build
 from support import PATIENCE, Nodes, cli, findings, get, host, metric, until
 
 
@@ -49,11 +49,12 @@ def test_quotas_that_differ(tmp_path):
 
 @pytest.mark.long
 def test_releases_that_differ(tmp_path):
-    build = build_of("c5710b4d")
+    build = last_build()
+    release = subprocess.check_output([build / "quorate", "--version"], text=True).strip()
     as_old = ["env", f"QUORATE_LIBDQLITE={build}/engine/libdqlite.so.0", "sh", "-c", f'exec {build}/quorate "$@"']
     with Nodes(tmp_path, [None] * 3, [[], [], as_old]) as nodes:
         ((key, text),) = findings(nodes.url("shop")).items()
-        assert key == ("warning", "versions", "cluster") and f"another dqlite at {nodes.address(2)}" in text
+        assert key == ("warning", "versions", "cluster") and f"{release} at {nodes.address(2)}" in text
 
 
 @pytest.fixture

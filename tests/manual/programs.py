@@ -23,6 +23,8 @@ from typing import NamedTuple
 from pages import ROOT, chapters
 
 DEBUG = ROOT / "target/debug"
+CLUSTER = [sys.executable, str(ROOT / "bindings/testing/cluster.py")]
+STANDIN = [str(DEBUG / "examples/standin"), "2", "1", "26.2"]
 MARK = "// The next examples go here.\n"
 URL = '"dqlite://./fruit/shop"'
 # A program with one of these connection strings runs only on that server.
@@ -106,7 +108,7 @@ def untested() -> Iterator[str]:
                 yield f"{path}: no test runs {block.splitlines()[0]}"
 
 
-def assemble(page: Page, root: Path = ROOT) -> str:
+def assemble(page: Page, root: Path) -> str:
     first, *later = blocks(page.path, page.language, root)
     if page.language == "python":
         program = "\n".join([first, *later])
@@ -123,10 +125,10 @@ def assemble(page: Page, root: Path = ROOT) -> str:
     return program
 
 
-def build(page: Page, folder: Path, go: list[str]) -> list[str]:
-    """Build the program of a page, and return the command that runs it."""
+def build(page: Page, root: Path, folder: Path, go: list[str]) -> list[str] | None:
+    """Build the program of a page, and return the command that runs it, or None if it does not compile."""
     source = folder / {"rust": "main.rs", "go": "main.go", "python": "main.py", "c": "main.c"}[page.language]
-    source.write_text(assemble(page), "utf-8")
+    source.write_text(assemble(page, root), "utf-8")
     if page.language == "python":
         return [sys.executable, str(source)]
     program = str(folder / "program")
@@ -137,8 +139,7 @@ def build(page: Page, folder: Path, go: list[str]) -> list[str]:
         "c": ["cc", "-Wall", "-Wextra", "-Werror", f"-I{ROOT}/include", "-o", program, str(source), f"-L{DEBUG}", "-lquorate"],
     }[page.language]
     # Go takes the driver from the module of this folder.
-    subprocess.run(command, check=True, cwd=ROOT / "examples/go")
-    return [program]
+    return None if subprocess.run(command, cwd=ROOT / "examples/go").returncode else [program]
 
 
 @contextmanager
@@ -169,6 +170,37 @@ def run(page: Page, command: list[str], folder: Path, url: str) -> bool:
     return has_passed
 
 
+def passes(page: Page, root: Path, folder: Path, go: list[str], server: str) -> bool:
+    """Run the program of a page on each database that it is for. `server` is the connection string of PostgreSQL."""
+    if not (command := build(page, root, folder, go)):
+        print(f"FAILED: {page.path} does not compile")
+        return False
+    results = []
+    text = (root / page.path).read_text("utf-8")
+    only_postgres = POSTGRES_URL in text
+    if PICODATA_URL in text:
+        with started("picodata", [*CLUSTER, "real", "2"] if "QUORATE_PICODATA" in os.environ else STANDIN) as url:
+            results.append(run(page, command, folder, url))
+    elif not only_postgres:
+        results.append(run(page, command, folder, URL.strip('"')))
+    if only_postgres or page.also_postgres:
+        subprocess.check_output([DEBUG / "quorate", "sql", server, "DROP TABLE IF EXISTS fruit"])
+        options = "" if page.language == "python" else "?placeholders=question"
+        results.append(run(page, command, folder, server + options))
+    return all(results)
+
+
+def failing(pages: list[Page], root: Path, go: list[str]) -> list[str]:
+    """Run the programs of the manual in `root` on today's build, and return the paths of those that fail."""
+    paths = []
+    with started("postgres", [*CLUSTER, "picodata", "1"]) as server:
+        for page in pages:
+            with tempfile.TemporaryDirectory() as folder:
+                if not passes(page, root, Path(folder), go, server):
+                    paths.append(page.path)
+    return paths
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--go", default="go", type=shlex.split, help="the command that runs Go")
@@ -178,28 +210,8 @@ def main() -> int:
         parser.error(f"no program is listed for {', '.join(unknown)}")
     if faults := list(untested()):
         sys.exit("\n".join(faults))
-    results = []
-    cluster = [sys.executable, str(ROOT / "bindings/testing/cluster.py")]
-    standin = [str(DEBUG / "examples/standin"), "2", "1", "26.2"]
-    with started("postgres", [*cluster, "picodata", "1"]) as server:
-        for page in PAGES:
-            if asked.pages and page.path not in asked.pages:
-                continue
-            with tempfile.TemporaryDirectory() as name:
-                folder = Path(name)
-                command = build(page, folder, asked.go)
-                text = (ROOT / page.path).read_text("utf-8")
-                only_postgres = POSTGRES_URL in text
-                if PICODATA_URL in text:
-                    with started("picodata", [*cluster, "real", "2"] if "QUORATE_PICODATA" in os.environ else standin) as url:
-                        results.append(run(page, command, folder, url))
-                elif not only_postgres:
-                    results.append(run(page, command, folder, URL.strip('"')))
-                if only_postgres or page.also_postgres:
-                    subprocess.check_output([DEBUG / "quorate", "sql", server, "DROP TABLE IF EXISTS fruit"])
-                    options = "" if page.language == "python" else "?placeholders=question"
-                    results.append(run(page, command, folder, server + options))
-    return 0 if all(results) else 1
+    pages = [page for page in PAGES if not asked.pages or page.path in asked.pages]
+    return 1 if failing(pages, ROOT, asked.go) else 0
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ os.environ.setdefault("QUORATE_LIBRARY", str(TESTS.parent / "target/debug/libquo
 
 def pytest_addoption(parser):
     parser.addoption("--long", action="store_true", help="the full sizes and times")
-    parser.addoption("--earlier", help="the program of an earlier release")
+    parser.addoption("--earlier", help="the program of the last release")
 
 
 @pytest.fixture

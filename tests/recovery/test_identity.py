@@ -23,8 +23,7 @@ def pytest_generate_tests(metafunc):
         cases = [(("restored", "restored"), "a"), (("embedded", "embedded"), "b")]
         if metafunc.config.getoption("--long"):
             assert metafunc.config.getoption("--earlier"), "--long needs --earlier"
-            # Two directories that an earlier release has restored and run have nothing that tells them apart.
-            pairs = [pair for pair in itertools.product([*ORIGINS, "earlier"], repeat=2) if pair != ("earlier", "earlier")]
+            pairs = itertools.product([*ORIGINS, "earlier"], repeat=2)
             cases = list(itertools.product(pairs, "ab"))
         metafunc.parametrize(("origins", "ahead"), cases, ids="-".join)
 

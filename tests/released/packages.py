@@ -1,4 +1,4 @@
-"""Upgrades the Debian package of each release to this tree's, with dpkg, edited settings and no terminal.
+"""Upgrades the Debian package of the last release to this tree's, with dpkg, edited settings and no terminal.
 
 Each package is made by its own scripts/deb.sh, around stand-ins for the compiled files, and installed into a temporary root.
 """
@@ -12,8 +12,8 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-RELEASES = ("413025cf", "c5710b4d")
+from release import ROOT, last_commit
+
 PARTS = ("scripts", "Cargo.toml", "CHANGELOG.md", "LICENSE-MIT")
 INSTALL = """version=$(sed -n 's/^version = "\\(.*\\)"/\\1/p' Cargo.toml | head -n 1)
 for file in "$PREFIX/bin/quorate" "$LIBDIR/libquorate.so.$version"; do install -D /bin/true "$DESTDIR$file"; done
@@ -78,7 +78,7 @@ def main() -> None:
         for name in ("getent", "useradd", "systemctl"):
             (top / "tools" / name).symlink_to("/bin/true")
         new = package(top, None)
-        for release in (None, *RELEASES):
+        for release in (None, last_commit()):
             old = package(top, release) if release else None
             for edits in (False, True):
                 check(top, old, new, edits)

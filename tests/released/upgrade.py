@@ -1,4 +1,4 @@
-"""Upgrades a cluster of a release node by node, while clients of both versions write: upgrade.py FOLDER.
+"""Upgrades a cluster of the last release node by node, while clients of both versions write: upgrade.py FOLDER.
 
 FOLDER is what build.sh has printed. `make test-upgrades` runs both. The clients' calls and the verdict are those of
 tests/faults/run.py. A run that fails keeps its logs, journals and directories.
@@ -32,14 +32,12 @@ TIMEOUT, GRACE = 10, 2
 # The writes that each client must have had acknowledged in each state of the cluster.
 WRITES = 30
 NODE_OPTIONS = ["--snapshot-threshold", "128", "--snapshot-trailing", "256", "--roles-interval", "1000"]
-# A follower drops a snapshot that arrives while it takes its own. These releases send it again after so many seconds.
-RESENDS_AFTER = {"9393329b": 30}
 CLIENT_OPTIONS = {"plain": "", "once": "&exactly_once=on&group_commit=on"}
 
 
 class Build(NamedTuple):
     name: str
-    # Has the program, the library and the engine.
+    # Has the program and the library.
     folder: Path
     python: Path
 
@@ -71,8 +69,9 @@ class Nodes(DqliteNodes):
         return self.builds[index].folder / "quorate"
 
     def prefix(self, index: int) -> list[str]:
-        # A node that found no engine would run on the system's libdqlite.
-        return ["env", f"QUORATE_LIBDQLITE={self.builds[index].folder}/engine/libdqlite.so.0"]
+        # A node of the release that found no engine would run on the system's libdqlite.
+        build = self.builds[index]
+        return [] if build == NEW else ["env", f"QUORATE_LIBDQLITE={build.folder}/engine/libdqlite.so.0"]
 
     def stop(self, index: int) -> None:
         process = self.running(index)
@@ -83,7 +82,7 @@ class Nodes(DqliteNodes):
     def start_as(self, index: int, build: Build) -> None:
         self.builds[index] = build
         self.launch(index)
-        self.running(index).wait_until_ready(DEADLINE + max(RESENDS_AFTER.get(one.folder.name, 0) for one in self.builds))
+        self.running(index).wait_until_ready(DEADLINE)
 
     def await_voters(self) -> None:
         def all_vote() -> bool:

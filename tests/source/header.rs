@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::releases::{released, since};
+use crate::releases::since;
 
 /// The sources of the groups, in the order of the header, which begins with those that a reader needs first.
 const SOURCES: &[&str] = &[
@@ -179,11 +179,9 @@ fn with_heading(header: &str, group: &str) -> String {
 
 /// Ends the comment of each function that the first release lacks with the version that added it.
 fn with_versions(header: &str) -> String {
-    let releases = released();
     let mut text = header.to_owned();
     for name in functions(header) {
-        let since = since(&releases, name);
-        if since != releases[0].version {
+        if let Some(since) = since(name) {
             let end = text[..declaration(&text, name)].rfind(" */\n").unwrap();
             text.insert_str(end, &format!(" *\n * Since {since}.\n"));
         }
@@ -277,19 +275,12 @@ fn the_header_and_the_symbols_are_those_of_the_sources() {
 }
 
 #[test]
-fn released_functions_stay_and_later_ones_name_their_version() {
+fn later_functions_name_their_version() {
     let header = header();
-    let (today, releases) = (functions(&header), released());
-    for release in &releases {
-        for name in &release.functions {
-            let commit = &release.commit;
-            assert!(today.contains(&&name[..]), "{name} of {commit} is gone");
-        }
-    }
-    for name in today {
+    for name in functions(&header) {
         let before = &header[..declaration(&header, name)];
         let comment = &before[before.rfind("/**").unwrap()..];
-        let is_later = !releases[0].has(name);
+        let is_later = since(name).is_some();
         let versions = comment.to_lowercase().matches("since 0.").count();
         assert_eq!(
             versions,

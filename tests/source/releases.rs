@@ -2,22 +2,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
+const FIRST: &str = "0.1.0";
 const TODAY: &str = env!("CARGO_PKG_VERSION");
 
-pub(crate) struct Release {
-    pub(crate) commit: String,
-    pub(crate) version: String,
-    /// The functions of its C library.
-    pub(crate) functions: Vec<String>,
+struct Release {
+    commit: String,
+    version: String,
     format: u32,
     sample: String,
-}
-
-impl Release {
-    pub(crate) fn has(&self, function: &str) -> bool {
-        self.functions.iter().any(|name| name == function)
-    }
 }
 
 fn path(name: &str) -> PathBuf {
@@ -28,38 +22,41 @@ fn read(name: &str) -> String {
     fs::read_to_string(path(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-/// Returns the releases, the oldest first.
-pub(crate) fn released() -> Vec<Release> {
-    let parse = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [commit, version, format, sample, "system" | "engine"] => Release {
-            commit: commit.into(),
-            version: version.into(),
-            functions: read(&format!("tests/released/symbols/{commit}.txt"))
-                .lines()
-                .map(String::from)
-                .collect(),
-            format: format.parse().unwrap(),
-            sample: sample.into(),
-        },
-        _ => panic!("this line of releases.txt does not fit its columns: {line}"),
+/// Returns the lines of a list in `tests/released`, each as its `N` words.
+fn entries<const N: usize>(name: &str) -> Vec<[String; N]> {
+    let parse = |line: &str| {
+        let words: Vec<_> = line.split_whitespace().map(String::from).collect();
+        let fitting = words.try_into();
+        fitting.unwrap_or_else(|_| panic!("this line of {name} does not fit its columns: {line}"))
     };
-    let list = read("tests/released/releases.txt");
+    let list = read(&format!("tests/released/{name}"));
     let is_entry = |line: &&str| !line.is_empty() && !line.starts_with('#');
     list.lines().filter(is_entry).map(parse).collect()
 }
 
-/// Returns the first version that guarantees a function. Several releases can report one version, and each must have it.
-pub(crate) fn since<'a>(releases: &'a [Release], function: &str) -> &'a str {
-    releases
-        .chunk_by(|one, next| one.version == next.version)
-        .find(|alike| alike.iter().all(|release| release.has(function)))
-        .map_or(TODAY, |alike| &alike[0].version)
+/// Returns the releases, the oldest first.
+fn released() -> Vec<Release> {
+    let parse = |[commit, version, format, sample]: [String; 4]| Release {
+        commit,
+        version,
+        format: format.parse().unwrap(),
+        sample,
+    };
+    entries("releases.txt").into_iter().map(parse).collect()
+}
+
+/// Returns the version that added a C function, or `None` if the first release had it.
+pub(crate) fn since(function: &str) -> Option<&'static str> {
+    static FUNCTIONS: LazyLock<Vec<[String; 2]>> = LazyLock::new(|| entries("functions.txt"));
+    let entry = FUNCTIONS.iter().find(|[name, _]| name == function);
+    Some(entry.map_or(TODAY, |[_, version]| version)).filter(|version| *version != FIRST)
 }
 
 #[test]
-fn a_function_of_a_second_release_counts_for_the_next_version() {
-    assert_eq!(since(&released(), "quorate_pool_queue"), "0.3.0");
-    assert_eq!(since(&released(), "quorate_cancel_ask"), "0.4.0");
+fn a_function_that_no_release_has_counts_for_the_next_version() {
+    assert_eq!(since("quorate_pool_open"), None);
+    assert_eq!(since("quorate_pool_queue"), Some("0.3.0"));
+    assert_eq!(since("quorate_unreleased"), Some(TODAY));
 }
 
 #[test]
@@ -110,14 +107,5 @@ fn each_release_has_a_sample_that_is_described_and_opened() {
                 || tests.contains(&format!("copy_of({sample:?}")),
             "tests/driver/released.rs does not open {sample}"
         );
-    }
-}
-
-#[test]
-fn each_release_has_the_symbols_of_the_one_before() {
-    for pair in released().windows(2) {
-        for name in &pair[0].functions {
-            assert!(pair[1].has(name), "{} lacks {name}", pair[1].commit);
-        }
     }
 }

@@ -19,8 +19,6 @@ ON_DISK = "QUORATE_TEST_DISK=20000"
 # The campaign of all owners of memory, in the smaller cgroup and with the quota that the manual advises.
 MEMORY = "PYTEST='--long -s -k \"test_all_owners and 256-auto\"'"
 RELEASES = [line.split() for line in (ROOT / "tests/released/releases.txt").read_text("utf-8").splitlines()]
-UPGRADED = [words[0] for words in RELEASES if words[4:] == ["engine"]]
-RECORDED = [commit for commit in UPGRADED if any((ROOT / "tests/released/judge/recordings").glob(f"{commit}.*"))]
 
 
 class Part(NamedTuple):
@@ -90,12 +88,7 @@ PARTS = {
     "builds": Part([*BASE, test("builds", f"{MAKE} test-sources")]),
     "installs": targets("test-installs"),
     "interfaces": targets("check-released"),
-    "released-bindings": targets("test-released LANGUAGES='c python go'"),
-    "judge": targets(f"test-judge RELEASE={RELEASES[-1][0]}"),
-    "judge-before": targets(f"test-judge RELEASE='{' '.join(RECORDED[:-1])}'"),
-    "released-rust": targets("test-released LANGUAGES=rust"),
-    "released-before": targets(f"test-released RELEASE={RELEASES[-2][0]} LANGUAGES='c python go'"),
-    **{f"upgrade-{commit}": targets(f"test-upgrades RELEASE={commit}") for commit in UPGRADED},
+    "upgrade": targets("test-upgrades"),
     "long": targets("test-long"),
     "simulation": Part([campaign("simulation")]),
     "raft": targets("simulation-raft"),
@@ -145,6 +138,6 @@ PARTS = {
 
 # At most two hours on two cores. The quick parts come first, so that a candidate fails early.
 GATE = [
-    *("interfaces", "schedules", "raft", "judge", "released-bindings", "released-rust", f"upgrade-{UPGRADED[-1]}"),
+    *("interfaces", "schedules", "raft", "upgrade"),
     *("faults", "disk", "memory", "memory-disk", "power-cluster", "packages", "asan", "tsan"),
 ]

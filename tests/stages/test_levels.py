@@ -1,11 +1,9 @@
 """Each check is in one of the two levels: in `.ci/run`, or in a part of `make release-check`."""
 
-import json
 import os
 import re
 import shlex
 import subprocess
-import sys
 from collections import Counter
 
 import pytest
@@ -18,8 +16,6 @@ from stages import LOGS, TIERS
 CI_TIERS = re.search(r"(?m)^make test TIERS='(.*)' SKIPS=fail$", (ROOT / ".ci/run").read_text())[1].split()
 CI = list({stage.name: stage for tier in CI_TIERS for stage in TIERS[tier]}.values())
 STAGES = [*CI, *(stage for part in PARTS.values() for stage in part.stages)]
-# The last release with one level.
-EARLIER = "413025cf"
 # Targets that look like checks, and that no stage names.
 NOT_IN_A_LEVEL = {
     # They run stages, or one language's share of them.
@@ -29,14 +25,6 @@ NOT_IN_A_LEVEL = {
     # They measure, or fetch the packages of another Debian.
     *("test-engines", "test-debian-13", "test-cowsql"),
 }
-
-
-@pytest.fixture(scope="module")
-def earlier(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("earlier")
-    archive = subprocess.check_output(["git", "archive", EARLIER], cwd=ROOT)
-    subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
-    return folder
 
 
 @pytest.fixture(scope="module")
@@ -63,26 +51,6 @@ def left_out(targets, rules):
         return target in reached or (bool(needed) and not has_recipe and all(map(is_run, needed)))
 
     return {target for target in targets if not is_run(target)}
-
-
-def test_no_stage_of_the_earlier_release_is_left_out(earlier, rules):
-    program = "import json, stages; print(json.dumps({s.name: s.command for tier in stages.TIERS.values() for s in tier}))"
-    commands = json.loads(subprocess.check_output([sys.executable, "-c", program], cwd=earlier / "tests/stages"))
-    assert len(commands) > 50
-    # Its tests and its campaign are two parts now.
-    commands.pop("archive")
-    assert left_out({"test-archive", "archive-campaign"}, rules) == set()
-    # The last test of this file accounts for these, test by test.
-    names = {name for name in commands if not re.fullmatch("rust-.*-alone", name)}
-    assert names - {stage.name for stage in STAGES if stage.kind != Kind.CAMPAIGN} == set()
-    assert left_out(targets_in(commands.values()), rules) == set()
-
-
-def test_no_nightly_target_of_the_earlier_release_is_left_out(earlier, rules):
-    listed = re.search(r"NIGHTLY := (.*)", (earlier / "scripts/make/test.mk").read_text().replace("\\\n", ""))[1].split()
-    assert len(listed) == 30
-    of_workflow = set(re.findall(r"target: ([\w-]+)", (earlier / ".github/workflows/nightly.yml").read_text()))
-    assert left_out({*listed, *of_workflow} - {"test-nightly", "test-all"}, rules) == set()
 
 
 def test_a_new_target_that_checks_something_gets_a_level(rules):

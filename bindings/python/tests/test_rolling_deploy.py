@@ -1,7 +1,7 @@
 """The node of an older release is replaced while the workers of this one use it.
 
-QUORATE_OLD_BUILD names a folder of tests/released/build.sh. Without it, the older release is this one without its
-mark on the directory.
+QUORATE_OLD_BUILD names a folder of tests/released/build.sh. Without it, the older release is this one, with a
+lower version in its mark on the directory.
 """
 
 import logging
@@ -27,14 +27,15 @@ import programs
 # An attempt gives the workers a second to finish their transactions.
 pytestmark = pytest.mark.timed
 PROGRAM = Path(os.environ["QUORATE_LIBRARY"]).with_name("quorate")
-WITHOUT_MARK = """
+LOWER_MARK = """
 #define _GNU_SOURCE
 #include <sys/syscall.h>
 #include <unistd.h>
 #include <linux/fcntl.h>
 int fcntl(int file, int command, struct flock *lock) {
     int is_version = (command == F_OFD_GETLK || command == F_OFD_SETLK) && lock->l_start >= 1 << 25;
-    return syscall(SYS_fcntl, is_version ? -1 : file, command, lock);
+    if (is_version) lock->l_start--;
+    return syscall(SYS_fcntl, file, command, lock);
 }
 """
 
@@ -45,8 +46,8 @@ def old(tmp_path_factory):
     if build := os.environ.get("QUORATE_OLD_BUILD"):
         files = {"LIBRARY": "libquorate.so", "PROGRAM": "quorate", "LIBDQLITE": "engine/libdqlite.so.0"}
         return {"PYTHONPATH": f"{build}/python", **{f"QUORATE_{name}": f"{build}/{file}" for name, file in files.items()}}
-    library = tmp_path_factory.mktemp("old") / "without_mark.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=WITHOUT_MARK, text=True, check=True)
+    library = tmp_path_factory.mktemp("old") / "lower_mark.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=LOWER_MARK, text=True, check=True)
     return {"LD_PRELOAD": str(library)}
 
 

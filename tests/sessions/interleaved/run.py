@@ -76,8 +76,7 @@ def cast(module: Any, path: Path, stack: ExitStack) -> list[Actor]:
 
 
 def local_reads(actor: Actor) -> int:
-    # The judge of upgrades also runs this on releases, whose connection has that attribute itself.
-    return int(getattr(actor.connection, "_quorate", actor.connection)._native.pool.stats()["local_reads"])
+    return int(actor.connection._quorate._native.pool.stats()["local_reads"])
 
 
 def show_difference(wanted: Seen, found: Seen) -> None:
