@@ -14,7 +14,7 @@ from pathlib import Path
 
 from release import ROOT, last_commit
 
-PARTS = ("scripts", "Cargo.toml", "CHANGELOG.md", "LICENSE-MIT")
+PARTS = ("scripts", "Cargo.toml", "build.rs", "CHANGELOG.md", "LICENSE-MIT")
 INSTALL = """version=$(sed -n 's/^version = "\\(.*\\)"/\\1/p' Cargo.toml | head -n 1)
 for file in "$PREFIX/bin/quorate" "$LIBDIR/libquorate.so.$version"; do install -D /bin/true "$DESTDIR$file"; done
 install -D /bin/true target/release/stage/symbols/quorate.debug
