@@ -11,14 +11,14 @@ FUZZ_TARGETS ?=
 # What the demonstration and the tests of the other languages need. With an example, the dependencies have the features that they have in
 # `cargo test --all-features`, so nothing is built twice.
 DEBUG_CARGO := cargo build --all-features --lib --bin quorate --example standin
-DEBUG_BUILD = $(ENGINE_BUILD) $(DEBUG_CARGO)
+DEBUG_BUILD = $(WITH_ENGINE) $(DEBUG_CARGO)
 
 .DEFAULT_GOAL := build
 
 .PHONY: help demo check lint check-workflows check-toolchains check-released directory-load bench bench-archive bench-backup bench-proofs fuzz install-deps
 
 help:
-	@echo "make               the libraries, the CLI and the engine; with ENGINE=system, no engine"
+	@echo "make               the libraries and the CLI, with the engine inside"
 	@echo "make install       copy them under \$$(DESTDIR)\$$(PREFIX), /usr/local unless set; make uninstall removes them"
 	@echo "make engine        only the engine, into target/engine"
 	@echo "make demo          a cluster loses its leader; every write is accounted for"

@@ -1,21 +1,24 @@
-//! Builds the engine into the library, and names the shared library for the dynamic linker.
+//! Builds the engine, links it into the library, and names the shared library for the dynamic linker.
 
 use std::env;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{self, Command};
+
+/// The number in the name of the shared library. It rises when an exported function goes or changes. The scripts that install read it here.
+const ABI: u32 = 1;
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     // The package quorate-client has the same sources, and no build script.
     println!("cargo::rustc-cfg=with_node");
     name_shared_library();
-    let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
-    if let Err(why) = is_engine_wanted(&out).and_then(|wanted| match wanted {
-        true => build_engine(&out),
-        false => Ok(()),
-    }) {
+    // Other systems run no node, and docs.rs links nothing.
+    if target("OS") == "linux"
+        && env::var_os("DOCS_RS").is_none()
+        && let Err(why) = link_engine()
+    {
         eprintln!(
-            "{why}\nA program that is only a client, or that uses an installed engine, builds without one: set QUORATE_ENGINE=system."
+            "{why}\nA Rust program that is only a client can depend on the crate quorate-client, which has no engine."
         );
         process::exit(1);
     }
@@ -30,12 +33,11 @@ fn target(key: &str) -> String {
 fn name_shared_library() {
     // Not `rustc-cdylib-link-arg`, which cargo also passes to every cdylib that depends on this crate.
     let link = |argument: &str| println!("cargo::rustc-link-arg=-Wl,{argument}");
-    let major = env!("CARGO_PKG_VERSION_MAJOR");
     if target("VENDOR") == "apple" {
         // dyld needs no `nodelete`: it never unloads a library that has thread-local variables.
-        return link(&format!("-install_name,@rpath/libquorate.{major}.dylib"));
+        return link(&format!("-install_name,@rpath/libquorate.{ABI}.dylib"));
     }
-    link(&format!("-soname,libquorate.so.{major}"));
+    link(&format!("-soname,libquorate.so.{ABI}"));
     // dlclose does not unload the library. Rust's standard library takes a key for thread-local data at each load and
     // never frees it, so a program that loaded the library a thousand times was terminated ("out of TLS keys").
     link("-z,nodelete");
@@ -43,48 +45,35 @@ fn name_shared_library() {
     println!("cargo::rustc-link-arg-bins=-Wl,-soname,quorate");
 }
 
-fn variable(name: &str) -> Option<String> {
-    println!("cargo::rerun-if-env-changed={name}");
-    env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-fn is_engine_wanted(out: &Path) -> Result<bool, String> {
-    // In a checkout, `make engine` has put it where the tests find it first. A release build may be installed elsewhere.
-    let is_placed = |profile: &Path| profile.join("engine").is_symlink();
-    if env::var("PROFILE").as_deref() == Ok("debug")
-        && out.ancestors().nth(3).is_some_and(is_placed)
-    {
-        return Ok(false);
-    }
-    // A statically linked program cannot open a library.
-    let is_static = target("FEATURE").contains("crt-static");
-    let is_supported = target("OS") == "linux" && target("ENV") == "gnu" && !is_static;
-    match variable("QUORATE_ENGINE").as_deref() {
-        None => Ok(is_supported && env::var_os("DOCS_RS").is_none()),
-        Some("system") => Ok(false),
-        Some(other) => Err(format!(
-            "QUORATE_ENGINE is {other:?}; the only value is `system`"
-        )),
-    }
-}
-
-fn build_engine(out: &Path) -> Result<(), String> {
+fn link_engine() -> Result<(), String> {
+    // The sources are pinned, so the variables that say where they and the cache are cannot change the result.
     println!("cargo::rerun-if-changed=engine");
-    variable("QUORATE_ENGINE_SOURCES");
+    if env::var_os("QUORATE_ENGINE").is_some_and(|value| !value.is_empty()) {
+        return Err(
+            "quorate always links its engine: remove QUORATE_ENGINE from the environment.".into(),
+        );
+    }
+    let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     // A build script writes only to its own folder, unless the user names another.
-    let cache = variable("QUORATE_ENGINE_CACHE").map(PathBuf::from);
-    let own_cache = out.join("cache");
+    let cache = env::var_os("QUORATE_ENGINE_CACHE").filter(|cache| !cache.is_empty());
     let status = Command::new("sh")
         .arg("engine/build.sh")
         .arg(out.join("engine"))
         .env("ENGINE_CC", compiler()?)
-        .env("QUORATE_ENGINE_CACHE", cache.as_ref().unwrap_or(&own_cache))
+        .env(
+            "QUORATE_ENGINE_CACHE",
+            cache.unwrap_or_else(|| out.join("cache").into()),
+        )
         .status()
         .map_err(|error| format!("cannot run sh, which builds the engine: {error}"))?;
     if !status.success() {
         return Err("quorate cannot build its engine, for the reason above.".into());
     }
-    println!("cargo::rustc-cfg=engine_inside");
+    println!(
+        "cargo::rustc-link-search=native={}",
+        out.join("engine").display()
+    );
+    println!("cargo::rustc-link-lib=static=quorate-engine");
     Ok(())
 }
 

@@ -39,14 +39,19 @@ sums_in() {
 variant=
 user_cache=${XDG_CACHE_HOME:-${HOME:-/nonexistent}/.cache}/quorate/engine
 
-# Sets $cache, and keeps other builds out of it until this script ends. Each $variant has its own, so it holds up no other.
-open_cache() {
+# Sets $cache to a folder that can be written.
+find_cache() {
     cache=${QUORATE_ENGINE_CACHE:-$user_cache}
     if ! { mkdir -p "$cache" 2>/dev/null && [ -w "$cache" ]; }; then
         [ -z "${QUORATE_ENGINE_CACHE:-}" ] || fail "cannot write to $cache, which QUORATE_ENGINE_CACHE names"
         cache=$here/../target/engine-cache
         mkdir -p "$cache"
     fi
+}
+
+# Sets $cache, and keeps other builds out of it until this script ends. Each $variant has its own, so it holds up no other.
+open_cache() {
+    find_cache
     cache=$(cd "$cache" && pwd)${variant:+/$variant}
     mkdir -p "$cache"
     exec 9>"$cache/lock"
@@ -57,7 +62,6 @@ open_cache() {
 lay_out() {
     cp -R "$1" "$2"
     chmod -R u+w "$2"
-    cp "$here/exports.map" "$2"
     [ "${3:-}" != upstream ] || return 0
     sh "$here/apply.sh" "$2"
     cp -R "$here/src" "$2/quorate"

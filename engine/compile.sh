@@ -1,8 +1,8 @@
 #!/bin/sh
-# Compiles and links the engine in the current folder, which has the sources and, in quorate/, our C files. Run by build.sh.
+# Compiles the engine in the current folder, which has the sources and, in quorate/, our C files. Run by build.sh.
 # The sources' own build systems would need autotools and CMake, and take longer to configure than this takes to compile.
 #
-#     compile.sh library OBJECTS [VARIANT]    makes libdqlite.so.0, and link.flags for a program of the same objects
+#     compile.sh all OBJECTS [VARIANT]        makes the objects, and link.flags, which links them
 #     compile.sh object OBJECTS FILE          makes FILE.o, after the above
 #     compile.sh commands                     prints the command for each file
 #
@@ -15,7 +15,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 objects=${2:-}
 cc=${ENGINE_CC:-cc}
 
-# Those of Debian 12's SQLite, which the first releases ran on. tests/nodes/engine.rs compares them with the system's.
+# Those of Debian 12's SQLite, on which stored schemas may depend. tests/nodes/engine.rs compares them with the system's.
 SQLITE_OPTIONS='ALLOW_ROWID_IN_VIEW ENABLE_COLUMN_METADATA ENABLE_DBSTAT_VTAB ENABLE_FTS3 ENABLE_FTS3_PARENTHESIS
     ENABLE_FTS3_TOKENIZER ENABLE_FTS4 ENABLE_FTS5 ENABLE_LOAD_EXTENSION ENABLE_MATH_FUNCTIONS ENABLE_PREUPDATE_HOOK ENABLE_RTREE
     ENABLE_SESSION ENABLE_STMTVTAB ENABLE_UNLOCK_NOTIFY ENABLE_UPDATE_DELETE_LIMIT LIKE_DOESNT_MATCH_BLOBS MAX_DEFAULT_PAGE_SIZE=32768
@@ -120,6 +120,3 @@ echo $files | xargs -n 1 -P "${NUM_JOBS:-$(nproc)}" sh "$here/compile.sh" object
 # Each __wrap_NAME of our files gets the calls of NAME from all other objects.
 wrapped=$(for file in $own; do cat "$file.o"; done | grep -ao '__wrap_[A-Za-z0-9_]*' | sort -u | sed 's/__wrap_/-Wl,--wrap=/')
 echo $instrument $(printf ' %s.o' $files) $wrapped -lpthread -ldl -lrt -lm >link.flags
-# The library has a name of its own, so that a program that also links the system's libdqlite gets that one.
-$cc -shared -o libdqlite.so.0 -Wl,-soname,libquorate-engine.so.0 -Wl,--version-script=exports.map -Wl,--build-id=sha1 \
-    -Wl,-Bsymbolic -Wl,--gc-sections -Wl,-z,defs -Wl,-z,relro -Wl,-z,now $(cat link.flags)

@@ -155,14 +155,11 @@ for mode in $modes; do
         "$CC" -std=c99 $cflags examples/c/quickstart.c -o "$work/quickstart-static" \
             $(pkg-config --libs quorate-static)
         run "quickstart, static" env -u LD_LIBRARY_PATH "$work/quickstart-static" "$dqlite" "postgres$first"
-        # glibc warns of what looks for shared libraries at run time: names of hosts and users, libdqlite.
+        # glibc warns of what looks for shared libraries at run time: names of hosts and users, and extensions.
         # shellcheck disable=SC2046,SC2086
         run "quickstart is linked statically" "$CC" -std=c99 $cflags -static examples/c/quickstart.c \
             -o "$work/quickstart-static" $(pkg-config --static --libs quorate)
         run "quickstart, static altogether" env -u LD_LIBRARY_PATH "$work/quickstart-static" "$dqlite" "postgres$first"
-        # shellcheck disable=SC2016
-        run "a node in a static program is refused" sh -c '"$1" "$2" 2>&1 | grep "link the program dynamically"' - \
-            "$work/quickstart-static" "dqlite://$work/static/main?node_process=caller"
         ;;
     plain)
         for program in $programs; do
@@ -172,6 +169,12 @@ for mode in $modes; do
         if [ -z "${QUORATE_PROGRAMS:-}" ]; then
             build life "$work/life"
             run life "$work/life"
+            archive=${QUORATE_PREFIX:+$QUORATE_PREFIX/lib/libquorate.a}
+            # glibc warns of what looks for shared libraries at run time.
+            # shellcheck disable=SC2086
+            "$CC" -std=c11 -D_GNU_SOURCE $cflags -static -o "$work/static" ffi-tests/static.c "${archive:-target/debug/libquorate.a}" \
+                -lpthread -lm -ldl 2>"$work/out" || { cat "$work/out" >&2 && exit 1; }
+            run static "$work/static"
         fi
         ;;
     asan)

@@ -33,7 +33,7 @@ static void *open_and_free(void *library)
 static void load_often(void)
 {
     for (int i = 0; i < 1100; i++) {
-        void *library = dlopen("libquorate.so.0", RTLD_NOW | RTLD_LOCAL);
+        void *library = dlopen("libquorate.so.1", RTLD_NOW | RTLD_LOCAL);
         CHECK(library != NULL);
         pthread_t thread;
         CHECK(pthread_create(&thread, NULL, open_and_free, library) == 0 && pthread_join(thread, NULL) == 0);
@@ -47,7 +47,7 @@ int main(void)
     int count = tasks();
     CHECK(sigaction(SIGPIPE, NULL, &before) == 0);
     for (int i = 0; i < 3; i++) {
-        void *library = dlopen("libquorate.so.0", RTLD_NOW | RTLD_LOCAL);
+        void *library = dlopen("libquorate.so.1", RTLD_NOW | RTLD_LOCAL);
         CHECK(library != NULL);
         quorate_status (*open)(const char *, size_t, quorate_pool **, quorate_error **);
         quorate_status (*ping)(const quorate_pool *, int64_t, const quorate_cancel *, quorate_error **);

@@ -26,21 +26,22 @@ go mod edit -replace "github.com/quorate/quorate/bindings/go=$packed"
 go mod tidy 2>/dev/null
 PKG_CONFIG=/nonexistent CARGO=/nonexistent go build -o program .
 ./program "dqlite://$work/data/main"
-if [ -e "$root/target/engine" ]; then
-    # The program has the engine inside, and the archive its licence.
-    mkdir version
-    cp "$root/bindings/go/testdata/sqlite_version.go" version
-    PKG_CONFIG=/nonexistent go build -o sqlite-version ./version
-    found=$(env -u QUORATE_LIBDQLITE ./sqlite-version "dqlite://$work/version/main?node_process=caller")
-    grep -q "^sqlite $found " "$packed/LICENSE-ENGINE" || {
-        echo "a program of the archive runs SQLite $found, which is not that of the engine" >&2
-        exit 1
-    }
-fi
+# The program has the engine inside, and the archive its licence.
+mkdir version
+cp "$root/bindings/go/testdata/sqlite_version.go" version
+PKG_CONFIG=/nonexistent go build -o sqlite-version ./version
+found=$(./sqlite-version "dqlite://$work/version/main?node_process=caller")
+grep -q "^sqlite $found " "$packed/LICENSE-ENGINE" || {
+    echo "a program of the archive runs SQLite $found, which is not that of the engine" >&2
+    exit 1
+}
+
+# So has one that is linked completely statically, as users of go-dqlite build theirs.
+PKG_CONFIG=/nonexistent go build -ldflags '-linkmode external -extldflags -static' -o static . 2>static.log || { cat static.log >&2; exit 1; }
+./static "dqlite://$work/static/main?node_process=caller"
 
 # vendors_licence MODULE
 vendors_licence() {
-    [ -e "$root/target/engine" ] || return 0
     go mod vendor
     grep -q 'GNU LESSER GENERAL PUBLIC LICENSE' "vendor/$1/LICENSE-ENGINE"
     tar -tf "vendor/$1/LICENSE-ENGINE-source.tar.gz" | grep -q '^source/dqlite_'

@@ -11,7 +11,7 @@ installed=$work$PREFIX
 "$installed/bin/quorate" --version >/dev/null
 for file in include/quorate.h lib64/libquorate.a lib64/libquorate.so lib64/pkgconfig/quorate.pc lib64/pkgconfig/quorate-static.pc \
     share/man/man1/quorate.1 share/bash-completion/completions/quorate share/zsh/site-functions/_quorate \
-    share/fish/vendor_completions.d/quorate.fish; do
+    share/fish/vendor_completions.d/quorate.fish share/doc/quorate/engine/dqlite; do
     [ -s "$installed/$file" ] || {
         echo "make install has not installed $file" >&2
         exit 1
@@ -19,29 +19,26 @@ for file in include/quorate.h lib64/libquorate.a lib64/libquorate.so lib64/pkgco
 done
 
 # The program, the shared library and the static one each run a node on the engine, wherever they are.
-if [ -e target/engine ]; then
-    unset QUORATE_LIBDQLITE
-    wanted=$(sed -n 's/^sqlite \([^ ]*\) .*/\1/p' target/engine/components)
-    # runs_engine NAME COMMAND...
-    runs_engine() {
-        name=$1
-        shift
-        found=$("$@" "dqlite://$work.build/$name/main?node_process=caller" </dev/null | tail -n 1)
-        [ "$found" = "$wanted" ] || {
-            echo "the $name of make install runs SQLite \"$found\", and the engine has $wanted" >&2
-            exit 1
-        }
+wanted=$(sed -n 's/^sqlite \([^ ]*\) .*/\1/p' target/engine/components)
+# runs_engine NAME COMMAND...
+runs_engine() {
+    name=$1
+    shift
+    found=$("$@" "dqlite://$work.build/$name/main?node_process=caller" </dev/null | tail -n 1)
+    [ "$found" = "$wanted" ] || {
+        echo "the $name of make install runs SQLite \"$found\", and the engine has $wanted" >&2
+        exit 1
     }
-    mkdir "$work.build"
-    "${CC:-cc}" -rdynamic -I"$installed/include" -o "$work.build/with-shared" ffi-tests/sqlite_version.c -L"$installed/lib64" -lquorate
-    "${CC:-cc}" -rdynamic -I"$installed/include" -o "$work.build/with-static" ffi-tests/sqlite_version.c \
-        "$installed/lib64/libquorate.a" -lpthread -lm -ldl
-    # shellcheck disable=SC2016
-    runs_engine program sh -c '"$0" sql --format csv "$1" "SELECT sqlite_version()"' "$installed/bin/quorate"
-    runs_engine shared-library env LD_LIBRARY_PATH="$installed/lib64" "$work.build/with-shared"
-    runs_engine static-library "$work.build/with-static"
-    rm -r "$work.build"
-fi
+}
+mkdir "$work.build"
+"${CC:-cc}" -rdynamic -I"$installed/include" -o "$work.build/with-shared" ffi-tests/sqlite_version.c -L"$installed/lib64" -lquorate
+"${CC:-cc}" -rdynamic -I"$installed/include" -o "$work.build/with-static" ffi-tests/sqlite_version.c \
+    "$installed/lib64/libquorate.a" -lpthread -lm -ldl
+# shellcheck disable=SC2016
+runs_engine program sh -c '"$0" sql --format csv "$1" "SELECT sqlite_version()"' "$installed/bin/quorate"
+runs_engine shared-library env LD_LIBRARY_PATH="$installed/lib64" "$work.build/with-shared"
+runs_engine static-library "$work.build/with-static"
+rm -r "$work.build"
 flags=$(PKG_CONFIG_PATH=$installed/lib64/pkgconfig pkg-config --libs quorate)
 [ "$flags" = "-L$LIBDIR -lquorate " ] || [ "$flags" = "-L$LIBDIR -lquorate" ] || {
     echo "pkg-config says $flags" >&2

@@ -23,4 +23,4 @@ cp -R "$sources" "$work/crate/engine/sources"
 cd "$work/crate"
 cargo package --quiet --no-verify --target-dir "$work/target" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
 cp "$work"/target/package/*.crate "$folder"
-[ "${2:-}" != --publish ] || QUORATE_ENGINE='' cargo publish --target-dir "$work/target"
+[ "${2:-}" != --publish ] || cargo publish --target-dir "$work/target"

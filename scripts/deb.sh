@@ -19,7 +19,6 @@ mkdir -p "$root/DEBIAN" "$documents" "$work/debian" target/packages
 
 DESTDIR=$root PREFIX=/usr LIBDIR=/usr/lib/$triplet sh scripts/install.sh
 chmod 644 "$root/usr/lib/$triplet/libquorate.so.$version"
-engine=$root/usr/lib/$triplet/quorate/engine
 gzip -9n "$root/usr/share/man/man1/quorate.1"
 # Where Debian's zsh looks.
 mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
@@ -32,12 +31,10 @@ install -m 755 scripts/debian/postinst scripts/debian/prerm scripts/debian/postr
 {
     echo 'Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/'
     printf '\nFiles: *\nCopyright: %s\nLicense: MIT or Apache-2.0\n' "$(sed -n 's/^Copyright (c) //p' LICENSE-MIT)"
-    if [ -e "$engine" ]; then
-        printf '\nFiles: usr/lib/*/quorate/engine/* usr/lib/*/libquorate.a\n'
-        printf 'Copyright: Canonical Ltd., the contributors of libuv, Yann Collet\n'
-        printf 'License: LGPL-3 with linking exception, and MIT, and BSD-2-clause\n'
-        printf ' The texts and the source of dqlite are in /usr/lib/quorate/engine/licenses.\n'
-    fi
+    printf '\nFiles: usr/bin/quorate usr/lib/*/libquorate.* usr/share/doc/quorate/engine/*\n'
+    printf 'Copyright: the above, Canonical Ltd., the contributors of libuv, Yann Collet\n'
+    printf 'License: MIT or Apache-2.0, and LGPL-3 with linking exception, and MIT, and BSD-2-clause\n'
+    printf ' The texts and the source of dqlite are in /usr/share/doc/quorate/engine.\n'
     printf '\nLicense: Apache-2.0\n The text is in /usr/share/common-licenses/Apache-2.0.\n\nLicense: MIT\n'
     sed 's/^$/./; s/^/ /' LICENSE-MIT
 } >"$documents/copyright"
@@ -45,7 +42,8 @@ printf 'quorate (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s
     "$version" "$maintainer" "$(date -R -d "@${SOURCE_DATE_EPOCH:-$(stat -c %Y CHANGELOG.md)}")" |
     gzip -9n >"$documents/changelog.gz"
 
-echo "libquorate ${version%%.*} quorate (>= $version)" >"$root/DEBIAN/shlibs"
+major=$(sed -n 's/^const ABI: u32 = \(.*\);$/\1/p' build.rs)
+echo "libquorate $major quorate (>= $version)" >"$root/DEBIAN/shlibs"
 echo 'activate-noawait ldconfig' >"$root/DEBIAN/triggers"
 printf 'Source: quorate\n\nPackage: quorate\nArchitecture: any\n' >"$work/debian/control"
 depends=$(cd "$work" && find root/usr -type f \( -name quorate -path '*/bin/*' -o -name '*.so.*' \) -exec dpkg-shlibdeps -O -Sroot {} +)
@@ -65,8 +63,6 @@ Description: blocking driver and shell for dqlite, Picodata and PostgreSQL
  quorate: a shell, checks of clusters, and nodes and backups of dqlite, with
  systemd units for both.
 END
-# With ENGINE=system. Only programs that run a node open libdqlite, and 1.11 can lose acknowledged writes.
-[ -e "$engine" ] || echo 'Recommends: libdqlite0 (>= 1.18.2)' >>"$root/DEBIAN/control"
 dpkg-deb --root-owner-group --build "$root" target/packages
 
 # gdb, addr2line and systemd-coredump find them by the build id.
@@ -89,6 +85,6 @@ Installed-Size: $(du -sk "$root/usr" | cut -f1)
 Depends: quorate (= $version)
 Section: debug
 Priority: optional
-Description: debug symbols for quorate and its engine
+Description: debug symbols for quorate
 END
 dpkg-deb --root-owner-group --build "$root" target/packages

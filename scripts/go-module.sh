@@ -19,7 +19,7 @@ stage=${CARGO_TARGET_DIR:-target}/${CARGO_PROFILE:-release}/stage
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp "$stage/libquorate.a" "$work/libquorate_${architecture}_gnu.a"
-[ ! -e "$stage/engine" ] || cp -R "$stage/engine/licenses" "$work"
+cp -R "$stage/licenses" "$work"
 archive=$(sh scripts/go-package.sh "$work" "$work")
 rm -rf target/go-module
 mkdir -p target/go-module

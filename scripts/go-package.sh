@@ -4,7 +4,7 @@
 #     go-package.sh LIBRARIES OUTPUT
 #
 # The directory LIBRARIES has a libquorate_ARCHITECTURE_LIBC.a for each platform, such as libquorate_amd64_gnu.a, and for
-# macOS a libquorate_darwin_ARCHITECTURE.a. If those for glibc have the engine inside, its licences are in LIBRARIES/licenses.
+# macOS a libquorate_darwin_ARCHITECTURE.a. The licences of the engine are in LIBRARIES/licenses.
 #
 # On other platforms the packed module asks pkg-config, as the one in the repository does.
 #
@@ -21,11 +21,9 @@ mkdir -p "$work/$name" "$2"
 tar -C bindings/go --exclude='*_test.go' --exclude=testdata --exclude='*.sh' --exclude=./compat --exclude=./libraries \
     --exclude=./internal/examples --exclude=./internal/readme --exclude=./internal/testcluster -c . | tar -x -C "$work/$name"
 cp LICENSE-* "$work/$name"
-if [ -e "$1/licenses" ]; then
-    # `go mod vendor` copies the files whose names begin with LICENSE, and no folders.
-    (cd "$1/licenses" && tail -n +1 README dqlite GPL-3 libuv lz4) >"$work/$name/LICENSE-ENGINE"
-    tar -C "$1/licenses" --owner=0 --group=0 --sort=name -czf "$work/$name/LICENSE-ENGINE-source.tar.gz" source
-fi
+# `go mod vendor` copies the files whose names begin with LICENSE, and no folders.
+(cd "$1/licenses" && tail -n +1 README dqlite GPL-3 libuv lz4) >"$work/$name/LICENSE-ENGINE"
+tar -C "$1/licenses" --owner=0 --group=0 --sort=name -czf "$work/$name/LICENSE-ENGINE-source.tar.gz" source
 
 capi=$work/$name/internal/capi
 platforms=

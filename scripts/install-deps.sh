@@ -36,7 +36,8 @@ need_libdqlite() {
 
 need_engine() {
     need_compiler
-    [ "$(uname)" = Linux ] && [ "${ENGINE:-}" != system ] || return 0
+    [ "$(uname)" = Linux ] || return 0
+    has objcopy || need "objcopy, which keeps the engine's SQLite private" binutils
     has xz || need "xz, which unpacks a source of the engine" xz-utils
     [ -n "${QUORATE_ENGINE_SOURCES:-}" ] || has curl || has wget || need "curl, which fetches the sources of the engine" "curl ca-certificates"
 }
@@ -367,7 +368,6 @@ sanitizers | coverage)
     ;;
 demo)
     need_compiler
-    [ -e "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/engine" ] || need_libdqlite
     ;;
 bench)
     need_compiler

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the header, both libraries and their files for pkg-config and CMake under $DESTDIR$PREFIX, and, where it is built, the
-# program with its manual page and completions, and the engine. $LIBDIR is where libraries go, PREFIX/lib unless set.
+# program with its manual page and completions, and the engine's licences. $LIBDIR is where libraries go, PREFIX/lib unless set.
 # After `make` it only copies.
 set -eu
 
@@ -11,7 +11,7 @@ root=${DESTDIR:-}$prefix
 libraries=${DESTDIR:-}$libdir
 stage=${TARGET_DIR:-${CARGO_TARGET_DIR:-target}}/${CARGO_PROFILE:-release}/stage
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
-major=${version%%.*}
+major=$(sed -n 's/^const ABI: u32 = \(.*\);$/\1/p' build.rs)
 
 # put MODE FILE PLACE: the `install` of macOS makes no directories.
 put() {
@@ -46,17 +46,11 @@ for place in pkgconfig/quorate.pc pkgconfig/quorate-static.pc cmake/quorate/quor
     put 644 "$filled" "$libraries/$place"
 done
 
-if [ -e "$stage/engine" ]; then
-    rm -rf "$libraries/quorate/engine"
-    (cd "$stage" && find engine -type f ! -name key) | while read -r part; do
-        put 644 "$stage/$part" "$libraries/quorate/$part"
+if [ -e "$stage/licenses" ]; then
+    rm -rf "$root/share/doc/quorate/engine"
+    (cd "$stage/licenses" && find . -type f) | while read -r part; do
+        put 644 "$stage/licenses/$part" "$root/share/doc/quorate/engine/$part"
     done
-    # The library looks beside itself, and the program in PREFIX/lib.
-    mkdir -p "$root/lib/quorate"
-    if [ "$(cd "$root/lib/quorate" && pwd -P)" != "$(cd "$libraries/quorate" && pwd -P)" ]; then
-        rm -rf "$root/lib/quorate/engine"
-        ln -sr "$libraries/quorate/engine" "$root/lib/quorate/engine"
-    fi
 fi
 
 [ -e "$stage/quorate" ] || exit 0

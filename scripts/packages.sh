@@ -4,23 +4,23 @@
 #
 #     packages.sh [TARGET]...    such as x86_64-unknown-linux-musl; the four of Linux and the two of macOS unless named
 #
-# zig compiles the C sources and links, for every target on any machine, and against glibc 2.17, so that the packages work on
-# every distribution of today. The engine needs 2.28.
+# zig compiles the C sources and links, for every target on any machine, and against glibc 2.28, the oldest that the engine
+# can use.
 # For macOS it brings the headers and the list of libSystem, which is all that the library links.
 set -eu
 cd "$(dirname "$0")/.."
 
 PATH=$PWD/target/packages-tools/bin:$PATH
-export QUORATE_ENGINE=system
-[ "${ENGINE:-}" != system ] || { echo "the packages of a release always have the engine; leave out ENGINE=system" >&2; exit 2; }
 sh scripts/source-packages.sh target/packages
 llvm=$(rustc --print sysroot)/lib/rustlib/$(rustc -vV | sed -n 's/^host: //p')/bin
 export LIST_ARCHIVE="$llvm/llvm-ar" OBJCOPY="$llvm/llvm-objcopy" ENGINE_OBJCOPY="$llvm/llvm-objcopy"
+export ENGINE_LD="$llvm/rust-lld -flavor gnu" ENGINE_AR="$llvm/llvm-ar"
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 # The oldest macOS that Go supports.
 export MACOSX_DEPLOYMENT_TARGET="${MACOSX_DEPLOYMENT_TARGET:-12.0}"
 libraries=$(mktemp -d)
 trap 'rm -rf "$libraries"' EXIT
+cp -R target/engine/licenses "$libraries"
 sed 's/^quorate_\(.*\)/quorate_\1 quorate_musl_\1/' include/symbols.txt >"$libraries/musl"
 
 for_macos() {
@@ -53,28 +53,20 @@ for target in "$@"; do
     fi
     rename=
     unwinder=
-    image=
-    zig_target=$target.2.17
+    zig_target=$target.2.28
     if [ "$libc" = musl ]; then
         rename=--redefine-syms=$libraries/musl
         # Whatever compiler links the program: that of Debian's musl-tools has one for glibc alone.
         unwinder=$(rustc --print target-libdir --target "$target")/self-contained/libunwind.a
         zig_target=$target
-    else
-        engine=$PWD/target/engine-$machine
-        export ENGINE_CC="python-zig cc -target $machine-linux-gnu.2.28"
-        engine/build.sh "$engine"
-        image=$libraries/image.o
-        engine/image.sh "$engine" "$image"
-        [ -e "$libraries/licenses" ] || cp -R "$engine/licenses" "$libraries"
     fi
     scripts/compile.sh dist "$zig_target"
     built=target/$target/dist
 
     # As scripts/stage.sh does it with the tools of the system, which know its own architecture alone.
     # shellcheck disable=SC2086 # a file, or none
-    "$llvm/rust-lld" -flavor gnu -r --whole-archive "$built/libquorate.a" $unwinder $image -o "$libraries/quorate.o"
-    "$llvm/llvm-objcopy" -w --strip-debug --keep-global-symbol='quorate_*' "$libraries/quorate.o"
+    "$llvm/rust-lld" -flavor gnu -r --whole-archive "$built/libquorate.a" $unwinder -o "$libraries/quorate.o"
+    "$llvm/llvm-objcopy" --strip-debug --keep-global-symbols=include/symbols.txt "$libraries/quorate.o"
     # shellcheck disable=SC2086 # an option, or none
     "$llvm/llvm-objcopy" $rename "$libraries/quorate.o"
     "$llvm/llvm-ar" rcs "$libraries/libquorate_${architecture}_$libc.a" "$libraries/quorate.o"
@@ -83,9 +75,8 @@ for target in "$@"; do
         symbols=quorate-symbols-$version-linux-$machine
         sh scripts/split-symbols.sh "$built/libquorate.so" "$libraries/libquorate.so" "$libraries/$symbols"
         sh scripts/split-symbols.sh "$built/quorate" "$libraries/quorate" "$libraries/$symbols"
-        cp "$engine/libdqlite.so.0.debug" "$libraries/$symbols"
         tar -C "$libraries" --owner=0 --group=0 --sort=name -cJf "target/packages/$symbols.tar.xz" "$symbols"
-        sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "$libraries/quorate" "linux-$machine" "$engine"
+        sh bindings/python/tools/wheel.sh "$libraries/libquorate.so" "$libraries/quorate" "linux-$machine"
         rm -r "$libraries/quorate" "${libraries:?}/$symbols"
     fi
 done

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Makes what install.sh copies, of what cargo has built, in target/$CARGO_PROFILE/stage: both libraries without debug information,
 # which goes to symbols/ there, and, where the program is built, its manual page and completions, which it writes itself. Does nothing where that is done.
-# The engine, unless ENGINE=system has left it out, is copied there and also put inside the static library.
+# The licences of the engine are copied there too.
 #
 # On Linux, the static library exports what the shared one does: its members are linked into one object in which all other
 # symbols are local, so that a program may bring an SQLite, or another Rust library, of its own. cargo-c has no step for this.
@@ -24,10 +24,6 @@ Darwin) made_of=$(stat -f '%N %i %z %m' "$@" 2>/dev/null) || true ;;
 esac
 [ "$made_of" = "$(cat "$stage/made-of" 2>/dev/null)" ] && exit 0
 
-if [ $shared = libquorate.so ] && [ ! -e "$engine" ] && [ "${ENGINE:-}" != system ]; then
-    echo "the engine is not built: run make engine, or give make ENGINE=system to go on without it" >&2
-    exit 1
-fi
 rm -rf "$stage"
 mkdir -p "$stage"
 if [ $shared = libquorate.dylib ]; then
@@ -37,16 +33,10 @@ if [ $shared = libquorate.dylib ]; then
 else
     strip() { sh scripts/split-symbols.sh "$@" "$stage/symbols"; }
     mkdir "$stage/symbols"
-    image=
-    if [ -e "$engine" ]; then
-        cp -R "$engine/." "$stage/engine"
-        find "$stage/engine" -name '*.debug' -exec mv {} "$stage/symbols" \;
-        image=$stage/image.o
-        ENGINE_CC=${CC:-cc} engine/image.sh "$engine" "$image"
-    fi
-    ${CC:-cc} -r -nostdlib -o "$stage/quorate.o" ${image:+"$image"} -Wl,--whole-archive "$target/libquorate.a"
+    cp -R "$engine/licenses" "$stage"
+    ${CC:-cc} -r -nostdlib -o "$stage/quorate.o" -Wl,--whole-archive "$target/libquorate.a"
     # Bitcode beside the machine code makes binutils call an LLVM plugin, which may be older than the bitcode.
-    ${OBJCOPY:-objcopy} --strip-debug -w --keep-global-symbol='quorate_*' --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
+    ${OBJCOPY:-objcopy} --strip-debug --keep-global-symbols=include/symbols.txt --remove-section=.llvmbc --remove-section=.llvmcmd "$stage/quorate.o"
     ${AR:-ar} rcs "$stage/libquorate.a" "$stage/quorate.o"
     rm "$stage"/*.o
 fi

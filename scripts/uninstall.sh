@@ -6,7 +6,7 @@ prefix=${PREFIX:-/usr/local}
 root=${DESTDIR:-}$prefix
 libraries=${DESTDIR:-}${LIBDIR:-$prefix/lib}
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
-major=${version%%.*}
+major=$(sed -n 's/^const ABI: u32 = \(.*\);$/\1/p' build.rs)
 
 rm -f "$root/include/quorate.h" "$libraries/libquorate.so" "$libraries/libquorate.so.$major" \
     "$libraries/libquorate.so.$version" "$libraries/libquorate.dylib" "$libraries/libquorate.$major.dylib" \
@@ -16,7 +16,6 @@ rm -f "$root/include/quorate.h" "$libraries/libquorate.so" "$libraries/libquorat
     "$root/share/bash-completion/completions/quorate" "$root/share/zsh/site-functions/_quorate" \
     "$root/share/fish/vendor_completions.d/quorate.fish"
 [ ! -d "$libraries/cmake/quorate" ] || rmdir "$libraries/cmake/quorate"
-for folder in "$root/lib/quorate" "$libraries/quorate"; do
-    rm -rf "$folder/engine"
-    [ ! -d "$folder" ] || [ -n "$(ls -A "$folder")" ] || rmdir "$folder"
-done
+folder=$root/share/doc/quorate
+rm -rf "$folder/engine"
+[ ! -d "$folder" ] || [ -n "$(ls -A "$folder")" ] || rmdir "$folder"

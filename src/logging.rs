@@ -5,7 +5,6 @@ use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::Write;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{Error, ErrorField};
 use crate::lock::Mutex;
@@ -153,9 +152,6 @@ impl fmt::Display for Notice {
     }
 }
 
-/// The start of the warning of a node whose dqlite can lose writes.
-pub(crate) const OLD_DQLITE: &str = "this node runs dqlite ";
-
 /// The most different warnings of `warn_once`.
 const MOST_WARNED: usize = 1000;
 
@@ -271,16 +267,6 @@ impl Logger {
         }
         // There is no other place to tell of a failure.
         let _ = std::io::stderr().write_all(format!("quorate: {message}\n").as_bytes());
-    }
-
-    /// Writes a message of a node, which may run in another process.
-    pub(crate) fn pass_on(&self, level: LogLevel, message: &str) {
-        static IS_TOLD: AtomicBool = AtomicBool::new(false);
-        // A program may open a directory any number of times, and its libdqlite stays the same.
-        if message.starts_with(OLD_DQLITE) && !IS_TOLD.swap(true, Ordering::Relaxed) {
-            return self.warn_anyway(message);
-        }
-        self.write(level, format_args!("{message}"));
     }
 
     pub(crate) fn write(&self, level: LogLevel, message: fmt::Arguments<'_>) {

@@ -1,5 +1,4 @@
-"""Builds the library and the engine into the package, or packages an existing one, and tags the wheel for its platform
-alone.
+"""Builds the library into the package, or packages an existing one, and tags the wheel for its platform alone.
 
 If QUORATE_LIBRARY is set, which names the library that the package loads, none is built.
 """
@@ -35,9 +34,6 @@ CRATE = crate()
 # tools/wheel.sh packages a library that is already built, without the crate.
 PACKED = CRATE is None and (HERE / "src/quorate/libquorate.so").exists()
 BUILT = not PACKED and "QUORATE_LIBRARY" not in os.environ
-if os.environ.get("QUORATE_ENGINE", "") not in ("", "system"):
-    raise SystemExit(f"QUORATE_ENGINE is {os.environ['QUORATE_ENGINE']!r}; the only value is `system`")
-ENGINE_IS_WANTED = not os.environ.get("QUORATE_ENGINE")
 
 
 class WithCrate(sdist):
@@ -54,28 +50,18 @@ class WithCrate(sdist):
             shutil.move(str(Path(work, packed.stem)), Path(base_dir, "crate"))
 
 
-class WithEngine(build_py):
-    """Builds the engine into the package, beside the library and with its licences, as the published wheels have it."""
+class WithLicenses(build_py):
+    """Puts the licences and the source of the library's engine into the package, as the published wheels have them."""
 
     def run(self) -> None:
         super().run()
-        if not BUILT or platform.libc_ver()[0] != "glibc" or not ENGINE_IS_WANTED:
-            return
-        if not shutil.which("rustc"):
-            # setuptools-rust says so next, and the user need not wait for the engine first.
+        if not BUILT or platform.system() != "Linux":
             return
         assert CRATE
-        engine = Path(HERE / "src" if self.editable_mode else self.build_lib, "quorate/engine")
-        # Otherwise the build would write to the user's cache.
-        with tempfile.TemporaryDirectory() as cache:
-            defaults = {"QUORATE_ENGINE_CACHE": cache, "ENGINE_CC": os.environ.get("CC", "cc")}
-            built = subprocess.run(["sh", str(CRATE / "engine/build.sh"), str(engine)], env={**defaults, **os.environ})
-        if built.returncode:
-            raise SystemExit(
-                "quorate cannot build its engine, for the reason above. A program that is only a client, or that uses an "
-                "installed engine, does without one: set QUORATE_ENGINE=system."
-            )
-        (engine / "libdqlite.so.0.debug").unlink(missing_ok=True)
+        folder = Path(HERE / "src" if self.editable_mode else self.build_lib, "quorate/engine/licenses")
+        shutil.rmtree(folder, ignore_errors=True)
+        if subprocess.run(["sh", str(CRATE / "engine/licenses.sh"), str(folder)]).returncode:
+            raise SystemExit("quorate cannot build its engine, for the reason above.")
 
 
 class Wheel(bdist_wheel):
@@ -108,8 +94,6 @@ def extensions() -> list[object]:
 
     # Otherwise the name of the file would contain the version of Python.
     os.environ["SETUPTOOLS_EXT_SUFFIX"] = ".so"
-    # WithEngine builds it, so the crate need not.
-    os.environ["QUORATE_ENGINE"] = "system"
     oldest = re.search(r'^rust-version = "(.*)"', (CRATE / "Cargo.toml").read_text("utf-8"), re.MULTILINE)
     library = RustExtension(
         "quorate.libquorate",
@@ -125,9 +109,12 @@ def extensions() -> list[object]:
     return [library]
 
 
-setup(
-    version=version(),
-    cmdclass={"bdist_wheel": Wheel, "build_py": WithEngine, "sdist": WithCrate},
-    distclass=WithLibrary,
-    rust_extensions=extensions(),
-)
+# The licences and cargo share the sources of the engine, and nothing is written to the user's cache.
+with tempfile.TemporaryDirectory() as cache:
+    os.environ.setdefault("QUORATE_ENGINE_CACHE", cache)
+    setup(
+        version=version(),
+        cmdclass={"bdist_wheel": Wheel, "build_py": WithLicenses, "sdist": WithCrate},
+        distclass=WithLibrary,
+        rust_extensions=extensions(),
+    )

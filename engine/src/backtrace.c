@@ -4,6 +4,8 @@
  * looks into the symbol table of each file itself. The offsets are for addr2line, with the separate debug symbols. */
 #include "common.h"
 
+EXPORTED void quorate_engine_print_backtrace(void);
+
 #ifdef __GLIBC__
 
 #include <assert.h>
@@ -18,7 +20,6 @@
 
 #define MOST_FRAMES 32
 
-EXPORTED void quorate_engine_print_backtrace(void);
 WRAPPED(__assert_fail);
 
 struct file {
@@ -95,7 +96,7 @@ void quorate_engine_print_backtrace(void)
 }
 
 /* The first backtrace of a process loads the unwinder, and allocates. */
-__attribute__((constructor)) static void load_unwinder(void)
+void quorate_load_unwinder(void)
 {
 	backtrace((void *[1]){ NULL }, 1);
 }
@@ -105,6 +106,17 @@ void __wrap___assert_fail(const char *assertion, const char *file, unsigned line
 {
 	quorate_engine_print_backtrace();
 	__real___assert_fail(assertion, file, line, function);
+}
+
+#else
+
+/* musl has no backtrace(3). */
+void quorate_engine_print_backtrace(void)
+{
+}
+
+void quorate_load_unwinder(void)
+{
 }
 
 #endif

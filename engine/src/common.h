@@ -24,6 +24,13 @@
 
 #define EXPORTED __attribute__((visibility("default")))
 
+/* Runs a function when the engine is loaded. The priority is the first that is not the C library's, so it precedes the constructors of a
+ * program that has linked the engine statically, which may open a database. */
+#define AT_LOAD __attribute__((constructor(101)))
+
+/* backtrace.c */
+void quorate_load_unwinder(void);
+
 /* Declares both names of a wrapped function, with the type that its header gives it. The linker sends the calls of
  * NAME to __wrap_NAME, and __real_NAME is the original. That is for SQLite, libuv and the C library; dqlite calls hooks.h. */
 #define WRAPPED(name) __typeof__(name) __wrap_##name, __real_##name

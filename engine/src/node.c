@@ -1,4 +1,4 @@
-/* The functions that src/embedded/node/patches/linked.rs calls, and the setup of each client's connection. */
+/* The functions that src/embedded/node/engine/patches.rs calls, and the setup of each client's connection. */
 #include "node.h"
 #include "chores.h"
 #include "raft/raft.h"
@@ -17,7 +17,6 @@
 EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values);
 EXPORTED void quorate_engine_detach(struct patches *patches);
 EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
-EXPORTED void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds);
 EXPORTED uint64_t quorate_engine_last_heard(struct patches *patches);
 EXPORTED void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard, uint64_t milliseconds);
 EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context);
@@ -58,6 +57,21 @@ int __wrap_uv_loop_close(uv_loop_t *loop)
 	return code;
 }
 
+#ifndef __GLIBC__
+WRAPPED(pthread_create);
+
+/* dqlite starts its loop with the default stack, which is 8 MiB with glibc, and 128 KiB with musl. */
+int __wrap_pthread_create(pthread_t *restrict thread, const pthread_attr_t *restrict given, void *(*run)(void *), void *restrict argument)
+{
+	pthread_attr_t own;
+	pthread_attr_init(&own);
+	pthread_attr_setstacksize(&own, 8 << 20);
+	int code = __real_pthread_create(thread, given != NULL ? given : &own, run, argument);
+	pthread_attr_destroy(&own);
+	return code;
+}
+#endif
+
 static raft_time time_with_lead(struct raft_io *io)
 {
 	struct patches *patches = io->raft->patches;
@@ -72,6 +86,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 		return NULL;
 	}
 	OWNS(patches);
+	quorate_load_unwinder();
 	patches->node = node;
 	snprintf(patches->version, sizeof patches->version, "%s", version);
 	patches->has_exact_values = has_exact_values;
@@ -139,12 +154,6 @@ void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard
 {
 	patches->advance.heard = heard;
 	patches->advance.milliseconds = milliseconds;
-}
-
-/* The library of a release does not attach to an engine without this. */
-void quorate_engine_advance_clock(struct patches *patches, uint64_t milliseconds)
-{
-	quorate_engine_advance_unless_heard(patches, patches->lease.heard, milliseconds);
 }
 
 /* A leader that was heard after the other thread's decision may have a new lease, which lasts only while the election timer does. One

@@ -20,7 +20,7 @@
 EXPORTED void quorate_engine_watch(struct patches *patches, const struct watch_calls *calls, const void *context, bool wants_totals);
 EXPORTED void quorate_engine_describe(struct patches *patches, describe_node *describe);
 
-/* The types of patches/watch.rs. Only a leader knows `heard` and `lag`. */
+/* The types of engine/watch.rs. Only a leader knows `heard` and `lag`. */
 struct watched_member {
 	uint64_t id;
 	const char *address;
@@ -47,7 +47,7 @@ struct watch_calls {
 	void (*note_flush)(const void *context, uint64_t duration, uint64_t size);
 };
 
-_Static_assert(RAFT_STANDBY == 0 && RAFT_VOTER == 1 && sizeof(struct session_totals) == 32, "patches/watch.rs has other types");
+_Static_assert(RAFT_STANDBY == 0 && RAFT_VOTER == 1 && sizeof(struct session_totals) == 32, "engine/watch.rs has other types");
 
 static struct watch *watch_of(const struct raft *raft)
 {

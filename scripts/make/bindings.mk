@@ -102,7 +102,7 @@ debug-library: $(DEBUG_LIBRARY)/quorate.pc
 $(DEBUG_LIBRARY)/quorate.pc: scripts/quorate.pc.in scripts/make/bindings.mk
 	@mkdir -p '$(@D)'
 	ln -sf ../debug/libquorate.so '$(@D)/libquorate.so'
-	ln -sf ../debug/libquorate.so '$(@D)/libquorate.so.0'
+	ln -sf ../debug/libquorate.so '$(@D)/libquorate.so.1'
 	sed -e 's|@PREFIX@|$(CURDIR)|' -e 's|@LIBDIR@|$(@D)|' -e 's|@VERSION@|0|' $< >'$@'
 
 go-check: debug-library
@@ -125,8 +125,7 @@ go-package-test: bindings-prefix go-module
 	cd bindings/go && $(WITH_LIBRARY) go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
 	sh scripts/check-go-package.sh
 
-# Programs over the libraries that people use, on each database that they are for: docs/libraries.md. With QUORATE_LIBDQLITE
-# they run on another dqlite than the engine.
+# Programs over the libraries that people use, on each database that they are for: docs/libraries.md.
 .PHONY: libraries libraries-quick-go libraries-quick-python
 
 LIBRARIES_LOG := $(CURDIR)/target/libraries.log

@@ -1,23 +1,14 @@
 # The engine: dqlite and SQLite as every package has them (docs/engine.md). Included by the Makefile.
-#
-#     make install ENGINE=system    without it, for the system's libdqlite
 
 ifeq ($(origin ENGINE),command line)
-ifneq ($(filter-out system,$(ENGINE)),)
-$(error ENGINE is "$(ENGINE)"; the only value is "system")
-endif
-endif
-override ENGINE := $(strip $(ENGINE))
-export ENGINE
-ifneq ($(filter-out system,$(QUORATE_ENGINE)),)
-$(error QUORATE_ENGINE is "$(QUORATE_ENGINE)"; to do without the engine, give make ENGINE=system)
+$(error quorate always links its engine: leave out ENGINE=$(ENGINE))
 endif
 
-# make puts the engine beside what cargo builds, so build.rs need not build one inside.
-export QUORATE_ENGINE := system
+# build.rs takes the engine from the cache that engine/build.sh has filled.
+export QUORATE_ENGINE_CACHE := $(shell here='$(CURDIR)/engine' && . engine/common.sh && find_cache && cd "$$cache" && pwd)
 
-# For the demonstration and the tests, which go on without the sources and say so. A command may follow, to run meanwhile.
-ENGINE_BUILD := scripts/install-deps.sh engine && engine/place.sh wanted
+# A command follows, which runs while the engine is compiled.
+WITH_ENGINE := scripts/install-deps.sh engine && engine/beside.sh
 
 # -Werror, unless the engine is only built to be used: a newer compiler has new warnings.
 export ENGINE_WARNINGS ?= $(if $(filter-out build engine install demo wheel go-module deb packages release,$(MAKECMDGOALS)),error,print)
@@ -25,14 +16,10 @@ export ENGINE_WARNINGS ?= $(if $(filter-out build engine install demo wheel go-m
 # The git repository in which the sources are changed: engine/README.md.
 TREE ?= target/engine-tree
 
-.PHONY: engine engine-if-possible engine-tree engine-save engine-rebase
+.PHONY: engine engine-tree engine-save engine-rebase
 
 engine:
-	@scripts/install-deps.sh engine
-	@engine/place.sh required
-
-engine-if-possible:
-	@$(ENGINE_BUILD)
+	@$(WITH_ENGINE) true
 
 engine-tree engine-save engine-rebase:
 	@scripts/install-deps.sh engine-tree

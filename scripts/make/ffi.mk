@@ -20,9 +20,8 @@ header:
 
 # What install copies.
 build:
-	@scripts/install-deps.sh engine
 	@scripts/install-deps.sh install
-	@engine/place.sh required scripts/compile.sh $(CARGO_PROFILE)
+	@$(WITH_ENGINE) scripts/compile.sh $(CARGO_PROFILE)
 	sh scripts/stage.sh
 
 # Root compiles nothing in another user's directory, where `make` has to run first.

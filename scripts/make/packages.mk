@@ -3,7 +3,7 @@
 .PHONY: packages deb release
 
 # For each architecture of Linux and of macOS a wheel, the Go packages with static libraries, the crate and the sdist, into target/packages.
-packages:
+packages: engine
 	@scripts/install-deps.sh packages
 	scripts/packages.sh
 

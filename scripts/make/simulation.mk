@@ -17,9 +17,8 @@ schedules: engine
 	tests/schedules/build.sh target/schedules
 	target/schedules '$(SEED)' '$(SEEDS)'
 
-schedules-quick: engine-if-possible
-	@if [ -e target/engine ]; then $(MAKE) --no-print-directory --assume-old=engine schedules SEED=1 SEEDS=1000; \
-	else scripts/not-run.sh tests/schedules "it needs the engine"; fi
+schedules-quick: engine
+	@$(MAKE) --no-print-directory --assume-old=engine schedules SEED=1 SEEDS=1000
 
 # The raft of the engine: tests/raft/README.md.
 simulation-raft: SEEDS ?= 10000

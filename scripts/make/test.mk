@@ -42,7 +42,7 @@ test-programs:
 # A test of what only Linux does is in a module of this name.
 SKIP_LINUX_ONLY := --skip linux_calls::
 
-rust-test: engine-if-possible
+rust-test: engine
 	@scripts/install-deps.sh rust
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast
 	QUORATE_PORTABLE=calls RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --quiet --all-features --lib -- \
@@ -253,7 +253,7 @@ test-judge test-judge-quick: debug-library
 # The wheel and the archive for Go, each in a place that has nothing else.
 package-test: python-package-test go-package-test
 
-quick: python-check engine-if-possible
+quick: python-check engine
 	@scripts/install-deps.sh rust
 	cargo fmt --check
 	@scripts/install-deps.sh go

@@ -161,9 +161,6 @@ fn a_warm_call_on_postgresql_scans_nothing() {
 
 #[test]
 fn a_warm_call_on_dqlite_scans_nothing() {
-    if crate::embedded::node::library_version().unwrap() < (1, 18, 2) {
-        return crate::postgres::tests::basic::not_run("RETURNING needs dqlite 1.18.2");
-    }
     if !run_alone("a_warm_call_on_dqlite_scans_nothing") {
         return;
     }

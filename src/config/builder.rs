@@ -125,7 +125,6 @@ setters! {
     dynamic_trailing: bool,
     snapshot_compression: bool,
     block_size: usize,
-    disk_mode: bool,
     auto_recovery: bool,
     pool_threads: u32,
     node_busy_timeout: Duration,
@@ -134,9 +133,6 @@ setters! {
     standbys: usize,
     roles_interval: Duration,
     weight: u64,
-    role_management: bool,
-    target_voters: u32,
-    target_standbys: u32,
     user: &str,
     password: &str,
     dbname: &str,
@@ -189,7 +185,6 @@ path_setters! {
     sslcrldir,
     passfile,
     store,
-    library,
 }
 
 impl PoolBuilder {

@@ -33,23 +33,34 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("dynamic_trailing", switch),
     of_node!("snapshot_compression", switch),
     of_node!("block_size", count::<usize>),
-    of_node!("disk_mode", switch),
     of_node!("auto_recovery", switch),
     of_node!("pool_threads", count::<u32>),
     // `busy_timeout` is the pool's.
     of_node!("node_busy_timeout", duration),
     of_node!("stop_timeout", duration),
-    of_node!("library", name),
     of_node!("initial_cluster", name),
     of_node!("voters", count::<usize>),
     of_node!("standbys", count::<usize>),
     of_node!("roles_interval", positive),
     of_node!("failure_domain", count::<u64>),
     of_node!("weight", count::<u64>),
-    of_node!("role_management", switch),
-    of_node!("target_voters", count::<u32>),
-    of_node!("target_standbys", count::<u32>),
 ];
+
+/// The cure for whoever names another libdqlite.
+pub(crate) const ONE_ENGINE: &str = "every node runs the engine that is linked into quorate, which opens the directory of any dqlite; \
+    remove this, or run another dqlite by its own program and connect to that";
+
+/// Returns what to do in place of an option that nodes no longer have.
+pub(crate) fn cure_for_removed(option: &str) -> Option<&'static str> {
+    match option {
+        "library" => Some(ONE_ENGINE),
+        "disk_mode" => Some("use storage=disk, with which the directory opens as it is"),
+        "role_management" | "target_voters" | "target_standbys" => Some(
+            "an app, an embedded database and `quorate node` assign roles by themselves; set their options voters and standbys",
+        ),
+        _ => None,
+    }
+}
 
 impl OptionText for (u32, u32) {
     fn text(&self) -> String {

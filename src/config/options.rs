@@ -324,6 +324,9 @@ fn unknown(name: &str, config: &Config) -> Error {
             "{name} is not an option: it can only be given in the connection string"
         ));
     }
+    if let Some(cure) = super::cure_for_removed(name).filter(|_| database == Database::Dqlite) {
+        return bad(format!("there is no option {name:?}: {cure}"));
+    }
     let of = match all().any(|entry| entry.name == name) {
         false => String::new(),
         true => format!(" for {}", named(config)),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::embedded::app::files::{INFO, store_path};
 use crate::embedded::app::{App, AppBuilder};
-use crate::embedded::node::{PRIVATE, may_pass_leadership};
+use crate::embedded::node::PRIVATE;
 use crate::error::{Error, ErrorKind, Result, name_nodes_by};
 use crate::lock::Mutex;
 use crate::node_store::{NodeStore, YamlNodeStore};
@@ -57,8 +57,7 @@ pub(super) fn megabytes(directory: &Path) -> u64 {
 /// Hands over the duties of the node, if it has others in its cluster, and closes it.
 pub(super) fn stop(app: &App) -> Result<()> {
     let nodes = YamlNodeStore::open(store_path(app.directory())).and_then(|store| store.get());
-    if may_pass_leadership()
-        && nodes.is_ok_and(|nodes| nodes.len() > 1)
+    if nodes.is_ok_and(|nodes| nodes.len() > 1)
         && let Err(error) = app.handover(HANDOVER_TIMEOUT)
     {
         // The other nodes notice that this one is gone.

@@ -63,8 +63,7 @@
  * that takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library stays
- * in memory; its threads exit shortly after the last handle is freed. But if a node has run inside the process on a
- * system's libdqlite, four idle libuv threads remain: terminate such a program with exit, not pthread_exit.
+ * in memory; its threads exit shortly after the last handle is freed.
  *
  * VERSIONS. The numeric values of statuses, types and other enums are never reused; a caller must expect new ones.
  * The comment of a function that was added after 0.1.0 says in which version.

@@ -9,11 +9,9 @@ use std::ptr::null_mut;
 use crate::dqlite::wire::extensions::MAILBOX_SIZE;
 use crate::embedded::node::mailbox::Mailbox;
 use crate::ffi::boundary::{answer, free, give};
-use crate::ffi::cancel::{bounds, quorate_cancel};
+use crate::ffi::cancel::quorate_cancel;
 use crate::lock::Mutex;
-use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
-use crate::net::deadline::Deadline;
 
 /// The program's side of a mailbox.
 pub struct quorate_mailbox {
@@ -24,17 +22,12 @@ pub struct quorate_mailbox {
 pub const QUORATE_MAILBOX_SIZE: usize = 16376;
 const _: () = assert!(QUORATE_MAILBOX_SIZE == MAILBOX_SIZE);
 
-/// Maps the file that a node has sent, which the caller closes. Returns NULL if that is not possible within the
-/// timeout. All calls then take the socket.
+/// Maps the file that a node has sent, which the caller closes. Returns NULL if that is not possible. All calls then take
+/// the socket.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_mailbox_open(
-    descriptor: i32,
-    timeout_ms: i64,
-) -> *mut quorate_mailbox {
+pub unsafe extern "C" fn quorate_mailbox_open(descriptor: i32) -> *mut quorate_mailbox {
     answer(null_mut(), || {
-        let deadline = bounds(timeout_ms, std::ptr::null()).ok()?.deadline;
-        let call = Call::until(deadline.unwrap_or(Deadline::NONE));
-        let inner = Mutex::new((Mailbox::open(descriptor, &call)?, None));
+        let inner = Mutex::new((Mailbox::open(descriptor)?, None));
         Some(give(quorate_mailbox { inner }))
     })
 }

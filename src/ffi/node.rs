@@ -77,15 +77,14 @@ pub unsafe extern "C" fn quorate_node_config_new(
 }
 
 /// Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds, and booleans as `true`
-/// and `false`. A version in parentheses is that of the libdqlite that introduced the option. With an older libdqlite,
-/// starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
+/// and `false`.
 ///
 /// - `bind_address`: where the node listens, if that is not its address
-/// - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP (quorate's engine)
-/// - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto` (quorate's engine)
-/// - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode (quorate's engine)
+/// - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP
+/// - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto`
+/// - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode
 /// - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
-///   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS` (quorate's engine)
+///   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS`
 /// - `moved`: allow an address that differs from the one recorded in the data directory
 /// - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
 /// - `failure_domain`: the number of the failure domain that the node reports
@@ -94,21 +93,17 @@ pub unsafe extern "C" fn quorate_node_config_new(
 ///   without `network_latency`
 /// - `snapshot_params`: the number of log entries between two snapshots, and the number kept after one, as
 ///   `1024,8192`
-/// - `dynamic_trailing`: keep fewer entries if they take more room than the snapshot (libdqlite 1.18.2)
-/// - `block_size`: the size in bytes of a block of the log (1.15.0)
-/// - `role_management`: let the leader assign and withdraw roles (1.15.0)
-/// - `disk_mode`: keep the databases in files, not in memory, if libdqlite can (1.13.0 to 1.18.2)
-/// - `target_voters`, `target_standbys`: the numbers of voters and stand-bys that role management maintains (1.15.0)
-/// - `auto_recovery`: whether corrupt files may be removed at startup (1.16.0)
-/// - `snapshot_compression`: whether snapshots are compressed (1.16.2)
-/// - `pool_threads`: the number of threads for SQLite's work on disk (1.16.5)
-/// - `busy_timeout`: how long a write waits for another transaction (1.18.2)
+/// - `dynamic_trailing`: keep fewer entries if they take more room than the snapshot
+/// - `block_size`: the size in bytes of a block of the log
+/// - `auto_recovery`: whether corrupt files may be removed at startup
+/// - `snapshot_compression`: whether snapshots are compressed
+/// - `pool_threads`: the number of threads for SQLite's work on disk
+/// - `busy_timeout`: how long a write waits for another transaction
 /// - `sslcert`, `sslkey`, `sslrootcert`: the files of the node's certificate, its key and the cluster's CA. They
 ///   turn on TLS between the nodes and to clients, and are read again when they change
 /// - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of
 ///   other nodes
 /// - `sslservername`: the name to expect in those certificates instead of the host
-/// - `library`: the path of the libdqlite shared library
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_set(
     config: *const quorate_node_config,
@@ -225,8 +220,8 @@ pub unsafe extern "C" fn quorate_node_local_address(
 }
 
 /// Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node. Blocks
-/// without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and `QUORATE_STATUS_NODE` if not
-/// everything could be handed over. You can still stop the node.
+/// without a timeout. Returns `QUORATE_STATUS_NODE` if not everything could be handed over. You can still stop the
+/// node.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_handover(
     node: *const quorate_node,
@@ -321,8 +316,7 @@ pub unsafe extern "C" fn quorate_node_last_entry(
     })
 }
 
-/// Gets the version that libdqlite reports: major × 1,000,000 + minor × 1,000 + release. Some releases report an
-/// older one.
+/// Gets the version of the engine's dqlite: major × 1,000,000 + minor × 1,000 + release.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_library_version(
     out_version: *mut u32,

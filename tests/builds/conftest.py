@@ -79,8 +79,6 @@ def checkout(tmp_path, site):
 @pytest.fixture(scope="session")
 def sources():
     """The pinned sources, unpacked."""
-    if not (ROOT / "target/engine").exists():
-        pytest.skip("there is no engine")
     return Path(subprocess.check_output([ROOT / "engine/sources.sh"], text=True).strip())
 
 

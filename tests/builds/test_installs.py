@@ -11,7 +11,7 @@ import pytest
 from conftest import ROOT
 
 SQLITE = re.search(r"^sqlite (\S+)", (ROOT / "engine/versions").read_text(), re.M)[1]
-# The system's libdqlite has another SQLite, and the file of an installed engine has a path.
+# The system's libdqlite has another SQLite.
 RUST = """
 fn main() -> quorate::Result<()> {
     let pool = quorate::Pool::open(&std::env::args().nth(1).unwrap())?;
@@ -131,14 +131,13 @@ def test_a_rust_program_has_the_engine_inside(origin, request, environment, site
     program = shutil.copy(ROOT / "target/installs/debug/program", tmp_path / "alone")
     version, maps = run(program, f"dqlite://{tmp_path}/data/main", env={}).split("\n", 1)
     assert version == SQLITE
-    assert "memfd:quorate-engine" in maps
     assert "libdqlite" not in maps
     # A library that depends on the crate keeps its own name.
     assert "SONAME" not in run("readelf", "--dynamic", ROOT / "target/installs/debug/libplugin.so")
 
 
 @pytest.mark.parametrize("origin", ["sdist", "git"])
-def test_python_from_source_has_the_engine_beside_its_library(origin, request, environment, site, archives, tmp_path):
+def test_python_from_source_has_the_engine_inside(origin, request, environment, site, archives, tmp_path):
     if origin == "sdist":
         (wanted,) = request.getfixturevalue("packages").glob("*.tar.gz")
     else:
@@ -152,7 +151,7 @@ def test_python_from_source_has_the_engine_beside_its_library(origin, request, e
     version, maps = run(python, "-I", "-c", PYTHON, f"dqlite://{tmp_path}/data/main", env={}).split("\n", 1)
     (engine,) = (tmp_path / "venv/lib").resolve().glob("*/site-packages/quorate/engine")
     assert version == SQLITE
-    assert set(re.findall(r"\S*libdqlite\S*", maps)) == {str(engine / "libdqlite.so.0")}
+    assert "libdqlite" not in maps
     assert (engine / "licenses/dqlite").exists()
 
 

@@ -5,6 +5,7 @@ import itertools
 import os
 import re
 import shutil
+import subprocess
 
 import pytest
 from conftest import ROOT
@@ -76,7 +77,7 @@ def test_a_source_with_one_changed_byte_is_refused(checkout, archives, tmp_path,
     # In gzip, this is a byte of the time, which no program that unpacks it would notice.
     content[5] ^= 1
     (tmp_path / "named" / file).write_bytes(content)
-    done = checkout.run("place.sh", "wanted", QUORATE_ENGINE_SOURCES=tmp_path / "named")
+    done = checkout.run("beside.sh", "true", QUORATE_ENGINE_SOURCES=tmp_path / "named")
     assert done.returncode == 1
     assert f"{file} is refused" in done.stderr
 
@@ -113,16 +114,10 @@ def test_a_changed_byte_in_the_sources_of_a_package_is_refused(packed, tmp_path)
     assert "is refused" in done.stderr
 
 
-def test_without_the_sources_only_the_demonstration_and_the_tests_go_on(checkout):
-    stale = checkout.root / "target/engine"
-    stale.mkdir(parents=True)
-    (stale / "key").write_text("of another commit")
-    required = checkout.run("place.sh", "required")
-    assert required.returncode == 1
-    assert all(cure in required.stderr for cure in ("dqlite_1.", "QUORATE_ENGINE_SOURCES", "ENGINE=system"))
-    for done in (checkout.run("place.sh", "wanted"), checkout.run("place.sh", "required", ENGINE="system")):
-        assert (done.returncode, stale.exists()) == (0, False)
-        assert "NO ENGINE" in done.stderr
+def test_without_the_sources_no_command_runs_in_vain(checkout):
+    done = checkout.run("beside.sh", "echo", "compiled")
+    assert (done.returncode, done.stdout) == (3, "")
+    assert all(cure in done.stderr for cure in ("dqlite_1.", "QUORATE_ENGINE_SOURCES"))
 
 
 @pytest.mark.parametrize("command", [0, 3])
@@ -131,25 +126,25 @@ def test_a_command_runs_while_the_engine_is_built_and_either_can_fail(packed, en
     # Neither side gets past the pipe without the other.
     os.mkfifo(packed.root / "meeting")
     (packed.root / "engine/build.sh").write_text(f"#!/bin/sh\ntimeout 60 cat meeting && exit {engine}")
-    done = packed.run("place.sh", "wanted", "timeout", "60", "sh", "-c", f"echo they met >meeting; exit {command}")
+    done = packed.run("beside.sh", "timeout", "60", "sh", "-c", f"echo they met >meeting; exit {command}")
     assert "they met" in done.stderr
     assert done.returncode == (engine or command)
 
 
-@pytest.mark.parametrize(("need", "output"), [("wanted", "compiled\n"), ("required", "")])
-def test_without_the_sources_a_command_runs_only_if_that_is_of_use(checkout, need, output):
-    done = checkout.run("place.sh", need, "echo", "compiled")
-    assert (done.stdout, done.returncode == 0) == (output, bool(output))
+def test_the_engine_exports_only_what_rust_calls():
+    listed = subprocess.check_output(["nm", "-g", "--defined-only", "-j", ROOT / "target/engine/libquorate-engine.a"], text=True)
+    called = re.findall(r"^    (\w+)\(", (ROOT / "src/embedded/node/engine/calls.rs").read_text(), re.M)
+    assert sorted(listed.split()) == sorted(f"quorate_engine_{name}" for name in [*called, "sqlite3_randomness"])
 
 
 def test_a_damaged_library_in_the_cache_is_built_again(packed, sources, tmp_path):
     shutil.copytree(sources.parent / "objects", packed.cache / "objects")
     assert packed.run("build.sh", tmp_path / "engine").returncode == 0
-    whole = (tmp_path / "engine/libdqlite.so.0").read_bytes()
-    for file in (*packed.cache.glob("library-*/libdqlite.so.0"), tmp_path / "engine/libdqlite.so.0"):
+    whole = (tmp_path / "engine/libquorate-engine.a").read_bytes()
+    for file in (*packed.cache.glob("library-*/libquorate-engine.a"), tmp_path / "engine/libquorate-engine.a"):
         file.write_bytes(whole[:500_000])
     assert packed.run("build.sh", tmp_path / "engine").returncode == 0
-    assert (tmp_path / "engine/libdqlite.so.0").read_bytes() == whole
+    assert (tmp_path / "engine/libquorate-engine.a").read_bytes() == whole
 
 
 def test_a_damaged_object_in_the_cache_is_compiled_again(packed, sources, tmp_path):
@@ -162,7 +157,7 @@ def test_a_damaged_object_in_the_cache_is_compiled_again(packed, sources, tmp_pa
         file.write_bytes(file.read_bytes().replace(b"the turn is over", b"the turn is ovex"))
     assert damaged
     assert packed.run("build.sh", tmp_path / "engine").returncode == 0
-    assert (tmp_path / "engine/libdqlite.so.0").read_bytes() == (tmp_path / "whole/libdqlite.so.0").read_bytes()
+    assert (tmp_path / "engine/libquorate-engine.a").read_bytes() == (tmp_path / "whole/libquorate-engine.a").read_bytes()
 
 
 def test_a_warning_fails_only_the_build_of_a_developer(packed, sources, tmp_path):

@@ -13,7 +13,7 @@ open_cache
 lay_out "$sources" "$1" "${2:-}"
 cd "$1"
 [ ! -e quorate ] || cp "$tests/attach.c" quorate
-sh "$here/compile.sh" library "$cache/objects"
+sh "$here/compile.sh" all "$cache/objects"
 tar -C dqlite --strip-components 1 --no-same-owner -xf package/* --wildcards --no-wildcards-match-slash '*/test'
 # The runner takes a name for a prefix. With the NUL compared too, it runs one test.
 sed -i 's/strlen(\*test_name + pre_l)/& + 1/' dqlite/test/lib/munit.c

@@ -44,9 +44,21 @@ def left_out(variant: str) -> list[str]:
     return [words[0] for words in lines if variant in words[1:]]
 
 
-def rust_programs(built: Path | None) -> dict[str, str]:
-    command = "cargo test --all-features --no-run --lib --test nodes --test dqlite --message-format json-render-diagnostics"
-    text = built.read_text("utf-8") if built else subprocess.check_output(command.split(), cwd=ROOT, text=True)
+def rust_programs(engine: Path, parts: list[str]) -> dict[str, str]:
+    """Link the test programs with the shared library of a variant, in place of what build.rs links. Each variant fits the same programs.
+
+    ThreadSanitizer tells instrumented code from Rust's only by the file that has it.
+    """
+    host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
+    linked = ROOT / "target/instrumented/engine"
+    linked.parent.mkdir(exist_ok=True)
+    linked.unlink(missing_ok=True)
+    linked.symlink_to(engine)
+    script = {"rustc-cfg": "with_node", "rustc-link-lib": "dylib=quorate-engine", "rustc-link-search": str(linked)}
+    overrides = [f"--config=target.{host}.quorate-engine.{key}={json.dumps([value])}" for key, value in script.items()]
+    targets = ["--test=nodes", *(["--test=dqlite"] if "dqlite" in parts else []), *(["--lib"] if "raft" in parts else [])]
+    command = ["cargo", "test", "--all-features", "--no-run", "--target-dir", linked.parent, *overrides, *targets]
+    text = subprocess.check_output([*command, "--message-format=json-render-diagnostics"], cwd=ROOT, text=True)
     messages = map(json.loads, text.splitlines())
     return {one["target"]["name"]: one["executable"] for one in messages if one.get("executable") and one["profile"]["test"]}
 
@@ -55,8 +67,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("variant", choices=["address", "thread", "coverage"])
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
-    parser.add_argument("--no-run", action="store_true", help="only build the engine")
-    parser.add_argument("--built", type=Path, help="cargo's messages about the test programs, so that it need not run")
+    parser.add_argument("--no-run", action="store_true", help="only build the engine and the programs")
     parser.add_argument("--seed", default="1", help="that of tests/surface")
     parser.add_argument("--only", nargs="+", default=[], help="parts of the names of tests in nodes and dqlite")
     options = parser.parse_args()
@@ -66,15 +77,16 @@ def main() -> int:
         shutil.rmtree(reports)
     reports.mkdir(parents=True)
     variables = os.environ | variables_of(options.variant, reports)
-    variables |= {"QUORATE_LIBDQLITE": str(engine / "libdqlite.so.0"), "QUORATE_TEST_VARIANT": options.variant}
+    variables |= {"LD_LIBRARY_PATH": str(engine), "QUORATE_TEST_VARIANT": options.variant}
+    variables["QUORATE_PROGRAM"] = str(ROOT / "target/instrumented/debug/quorate")
     # With less optimisation, gcc warns of paths that cannot be taken.
     variables["ENGINE_WARNINGS"] = "print"
     preload = variables.pop("LD_PRELOAD", "")
     if status := subprocess.run(["sh", ROOT / "engine/build.sh", engine, options.variant], env=variables).returncode:
         return status
+    programs = rust_programs(engine, options.parts)
     if options.no_run:
         return 0
-    programs = rust_programs(options.built)
     chosen = [*options.only, *(f"--skip={name}" for name in left_out(options.variant) if name not in PARTS)]
     commands = {
         "nodes": ["nodes", *chosen],
@@ -95,7 +107,7 @@ def main() -> int:
     for file in found:
         print(f"{file}:\n{file.read_text('utf-8', 'replace')}")
     if options.variant == "coverage":
-        coverage_report.write(engine / "libdqlite.so.0", reports)
+        coverage_report.write(engine / "libquorate-engine.so", reports)
     print(f"{options.variant}: {len(found)} reports; ran {', '.join(parts)}; failed: {', '.join(failed) or 'none'}")
     return int(bool(failed or found))
 

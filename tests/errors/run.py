@@ -59,7 +59,7 @@ class Site:
             runner.command = PLAYERS[name]
             if self.release and not use:
                 (self.folder / "lib").mkdir(exist_ok=True)
-                if not (link := self.folder / "lib/libquorate.so.0").exists():
+                if not (link := self.folder / "lib/libquorate.so.1").exists():
                     link.symlink_to(self.release / "libquorate.so")
                 runner.environment |= {"QUORATE_LIBRARY": str(link), "LD_LIBRARY_PATH": str(link.parent)}
                 runner.environment["PYTHONPATH"] = str(self.release / "python")

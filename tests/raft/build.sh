@@ -18,4 +18,5 @@ for file in "$simulation"/*.h "$simulation"/*.c; do
     sed 's/^#include "world.h"$//' "$file"
 done >"$1/quorate/simulation.c"
 cd "$1"
-sh "$here/compile.sh" library "$cache/objects" "$variant"
+sh "$here/compile.sh" all "$cache/objects" "$variant"
+sh "$here/link.sh" libdqlite.so.0

@@ -15,7 +15,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 lay_out "$sources" "$work/tree"
 cd "$work/tree"
-sh "$here/compile.sh" library "$cache/objects"
+sh "$here/compile.sh" all "$cache/objects"
 mkdir -p quorate/schedules "${program%/*}"
 cp "$tests"/*.[ch] quorate/schedules
 sum <"$tests/schedules.h" >>quorate.included

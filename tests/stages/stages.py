@@ -22,7 +22,7 @@ BUILT_BY = {program: stage for stage, programs in PROGRAMS.items() for program i
 FIRST_RUST = [program for program, stage in BUILT_BY.items() if stage != "later-programs"]
 
 # The stages `library` and `engine` have built what the targets would ask for.
-MAKE = "make --no-print-directory DEBUG_BUILD=true ENGINE_BUILD=true"
+MAKE = "make --no-print-directory DEBUG_BUILD=true WITH_ENGINE="
 GO = f"{MAKE} --assume-old=go-compile go-own"
 # Those that `make test` runs.
 EXAMPLES = "--example picodata --example service --example standin --example conformance_runner"
@@ -70,7 +70,7 @@ def rust_stages(programs: Iterable[str]) -> list[Stage]:
 
 BASE = [
     build("library", f"cargo build --all-features --lib --bin quorate {EXAMPLES}; {MAKE} debug-library"),
-    build("engine", "make --no-print-directory engine-if-possible"),
+    build("engine", "make --no-print-directory engine"),
 ]
 BUILDS = [
     *BASE,
@@ -102,7 +102,7 @@ REST = [
     # It mostly waits for downloads.
     Stage("python-tools", Kind.TEST, "scripts/install-deps.sh python"),
     build("go-compile", f"{MAKE} go-compile", "library"),
-    build("sanitizer-engine", "python3 tests/engine/instrumented.py address --no-run", "engine"),
+    build("sanitizer-engine", "python3 tests/engine/instrumented.py address --parts nodes --no-run", "engine"),
     build("lint", f"{MAKE} lint", "later-programs"),
     build("c-and-shell-lint", f"{MAKE} lint-c-and-shell", "engine"),
     build("python-check", f"{MAKE} python-check check-workflows", "python-tools"),
@@ -120,9 +120,8 @@ REST = [
     test("c", f"{MAKE} ffi-quick"),
     test(
         "sanitized-writers",
-        f"python3 tests/engine/instrumented.py address --parts nodes --only writers:: --built '{LOGS}/node-programs.json'",
+        "python3 tests/engine/instrumented.py address --parts nodes --only writers::",
         "sanitizer-engine",
-        "node-programs",
     ),
     *rust_stages(PROGRAMS["later-programs"]),
     rust_tests("rust-later", Kind.TEST, BUILT_BY, selection.is_later),

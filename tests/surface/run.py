@@ -25,7 +25,7 @@ from dqlite_testing import ROOT, Node, wire
 from dqlite_testing.wire import Failure, text, word
 from not_run import not_run
 
-PROGRAM = ROOT / "target/debug/quorate"
+PROGRAM = Path(os.environ.get("QUORATE_PROGRAM", ROOT / "target/debug/quorate"))
 # The seconds after which a request is abandoned, and after which the node counts as hanging.
 PATIENCE, DEADLINE = 0.5, 60
 # The seconds of CPU time that a node may use for a request after its client has gone.

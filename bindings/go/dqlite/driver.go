@@ -105,7 +105,7 @@ func WithContextTimeout(timeout time.Duration) DriverOption {
 
 // WithBusyTimeout sets how many milliseconds a write waits for another connection's transaction. By default, or if it is 0,
 // a Driver waits for 5 seconds, and a Node rejects the write immediately. On a Node, the option is for clients that do not
-// wait themselves, and needs libdqlite 1.18.2.
+// wait themselves.
 func WithBusyTimeout(msecs int64) DriverOption {
 	return func(o *driverOptions) { o.busy = time.Duration(msecs) * time.Millisecond }
 }

@@ -22,7 +22,7 @@ type TrailingStrategy int
 const (
 	// TrailingStrategyStatic keeps SnapshotParams.Trailing entries.
 	TrailingStrategyStatic TrailingStrategy = iota
-	// TrailingStrategyDynamic keeps fewer if they take more space than the snapshot. It needs libdqlite 1.18.2.
+	// TrailingStrategyDynamic keeps fewer if they take more space than the snapshot.
 	TrailingStrategyDynamic
 )
 
@@ -69,28 +69,25 @@ func WithSnapshotParams(params SnapshotParams) Option {
 	}
 }
 
-// WithBlockSize sets the size of the log's blocks in bytes. By default, or if it is 0, libdqlite chooses it. It needs
-// libdqlite 1.15.0.
+// WithBlockSize sets the size of the log's blocks in bytes. By default, or if it is 0, libdqlite chooses it.
 func WithBlockSize(size uint) Option {
 	return func(o *driverOptions) { o.node.SetBlockSize(size) }
 }
 
-// WithDiskMode stores the databases in files of the data directory instead of in memory. This is an experimental
-// feature of libdqlite 1.13.0 to 1.18.2. With another libdqlite, the databases stay in memory.
+// WithDiskMode keeps the databases on disk, where they may be larger than the memory. It is the option storage=disk, which the data
+// directory records.
 func WithDiskMode(disk bool) Option {
-	return func(o *driverOptions) { o.node.Set("disk_mode", disk) }
+	return func(o *driverOptions) { o.node.SetDiskMode(disk) }
 }
 
 // WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This allows a node to
 // start, and may lose data. It is allowed by default, but only if the cluster has other voters. A node with the only
-// replica refuses to start, and names the file to repair with `quorate salvage`. Disabling it needs libdqlite 1.16.0.
+// replica refuses to start, and names the file to repair with `quorate salvage`.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *driverOptions) { o.node.SetAutoRecovery(recovery) }
 }
 
-// Node runs a dqlite node in this process, with libdqlite. The library libdqlite.so.0 is loaded when the node starts
-// (quorate's own, the system's, or the file that the environment variable QUORATE_LIBDQLITE names). A Node
-// is safe for concurrent use.
+// Node runs a dqlite node in this process. It is safe for concurrent use.
 type Node struct {
 	identity nodeIdentity
 	options  driverOptions

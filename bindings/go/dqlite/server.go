@@ -63,8 +63,7 @@ func WithServerWatchFunc(watch WatchFunc) ServerOption {
 	return func(o *serverOptions) { o.watch = watch }
 }
 
-// Server runs a dqlite node in this process, with libdqlite. The library libdqlite.so.0 is loaded when the server
-// starts (quorate's own, the system's, or the file that the environment variable QUORATE_LIBDQLITE names).
+// Server runs a dqlite node in this process.
 type Server struct {
 	info    ServerInfo
 	dir     string

@@ -1,12 +1,11 @@
 #!/bin/sh
-# Packs the wheel, with a built library, the program and the engine inside. Run by `make wheel` and scripts/packages.sh.
+# Packs the wheel, with a built library, the program, and the licences of their engine. Run by `make wheel` and scripts/packages.sh.
 #
-#     wheel.sh LIBRARY PROGRAM                      for this machine, with the engine of `make engine`, into target/wheels
-#     wheel.sh LIBRARY PROGRAM PLATFORM [ENGINE]    for another, such as linux-aarch64 or macosx-13.0-arm64, into target/packages
+#     wheel.sh LIBRARY PROGRAM             for this machine, into target/wheels
+#     wheel.sh LIBRARY PROGRAM PLATFORM    for another, such as linux-aarch64 or macosx-13.0-arm64, into target/packages
 #
 # auditwheel names the oldest glibc that has what the library asks for in the wheel's tag (PEP 600). There is nothing
-# to patch, since the library needs no other than the system's. The engine is added afterwards: it may need a newer glibc,
-# and where it cannot be loaded, the rest still works.
+# to patch, since the library needs no other than the system's.
 set -eu
 
 root=$(cd "$(dirname "$0")/../../.." && pwd)
@@ -38,14 +37,9 @@ fi
 
 "$tools/wheel" unpack --dest "$work/unpacked" "$work"/tagged/*.whl >/dev/null
 content=$(echo "$work"/unpacked/*)
-engine=${4:-}
-[ -n "${3:-}" ] || engine=${CARGO_TARGET_DIR:-$root/target}/engine
-if [ -e "$engine" ]; then
-    cp -R "$engine/." "$content/quorate/engine"
-    rm -f "$content/quorate/engine/key" "$content"/quorate/engine/*.debug
-elif $is_linux && [ "${ENGINE:-}" != system ]; then
-    echo "the engine is not built: run make engine, or give make ENGINE=system to go on without it" >&2
-    exit 1
+if $is_linux; then
+    mkdir "$content/quorate/engine"
+    cp -R "${CARGO_TARGET_DIR:-$root/target}/engine/licenses" "$content/quorate/engine"
 fi
 # The command `quorate`. pip writes the interpreter into the first line.
 mkdir -p "$content/${content##*/}.data/scripts"

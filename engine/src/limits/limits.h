@@ -155,7 +155,7 @@ void quorate_count_connections(int more);
 bool quorate_has_crowd(void);
 /* Sets the bytes that relief.c can free for the data. They only matter beside a crowd. */
 void quorate_count_passing(int64_t bytes);
-/* The bytes that a node reports, and the pages that it has read from files, in the order of patches/watch.rs. This gives the first four. */
+/* The bytes that a node reports, and the pages that it has read from files, in the order of engine/watch.rs. This gives the first four. */
 enum figure { OF_LIMIT, OF_KERNEL, OF_CLAIMS, OF_CONNECTIONS, OF_SQL, OF_BUFFERS, OF_PAGES, OF_OLD_PAGES, OF_LOG, OF_READS, FIGURES };
 void quorate_read_account(uint64_t figures[FIGURES]);
 

@@ -1,4 +1,4 @@
-/* Shows raft's messages and progress to the filter of patches/messages.rs. */
+/* Shows raft's messages and progress to the filter of engine/messages.rs. */
 #include "node.h"
 
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 EXPORTED void quorate_engine_set_filter(struct patches *patches, const struct filter_calls *calls, const void *context);
 
-/* The types of patches/messages.rs. */
+/* The types of engine/messages.rs. */
 struct filter_message {
 	uint64_t kind, peer;
 	const char *address;
@@ -28,10 +28,10 @@ struct filter_calls {
 };
 
 _Static_assert(offsetof(struct raft_server, role) == 8 + sizeof(char *) && sizeof(struct raft_server) <= 24 && RAFT_VOTER == 1,
-	       "Server in patches/messages.rs has another layout");
+	       "Server in engine/messages.rs has another layout");
 _Static_assert(RAFT_IO_APPEND_ENTRIES == 1 && RAFT_IO_APPEND_ENTRIES_RESULT == 2 && RAFT_IO_REQUEST_VOTE == 3 &&
 		       RAFT_IO_REQUEST_VOTE_RESULT == 4 && RAFT_IO_INSTALL_SNAPSHOT == 5,
-	       "patches/messages.rs has other numbers");
+	       "engine/messages.rs has other numbers");
 
 static struct filter_state state_of(const struct patches *patches)
 {

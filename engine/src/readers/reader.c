@@ -65,7 +65,6 @@ EXPORTED enum read_result quorate_engine_reader_open(int file, const char *name,
 EXPORTED void quorate_engine_reader_close(struct reader *reader);
 EXPORTED enum read_result quorate_engine_read_at(struct reader *reader, struct read *read, uint64_t version);
 EXPORTED void quorate_engine_reader_release(struct reader *reader);
-EXPORTED enum read_result quorate_engine_read(struct reader *reader, struct read *read);
 EXPORTED uint64_t quorate_engine_time(void);
 WRAPPED(localtime_r);
 
@@ -294,13 +293,6 @@ void quorate_engine_reader_release(struct reader *reader)
 		buffer__close(&reader->answer);
 		reader->answer = (struct buffer){ .data = smaller, .page_size = LARGEST_RESULT, .n_pages = 1 };
 	}
-}
-
-/* For the library of a release. */
-enum read_result quorate_engine_read(struct reader *reader, struct read *read)
-{
-	quorate_engine_reader_release(reader);
-	return quorate_engine_read_at(reader, read, 0);
 }
 
 /* The statements are finalized, and no other thread uses the reader. */

@@ -205,7 +205,7 @@ static void release(void *block)
 }
 
 /* The engine's SQLite is private, and nothing has used it yet. Its statistics would put one mutex around all allocations. */
-__attribute__((constructor)) static void install(void)
+AT_LOAD static void install(void)
 {
 	sqlite3_mem_methods methods;
 	sqlite3_config(SQLITE_CONFIG_GETMALLOC, &methods);

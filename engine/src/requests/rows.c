@@ -17,8 +17,8 @@ int __wrap_strcasecmp(const char *one, const char *other)
 	return sqlite3_stricmp(one, other);
 }
 
-/* Returns no declared type for a value that does not match it. src/embedded/node/patches/system/columns.rs does the same, and has the
- * reasons. */
+/* Returns no declared type for a value that does not match it, which is then sent as what it is. dqlite asserts that a column declared
+ * BOOLEAN has an integer, and one declared as a time an integer or a text (`value_type` in src/query.c). */
 const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 {
 	const char *declared = __real_sqlite3_column_decltype(statement, column);

@@ -7,7 +7,7 @@
 /* The checksum of a byte that is followed by so many zeros. */
 static uint32_t tables[8][256];
 
-__attribute__((constructor)) static void fill_tables(void)
+AT_LOAD static void fill_tables(void)
 {
 	for (unsigned zeros = 0; zeros < 8; zeros++) {
 		for (unsigned byte = 0; byte < 256; byte++) {
@@ -38,7 +38,7 @@ static unsigned by_tables(const uint8_t *next, size_t size, unsigned sum)
 
 static bool can_fold;
 
-__attribute__((constructor)) static void ask_processor(void)
+AT_LOAD static void ask_processor(void)
 {
 	unsigned features, other;
 	can_fold = __get_cpuid(1, &other, &other, &features, &other) && (features & bit_PCLMUL) != 0 && (features & bit_SSSE3) != 0;

@@ -270,7 +270,7 @@ fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<
     let names = match chosen {
         [] => cluster.names()?.ok_or_else(|| {
             place::refused(
-                "the leader does not tell the names of its databases, because quorate does not run it: name each with \
+                "the leader does not tell the names of its databases, because it does not run the engine: name each with \
                  --database NAME, or stop a node and give its directory",
             )
         })?,

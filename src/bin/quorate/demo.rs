@@ -47,7 +47,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(crate) struct Options {}
 
 pub(crate) fn run() -> Result<(), Stop> {
-    // Called before anything is created, because its error names a missing package.
+    // Called before anything is created, because it refuses another system than Linux.
     let (major, minor, patch) = library_version()?;
     let nodes = Nodes::prepare()?;
     say(&format!(

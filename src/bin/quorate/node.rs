@@ -108,7 +108,7 @@ pub(crate) struct Options {
     failure_domain: Option<u64>,
     /// Average one-way latency between nodes, in milliseconds (default 200). An unresponsive leader is replaced after
     /// 15 to 30 times this value. Setting it turns off fast elections, by which a dead leader is otherwise replaced
-    /// immediately (except in data directories of go-dqlite or quorate 0.1)
+    /// immediately (except in data directories that have no quorate-timing.yaml, as those of go-dqlite)
     #[arg(long, value_name = "MS")]
     network_latency: Option<u64>,
     /// Number of log entries between snapshots (by default, it follows the size of the data)
@@ -117,28 +117,21 @@ pub(crate) struct Options {
     /// Number of log entries kept after a snapshot (by default, it follows the size of the data)
     #[arg(long, value_name = "N")]
     snapshot_trailing: Option<u32>,
-    /// Size of a log block (libdqlite 1.15+)
+    /// Size of a log block
     #[arg(long, value_name = "BYTES")]
     block_size: Option<usize>,
-    /// Turn on libdqlite's own role management (libdqlite 1.15+). Rarely needed: quorate manages roles by itself, see
-    /// the option --voters
-    #[arg(long)]
-    role_management: bool,
-    /// Target number of voters for --role-management (libdqlite 1.15+)
-    #[arg(long, value_name = "N")]
-    target_voters: Option<u32>,
-    /// Target number of stand-bys for --role-management (libdqlite 1.15+)
-    #[arg(long, value_name = "N")]
-    target_standbys: Option<u32>,
-    /// Whether to salvage a corrupt log at startup; by default only if the cluster has other voters (libdqlite 1.16+)
+    /// Whether to salvage a corrupt log at startup; by default only if the cluster has other voters
     #[arg(long, value_name = "BOOL")]
     auto_recovery: Option<bool>,
-    /// How long a write waits for another connection's transaction, in milliseconds (libdqlite 1.18.2+)
+    /// How long a write waits for another connection's transaction, in milliseconds
     #[arg(long, value_name = "MS")]
     busy_timeout: Option<u64>,
-    /// Path of the libdqlite to use instead of the installed one
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    library: Option<OsString>,
+    /// The flags that a node refuses, each with its cure.
+    #[arg(long, hide = true, value_parser = refuse("library"))]
+    library: Option<String>,
+    #[arg(long, hide = true, aliases = ["target-voters", "target-standbys"], num_args = 0..=1, default_missing_value = "on")]
+    #[arg(value_parser = refuse("role_management"))]
+    role_management: Option<String>,
     /// Kill the node when its parent process exits
     #[arg(long)]
     die_with_parent: bool,
@@ -285,10 +278,18 @@ fn wait(
     }
 }
 
+/// Returns a parser that answers each value with the library's error for `option`.
+fn refuse(option: &'static str) -> impl Fn(&str) -> quorate::Result<String> + Clone {
+    move |value| {
+        Config::parse("dqlite:///main/main")?
+            .set(option, value)
+            .map(|_| value.to_owned())
+    }
+}
+
 fn announce(id: u64, address: &str) -> Result<(), Stop> {
     let (major, minor, release) = library_version()?;
-    // A libdqlite with an SQLite of its own may hide that.
-    let sqlite = sqlite_version().unwrap_or("unknown");
+    let sqlite = sqlite_version()?;
     say(&format!(
         "ready id={id} address={address} sqlite={sqlite} version={major}.{minor}.{release}"
     ))
@@ -421,14 +422,8 @@ impl Options {
             NodeBuilder::network_latency,
         );
         node = set(node, self.block_size, NodeBuilder::block_size);
-        node = set(node, self.target_voters, NodeBuilder::target_voters);
-        node = set(node, self.target_standbys, NodeBuilder::target_standbys);
         node = set(node, self.auto_recovery, NodeBuilder::auto_recovery);
         node = set(node, millis(self.busy_timeout), NodeBuilder::busy_timeout);
-        node = set(node, self.library.as_ref(), NodeBuilder::library);
-        if self.role_management {
-            node = node.role_management(true);
-        }
         let (threshold, trailing) = (self.snapshot_threshold, self.snapshot_trailing);
         if threshold.is_some() || trailing.is_some() {
             node = node.snapshot_params(threshold.unwrap_or(1024), trailing.unwrap_or(8192));

@@ -91,20 +91,6 @@ impl Link {
         })
     }
 
-    /// Returns the names that the leader has opened, if this library runs it on the system's libdqlite
-    /// (`embedded/node/patches/system/databases`).
-    pub(super) fn opened_names(&mut self) -> Result<Option<Vec<String>>> {
-        let names =
-            match self.run(|channel, call| select(channel, "SELECT dqlite_databases()", call)) {
-                // SQLITE_ERROR: there is no such function.
-                Err(error) if error.code() == Some(1) => return Ok(None),
-                names => text(names?)?,
-            };
-        Ok(Some(
-            names.split_terminator('\0').map(str::to_owned).collect(),
-        ))
-    }
-
     /// Passes the pages of a database to `sink`, with a request that every node knows. The node first copies all of them in
     /// its memory, and does nothing else meanwhile. `size` is that of the leader's copy.
     pub(super) fn dump(&mut self, name: &str, size: u64, sink: Sink<'_>) -> Result<()> {

@@ -89,10 +89,7 @@ impl Copies {
     /// Returns the names of the databases in order, among them empty ones, or `None` if the leader cannot tell them.
     pub fn names(&self) -> Result<Option<Vec<String>>> {
         let (mut leader, _) = self.open(self.client.own_database())?;
-        let mut names = match engine::state(&mut leader)? {
-            Some(state) => Some(state.names),
-            None => leader.opened_names()?,
-        };
+        let mut names = engine::state(&mut leader)?.map(|state| state.names);
         names.iter_mut().for_each(|names| names.sort_unstable());
         Ok(names)
     }

@@ -14,7 +14,6 @@ use crate::config::{Config, NodeProcess};
 use crate::embedded::home::shared::{Home, State};
 use crate::embedded::host::can_launch;
 use crate::embedded::node::directory::marks::{Mark, Marks};
-use crate::embedded::node::library_version;
 use crate::embedded::private::{is_private, megabytes};
 use crate::embedded::runner::{Found, Runner};
 use crate::embedded::thread::start_thread;
@@ -117,7 +116,7 @@ impl Home {
 
     fn await_upgrade(self: Arc<Self>, seats: &Arc<Seats>, marks: &Marks, pause: Duration) {
         let (began, mut ticks) = (Instant::now(), 1);
-        let can_start = can_launch(&self.path) && library_version().is_ok();
+        let can_start = can_launch(&self.path);
         loop {
             // Halfway between two ticks, each process says whether it is ready.
             sleep_until(TICK / 2);

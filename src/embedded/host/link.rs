@@ -116,7 +116,9 @@ impl Link {
         send(&socket, &join, process.as_ref().map(AsFd::as_fd), call).map_err(late)?;
         loop {
             match receive(&socket, call).map_err(late)? {
-                (Message::Log(level, text), _) => config.logger.pass_on(level, &text),
+                (Message::Log(level, text), _) => {
+                    config.logger.write(level, format_args!("{text}"))
+                }
                 (Message::Taken, _) => return Ok(None),
                 (
                     Message::Welcome {
@@ -169,7 +171,9 @@ impl Link {
         let listen = move || {
             loop {
                 match receive(&socket, &Call::until(Deadline::NONE)) {
-                    Ok((Message::Log(level, text), _)) => logger.pass_on(level, &text),
+                    Ok((Message::Log(level, text), _)) => {
+                        logger.write(level, format_args!("{text}"))
+                    }
                     Ok((answer, _)) => {
                         // The program's function is released before its `close` returns.
                         drop((socket, logger, on_end));

@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 
 use crate::config::Config;
 use crate::embedded::linux;
-use crate::embedded::node::{PATCHES_VARIABLE, PATH_VARIABLE};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
 use crate::net::call::Call;
@@ -68,7 +67,7 @@ pub(super) struct Settings {
     url: String,
     /// The CA, the certificate and the key, if they are given as texts, which a connection string leaves out.
     pem: [Option<String>; 3],
-    /// The version of this library and the libdqlite that its environment names. They are only compared.
+    /// The version of this library, which is only compared.
     software: String,
 }
 
@@ -89,11 +88,7 @@ impl Settings {
         Settings {
             url: config.to_string(),
             pem: config.tls.pem_texts().map(|pem| pem.map(text)),
-            software: format!(
-                "{} {:?}",
-                env!("CARGO_PKG_VERSION"),
-                [PATH_VARIABLE, PATCHES_VARIABLE].map(std::env::var_os)
-            ),
+            software: env!("CARGO_PKG_VERSION").into(),
         }
     }
 

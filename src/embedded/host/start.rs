@@ -14,10 +14,10 @@ use crate::embedded::app::App;
 use crate::embedded::host::message::{Message, receive, send};
 use crate::embedded::host::serve::{Host, USERS, User, tell_users};
 use crate::embedded::linux;
+use crate::embedded::node::Directory;
 use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::directory::owner;
 use crate::embedded::node::lifecycle::daemon;
-use crate::embedded::node::{Directory, library_version};
 use crate::embedded::private::{describe, megabytes};
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Result};
@@ -85,8 +85,6 @@ fn start(
     socket: &Raw,
     process: Option<&OwnedFd>,
 ) -> Result<Option<(App, Option<Marks>)>> {
-    // The owner of the directory may have no access to libdqlite. If it is missing, the start says so.
-    let _ = library_version();
     let tls = &config.tls;
     let files = [tls.ca_path(), tls.client_cert_path(), tls.client_key_path()];
     let files: Vec<_> = files.into_iter().flatten().collect();
@@ -131,8 +129,7 @@ fn start(
     }
 }
 
-/// Tells a start that takes long from one that never ends: that sleeps, or spins as 1.11.1 does in a snapshot that was
-/// cut short.
+/// Tells a start that takes long from one that never ends: that sleeps, or spins.
 struct Progress {
     sleep_limit: Duration,
     spin_limit: Duration,

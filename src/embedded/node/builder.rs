@@ -1,6 +1,6 @@
 //! The options of an embedded node.
 
-use std::ffi::{c_int, c_uint};
+use std::ffi::c_uint;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,16 +10,17 @@ use std::{fmt, io};
 use crate::config::{
     QUOTA_FORM, Quota, STORAGE_FORM, Storage, locate_extension, parse_quota, parse_storage,
 };
+use crate::embedded::linux;
 use crate::embedded::node::Node;
 use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::engine::library::{Library, Optional, Setter};
+use crate::embedded::node::engine::calls;
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::lifecycle::bounded::start_within;
 use crate::embedded::node::loadable::{self, Loadable};
 use crate::embedded::node::monitor;
-use crate::embedded::node::options::OptionValue;
+use crate::embedded::node::options::{OptionValue, check_environment};
 use crate::embedded::node::transport::address::{Address, check_text};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
@@ -33,9 +34,6 @@ use crate::net::tls::{TlsConfig, TlsMode};
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A builder for a [`Node`]. Created by [`Node::builder`].
-///
-/// If an option needs a newer libdqlite than the installed one, [`start`](NodeBuilder::start) returns
-/// [`ErrorKind::Unsupported`].
 #[derive(Clone)]
 #[must_use = "a node runs only once it is started"]
 pub struct NodeBuilder {
@@ -64,17 +62,12 @@ pub struct NodeBuilder {
     pub(crate) is_withheld: bool,
     /// Whether values are sent as they are stored where other dqlite nodes change them, such as NULL in a BOOLEAN.
     pub(crate) has_exact_values: bool,
-    library: Option<PathBuf>,
     failure_domain: Option<u64>,
     pub(super) network_latency: Option<Duration>,
     pub(super) fast_election: Option<bool>,
     pub(super) snapshot_params: Option<(u32, u32)>,
     pub(super) dynamic_trailing: bool,
     block_size: Option<usize>,
-    role_management: bool,
-    pub(super) disk_mode: bool,
-    target_voters: Option<u32>,
-    target_standbys: Option<u32>,
     pub(super) auto_recovery: Option<bool>,
     snapshot_compression: Option<bool>,
     pool_threads: Option<u32>,
@@ -102,17 +95,12 @@ impl NodeBuilder {
             peers: None,
             is_withheld: false,
             has_exact_values: false,
-            library: None,
             failure_domain: None,
             network_latency: None,
             fast_election: None,
             snapshot_params: None,
             dynamic_trailing: false,
             block_size: None,
-            role_management: false,
-            disk_mode: false,
-            target_voters: None,
-            target_standbys: None,
             auto_recovery: None,
             snapshot_compression: None,
             pool_threads: None,
@@ -132,14 +120,14 @@ impl NodeBuilder {
     }
 
     /// Serves `/livez`, `/readyz` and Prometheus's `/metrics` over HTTP at `address`, which is `host:port`; see
-    /// `docs/monitoring.md`. That port has no TLS and no login, and shows no SQL text or data. It needs quorate's engine.
+    /// `docs/monitoring.md`. That port has no TLS and no login, and shows no SQL text or data.
     pub fn monitor(mut self, address: &str) -> Self {
         self.monitor = Some(address.into());
         self
     }
 
     /// Refuses writes that would make all databases together larger than a size such as `2GiB`. With `auto`, the size follows from the
-    /// memory of the voters, or from their disks: see `docs/sizing.md`. It needs quorate's engine.
+    /// memory of the voters, or from their disks: see `docs/sizing.md`.
     pub fn quota(mut self, size: &str) -> Self {
         self.quota = Some(size.into());
         self
@@ -153,8 +141,7 @@ impl NodeBuilder {
     }
 
     /// Sets where the node keeps its databases while it runs: `memory`, or `disk`, where they may be larger than the memory. The
-    /// directory is converted at the start, and keeps its mode if this is not set; a new one has `memory`. See `docs/sizing.md`. `disk`
-    /// needs quorate's engine.
+    /// directory is converted at the start, and keeps its mode if this is not set; a new one has `memory`. See `docs/sizing.md`.
     pub fn storage(mut self, mode: &str) -> Self {
         self.storage = Some(mode.into());
         self
@@ -169,7 +156,7 @@ impl NodeBuilder {
     }
 
     /// Adds a loadable extension of SQLite, which each connection gets; see `docs/extensions.md`. Without any, the node has those of the
-    /// environment variable `QUORATE_EXTENSIONS`. It needs quorate's engine.
+    /// environment variable `QUORATE_EXTENSIONS`.
     pub fn extension(mut self, file: impl AsRef<Path>) -> Self {
         let file = locate_extension(file.as_ref());
         self.extensions.get_or_insert_default().push(file);
@@ -182,12 +169,12 @@ impl NodeBuilder {
     }
 
     /// Loads the extensions, and tries them on a connection.
-    pub(super) fn loadables(&self, library: &Library) -> Result<Vec<&'static Loadable>> {
+    pub(super) fn loadables(&self) -> Result<Vec<&'static Loadable>> {
         let files = match &self.extensions {
             Some(files) => files.clone(),
             None => loadable::of_environment()?.unwrap_or_default().1,
         };
-        library.patches.load(&files)
+        loadable::load_and_try(&files)
     }
 
     /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
@@ -258,11 +245,11 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether the node starts an election as soon as the leader stops accepting connections or, on the engine,
+    /// Sets whether the node starts an election as soon as the leader stops accepting connections or
     /// hangs, without waiting for the election timeout. A leader that is only busy keeps its role. This takes effect only
     /// if it is enabled on a majority of the voters.
     ///
-    /// It is on by default for a data directory created by quorate 0.2 or later, unless
+    /// It is on by default for a data directory that has the file `quorate-timing.yaml`, as a new one does, unless
     /// [`network_latency`](NodeBuilder::network_latency) is set. It cannot be combined with
     /// [`dial`](NodeBuilder::dial).
     pub fn fast_election(mut self, enabled: bool) -> Self {
@@ -273,86 +260,47 @@ impl NodeBuilder {
     /// Takes a snapshot every `threshold` log entries and keeps `trailing` entries after each snapshot. `trailing` must
     /// be at least 4 and not less than `threshold`. The defaults are 1024 and 8192. They are lowered automatically
     /// while that many entries take up more than 16 MiB plus a third of the size of the data.
-    ///
-    /// If the leader's snapshot arrives while a node that is catching up is taking its own snapshot, the node misses
-    /// it. The leader resends it after 30 seconds, and the node lags until then (libdqlite 1.11.1 and 1.18.6). To
-    /// prevent this, set a threshold that the node does not reach while it catches up.
     pub fn snapshot_params(mut self, threshold: u32, trailing: u32) -> Self {
         self.snapshot_params = Some((threshold, trailing));
         self
     }
 
-    /// Keeps fewer than `trailing` entries after a snapshot if they take more space than the snapshot. Since
-    /// libdqlite 1.18.2.
+    /// Keeps fewer than `trailing` entries after a snapshot if they take more space than the snapshot.
     pub fn dynamic_trailing(mut self, dynamic: bool) -> Self {
         self.dynamic_trailing = dynamic;
         self
     }
 
-    /// Sets the size in bytes of the blocks in which the log is written: a power of two from 512 to 262,144. Since
-    /// libdqlite 1.15.0.
+    /// Sets the size in bytes of the blocks in which the log is written: a power of two from 512 to 262,144.
     pub fn block_size(mut self, bytes: usize) -> Self {
         self.block_size = Some(bytes);
         self
     }
 
-    /// Lets the leader promote and demote nodes automatically, to reach [`target_voters`](NodeBuilder::target_voters)
-    /// and [`target_standbys`](NodeBuilder::target_standbys). Since libdqlite 1.15.0.
-    pub fn role_management(mut self, enabled: bool) -> Self {
-        self.role_management = enabled;
-        self
-    }
-
-    /// Keeps the databases in files of the data directory rather than in memory, which is an experimental feature of
-    /// libdqlite from 1.13.0 to 1.18.2. Other versions still keep them in memory, which is logged as a warning.
-    pub fn disk_mode(mut self, enabled: bool) -> Self {
-        self.disk_mode = enabled;
-        self
-    }
-
-    /// Sets the number of voters that role management aims for. The default is 3. Since libdqlite 1.15.0.
-    pub fn target_voters(mut self, voters: u32) -> Self {
-        self.target_voters = Some(voters);
-        self
-    }
-
-    /// Sets the number of stand-bys that role management aims for. The default is 0. Since libdqlite 1.15.0.
-    pub fn target_standbys(mut self, standbys: u32) -> Self {
-        self.target_standbys = Some(standbys);
-        self
-    }
-
     /// Sets whether the node may [salvage](crate::dqlite::node::salvage()) a corrupt log at startup. This lets it
-    /// start, but may lose data. By default it does so only if its cluster has other voters. Since libdqlite 1.16.0.
+    /// start, but may lose data. By default it does so only if its cluster has other voters.
     pub fn auto_recovery(mut self, enabled: bool) -> Self {
         self.auto_recovery = Some(enabled);
         self
     }
 
-    /// Sets whether snapshots are compressed. Since libdqlite 1.16.2.
+    /// Sets whether snapshots are compressed.
     pub fn snapshot_compression(mut self, enabled: bool) -> Self {
         self.snapshot_compression = Some(enabled);
         self
     }
 
-    /// Sets the number of threads that run statements. The default is 4. quorate's engine adds a thread for each slow
-    /// statement. Since libdqlite 1.16.5.
+    /// Sets the number of threads that run statements. The default is 4. The engine adds a thread for each slow
+    /// statement.
     pub fn pool_threads(mut self, threads: u32) -> Self {
         self.pool_threads = Some(threads);
         self
     }
 
     /// Sets how long a write may wait for another connection's transaction, in whole milliseconds, before it fails as
-    /// busy. By default, it does not wait. Since libdqlite 1.18.2.
+    /// busy. By default, it does not wait.
     pub fn busy_timeout(mut self, timeout: Duration) -> Self {
         self.busy_timeout = Some(timeout);
-        self
-    }
-
-    /// Loads libdqlite from this file. A process can load only one libdqlite, and the first node that starts determines
-    /// which.
-    pub fn library(mut self, path: impl Into<PathBuf>) -> Self {
-        self.library = Some(path.into());
         self
     }
 
@@ -363,12 +311,12 @@ impl NodeBuilder {
     /// # Errors
     ///
     /// [`ErrorKind::Config`] if the id is 0, an address or an option is malformed or out of range, an extension does not
-    /// load, or the data directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] if the installed
-    /// libdqlite does not support an option. [`ErrorKind::Node`] if libdqlite is missing, the directory cannot be used,
+    /// load, or the data directory belongs to another node, which the message names. [`ErrorKind::Unsupported`] on another
+    /// system than Linux. [`ErrorKind::Node`] if the directory cannot be used,
     /// is in use by another node or contains a file that libdqlite would mistake for its own, the address cannot be
     /// bound, or libdqlite could not start the node; the message then gives the reason.
     pub fn start(self) -> Result<Node> {
-        // This is checked before the directory is created, so that a missing library or function leaves no trace.
+        // This is checked before the directory is created, so that a wrong option leaves no trace.
         self.check()?;
         let directory = Directory::prepare(&self.directory)?;
         self.start_in(directory)
@@ -393,30 +341,18 @@ impl NodeBuilder {
         start_within(&call, || self.start())
     }
 
-    /// Checks the options, and returns libdqlite.
-    pub(super) fn check(&self) -> Result<&'static Library> {
+    /// Checks the options.
+    pub(super) fn check(&self) -> Result<()> {
         self.check_identity()?;
         self.check_ranges()?;
-        let library = Library::open(self.library.as_deref())?;
-        self.configure(library, None)?;
-        if self.parsed_quota()?.is_some() && !library.patches.has_limits() {
-            let message =
-                "the option quota needs the engine of this version of quorate, with its patches";
+        linux::require()?;
+        check_environment()?;
+        self.parsed_quota()?;
+        if self.parsed_storage()? == Some(Storage::Disk) && !cfg!(target_pointer_width = "64") {
+            let message = "storage=disk needs a 64-bit system";
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
-        if self.parsed_storage()? == Some(Storage::Disk) && !library.patches.has_disk() {
-            let message = "storage=disk needs the engine of this version of quorate, with its patches, on a 64-bit system";
-            return Err(Error::new(ErrorKind::Unsupported, message));
-        }
-        if self.monitor.is_some() && !library.patches.can_watch() {
-            return Err(Error::new(
-                ErrorKind::Unsupported,
-                "the option monitor needs the engine of this version of quorate, with its patches: with another libdqlite, use \
-                 `quorate check --prometheus`",
-            ));
-        }
-        self.loadables(library)?;
-        Ok(library)
+        self.loadables().map(drop)
     }
 
     fn check_identity(&self) -> Result<()> {
@@ -488,102 +424,49 @@ impl NodeBuilder {
         {
             return bad(format!("a busy timeout of {timeout:?} is too long"));
         }
-        for (option, number) in [
-            ("target voters", self.target_voters),
-            ("target stand-bys", self.target_standbys),
-        ] {
-            if number.is_some_and(|number| c_int::try_from(number).is_err()) {
-                return bad(format!("the number of {option} is out of range"));
-            }
-        }
         if self.pool_threads == Some(0) {
             return bad("a pool of 0 threads can do no work: give 1 or more".into());
         }
         Ok(())
     }
 
-    /// Sets the options of `node`. Without a node, only checks that libdqlite has a function for each of them.
-    pub(super) fn configure(
-        &self,
-        library: &'static Library,
-        node: Option<&mut RawNode>,
-    ) -> Result<()> {
-        let functions = &library.functions;
-        let mut options = Options { library, node };
-        let dynamic = match self.dynamic_trailing {
-            true => Some(library.need(&functions.set_snapshot_params_v2, "dynamic_trailing")?),
-            false => None,
-        };
-        if self.snapshot_params.is_some() || dynamic.is_some() {
-            let (threshold, trailing) = self.snapshot_params.unwrap_or(DEFAULT_SNAPSHOT_PARAMS);
-            options.apply(|node| node.set_snapshot_params(threshold, trailing, dynamic))?;
-        }
-        if self.role_management {
-            let enable = library.need(&functions.enable_role_management, "role_management")?;
-            options.apply(|node| node.enable("role_management", enable))?;
-        }
-        if let Some(enable) = functions.enable_disk_mode.function
-            && self.disk_mode
-        {
-            options.apply(|node| node.enable("disk_mode", enable))?;
-        }
-        if let Some(latency) = self.network_latency.map(milliseconds) {
-            let set = functions.set_network_latency_ms;
-            options.apply(|node| node.set("network_latency", set, latency))?;
-        }
-        if let Some(domain) = self.failure_domain {
-            let set = functions.set_failure_domain;
-            options.apply(|node| node.set("failure_domain", set, domain))?;
-        }
-        let voters = self.target_voters.map(u32::cast_signed);
-        let standbys = self.target_standbys.map(u32::cast_signed);
-        let compression = self.snapshot_compression;
+    /// Sets the options that dqlite itself has.
+    pub(super) fn configure(&self, node: &mut RawNode) -> Result<()> {
+        let params = self.snapshot_params.unwrap_or(DEFAULT_SNAPSHOT_PARAMS);
+        node.set_snapshot_params(params, self.dynamic_trailing)?;
+        let latency = self.network_latency.map(milliseconds);
         let timeout = self.busy_timeout.map(milliseconds);
-        options.set("block_size", self.block_size, &functions.set_block_size)?;
-        options.set("target_voters", voters, &functions.set_target_voters)?;
-        options.set("target_standbys", standbys, &functions.set_target_standbys)?;
-        options.set(
+        node.set(
+            "network_latency",
+            calls::dqlite_node_set_network_latency_ms,
+            latency,
+        )?;
+        node.set(
+            "failure_domain",
+            calls::dqlite_node_set_failure_domain,
+            self.failure_domain,
+        )?;
+        node.set(
+            "block_size",
+            calls::dqlite_node_set_block_size,
+            self.block_size,
+        )?;
+        node.set(
             "auto_recovery",
+            calls::dqlite_node_set_auto_recovery,
             self.auto_recovery,
-            &functions.set_auto_recovery,
         )?;
-        options.set(
+        node.set(
             "snapshot_compression",
-            compression,
-            &functions.set_snapshot_compression,
+            calls::dqlite_node_set_snapshot_compression,
+            self.snapshot_compression,
         )?;
-        options.set(
+        node.set(
             "pool_threads",
+            calls::dqlite_node_set_pool_thread_count,
             self.pool_threads,
-            &functions.set_pool_thread_count,
         )?;
-        options.set("busy_timeout", timeout, &functions.set_busy_timeout)
-    }
-}
-
-/// The options of a node, or only a check of them.
-struct Options<'n> {
-    library: &'static Library,
-    node: Option<&'n mut RawNode>,
-}
-
-impl Options<'_> {
-    fn apply(&mut self, set: impl FnOnce(&mut RawNode) -> Result<()>) -> Result<()> {
-        self.node.as_deref_mut().map_or(Ok(()), set)
-    }
-
-    /// Sets an option that has a value. Fails if this version of libdqlite does not have its function.
-    fn set<T>(
-        &mut self,
-        option: &str,
-        value: Option<T>,
-        function: &Optional<Setter<T>>,
-    ) -> Result<()> {
-        let Some(value) = value else {
-            return Ok(());
-        };
-        let set = self.library.need(function, option)?;
-        self.apply(|node| node.set(option, set, value))
+        node.set("busy_timeout", calls::dqlite_node_set_busy_timeout, timeout)
     }
 }
 

@@ -4,6 +4,7 @@
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, CString, OsStr, c_char, c_void};
+use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs, mem};
@@ -14,13 +15,17 @@ use ring::digest::{SHA256, digest};
 use crate::config::{EXTENSIONS_FORM, parse_extensions};
 use crate::dqlite::facts::Extension;
 use crate::embedded::linux::has_gained_privileges;
-use crate::embedded::node::engine::library::{cause, is_bare, is_cut};
+use crate::embedded::node::engine::calls;
+use crate::embedded::node::engine::forks::hold_locks_at_forks;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
+use crate::thread::with_signals_blocked;
 
 /// The environment variable that stands for the option where that is not given.
 pub(crate) const EXTENSIONS_VARIABLE: &str = "QUORATE_EXTENSIONS";
 const SUFFIX: &str = ".so";
+/// That of `engine/src/requests/loadable.c`.
+const FAULT_SIZE: usize = 512;
 
 /// `struct loadable` of `loadable.h`.
 #[repr(C)]
@@ -60,7 +65,7 @@ impl Loadable {
     }
 
     /// Returns the error of a start for which this extension has failed.
-    pub(super) fn refusal(&self, fault: &str) -> Error {
+    fn refusal(&self, fault: &str) -> Error {
         let cure =
             "correct that and start the process again, or take it out of the option extensions";
         cannot_load(&self.path, &format!("{fault}; {cure}"))
@@ -84,8 +89,35 @@ pub(crate) fn of_environment() -> Result<Option<(String, Vec<PathBuf>)>> {
     })
 }
 
+/// Loads the files, and fails unless their entry points accept a connection without a database.
+pub(super) fn load_and_try(files: &[PathBuf]) -> Result<Vec<&'static Loadable>> {
+    let Some(first) = files.first() else {
+        return Ok(Vec::new());
+    };
+    if !shares_libc() {
+        let fault = "a statically linked program cannot load a library; link it dynamically, or run the node in a process of its own, \
+             as with node_process=separate";
+        return Err(cannot_load(first, fault));
+    }
+    hold_locks_at_forks();
+    // A thread that an extension starts inherits the mask.
+    with_signals_blocked(|| {
+        let all = load_all(files)?;
+        let raw: Vec<_> = all.iter().map(|one| one.raw()).collect();
+        let mut fault = [0; FAULT_SIZE];
+        // SAFETY: the list has this length, its pointers stay valid, and the buffer has the size that the engine expects.
+        let index =
+            unsafe { calls::try_loadables(raw.as_ptr().cast(), raw.len(), fault.as_mut_ptr()) };
+        let fault = CStr::from_bytes_until_nul(&fault).unwrap_or_default();
+        match all.get(index) {
+            Some(failed) => Err(failed.refusal(&fault.to_string_lossy())),
+            None => Ok(all),
+        }
+    })
+}
+
 /// Loads the files in their order, and leaves out those that repeat an earlier one. No entry point is called.
-pub(super) fn load_all(files: &[PathBuf]) -> Result<Vec<&'static Loadable>> {
+fn load_all(files: &[PathBuf]) -> Result<Vec<&'static Loadable>> {
     let mut all: Vec<&Loadable> = Vec::new();
     for file in files {
         let one = load(file)?;
@@ -165,7 +197,12 @@ fn open(file: &Path, loaded: &[&Loadable]) -> Result<(PathBuf, Library)> {
         // stay local, so that no extension of another SQLite binds to its `sqlite3_api`.
         match unsafe { Library::open(Some(&path), RTLD_NOW | RTLD_LOCAL) } {
             Ok(library) => return Ok((path, library)),
-            Err(error) => faults.push(cause(&error)),
+            // The source has the message of the dynamic linker.
+            Err(error) => faults.push(
+                std::error::Error::source(&error)
+                    .unwrap_or(&error)
+                    .to_string(),
+            ),
         }
     }
     let cure = match is_bare(file) {
@@ -180,6 +217,33 @@ fn open(file: &Path, loaded: &[&Loadable]) -> Result<(PathBuf, Library)> {
         faults.truncate(1);
     }
     Err(cannot_load(file, &format!("{}; {cure}", faults.join("; "))))
+}
+
+/// Reports whether the program shares its libc with the libraries that it opens. The dynamic linker knows no function of
+/// a libc that is linked statically.
+fn shares_libc() -> bool {
+    // SAFETY: the name ends with a NUL, and the function that is found is not called.
+    !unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"malloc".as_ptr()) }.is_null()
+}
+
+/// The dynamic linker looks for a bare name among the system's libraries, and not in the current directory.
+fn is_bare(path: &Path) -> bool {
+    path.parent() == Some(Path::new(""))
+}
+
+/// Tells whether `path` is a 64-bit ELF file that ends before its table of sections, which is last. Loading it would raise SIGBUS.
+fn is_cut(path: &Path) -> bool {
+    let mut header = [0; 64];
+    let size = fs::File::open(path).and_then(|mut file| {
+        file.read_exact(&mut header)?;
+        Ok(file.metadata()?.len())
+    });
+    // A little-endian number of the header: e_shoff is at 40, e_shentsize at 58 and e_shnum at 60.
+    let field = |at: usize, bytes: usize| {
+        (header[at..at + bytes].iter().rev()).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+    };
+    let end = field(40, 8).saturating_add(field(58, 2) * field(60, 2));
+    !is_bare(path) && header.starts_with(b"\x7fELF\x02\x01") && size.is_ok_and(|size| size < end)
 }
 
 /// An extension keeps the table of SQLite's functions in its variable `sqlite3_api`. SQLite makes that name global, so a library
@@ -259,6 +323,19 @@ fn cannot_load(path: &Path, fault: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(all(target_os = "linux", target_pointer_width = "64"))]
+    #[test]
+    fn a_file_that_is_cut_is_refused_before_it_is_loaded() {
+        let (whole, folder) = (Path::new("/bin/sh"), tempfile::tempdir().unwrap());
+        assert!(!is_cut(whole));
+        let (bytes, file) = (fs::read(whole).unwrap(), folder.path().join("cut"));
+        for size in [64, 5000, bytes.len() - 1] {
+            fs::write(&file, &bytes[..size]).unwrap();
+            let error = load(&file).err().unwrap();
+            assert!(error.message().contains("is incomplete"), "{size}: {error}");
+        }
+    }
 
     #[test]
     fn an_entry_point_is_named_after_the_file() {

@@ -1,9 +1,4 @@
-//! A dqlite server that runs inside your process, using libdqlite.
-//!
-//! libdqlite (`libdqlite.so.0`) is loaded dynamically on first use, so a program that is only a client does not need
-//! it. quorate uses the engine that is built by this crate or shipped in a package, and otherwise the system's
-//! libdqlite (see `docs/engine.md`). To load a different file, set the environment variable `QUORATE_LIBDQLITE` or call
-//! [`NodeBuilder::library`].
+//! A dqlite server that runs inside your process. It is the engine (`docs/engine.md`), which is linked into this library.
 //!
 //! ```no_run
 //! use quorate::Pool;
@@ -33,29 +28,22 @@
 //!
 //! - Each node has its own thread, which runs libdqlite. It also uses libuv's thread pool, which all nodes of a process
 //!   share. A process may run several nodes, each with its own data directory and address.
-//! - Three more threads limit the size of the node's log, monitor its leader, and log its changes. These threads, the
-//!   cancellation of a statement whose client has disconnected, and other fixes are patches to libdqlite;
-//!   `QUORATE_PATCHES=off` disables them. Other users of SQLite and libuv are not affected.
+//! - Three more threads limit the size of the node's log, monitor its leader, and log its changes.
+//! - The engine's SQLite and libuv are private, so the program can have its own.
 //! - libdqlite installs no signal handler and changes no signal disposition. But it writes through libuv, which does
 //!   not suppress SIGPIPE: a client that closes its side and resets the connection can terminate a process that has the
-//!   default disposition for SIGPIPE (libdqlite 1.11.1 and 1.18.6). [`NodeBuilder::start`] therefore starts these
-//!   threads with all signals blocked, except fault signals. Your own threads and signal dispositions are unchanged. If
-//!   your program has already used libuv's thread pool, those threads keep their signal mask, and you must ignore
-//!   SIGPIPE yourself.
+//!   default disposition for SIGPIPE. [`NodeBuilder::start`] therefore starts these
+//!   threads with all signals blocked, except fault signals. Your own threads and signal dispositions are unchanged.
 //! - After a `fork`, the child has the [`Node`] but not its thread. In the child, [`Node::stop`] and dropping the node
 //!   do nothing; the node keeps running in the parent.
-//! - The first node registers an exit handler. It has an effect only in forked children, which would otherwise crash in
-//!   libuv when they exit. The node also registers fork handlers, which hold SQLite's locks during a fork, so that they
-//!   are unlocked in the child.
+//! - The first node registers fork handlers, which hold SQLite's locks during a fork, so that they are unlocked in the child.
 //! - A data directory belongs to one node. It records the node's id and address, and starting with a different id or
 //!   address fails.
 //! - The whole log is verified at every start, except after an orderly stop with `storage=disk`. If it is corrupt and no other node has a replica, the node does not
 //!   start; see [`salvage()`]. A node that has lost entries does not vote until it has caught up, and nodes with a
 //!   different [`History`] ignore each other.
-//! - libdqlite checks its invariants with assertions, and a failed assertion aborts the process. In releases after
-//!   1.11, one can fail when a node that has run is destroyed (in 1.18.6, after a cancelled query). With these
-//!   releases, a stopped node is therefore leaked: its in-memory databases and a few file descriptors remain until the
-//!   process exits.
+//! - libdqlite checks its invariants with assertions, and a failed assertion aborts the process. One can fail when a
+//!   node that has run is destroyed. So a stopped node frees its databases, but a little of its memory remains until the process exits.
 //! - A node that does not stop in time is abandoned. Its thread keeps running, and its data directory stays locked,
 //!   until the process exits. Acknowledged changes are still on disk.
 //! - If libdqlite fails to create or start a node, some memory and a few file descriptors are leaked, because libdqlite
@@ -72,7 +60,6 @@ pub(crate) mod loadable;
 pub(crate) mod mailbox;
 mod monitor;
 mod options;
-mod patches;
 pub(crate) mod reader;
 mod storage;
 mod transport;
@@ -110,13 +97,11 @@ pub(crate) use crate::embedded::node::directory::identity::{
 pub(crate) use crate::embedded::node::directory::recovery::reconfigure_in;
 pub(crate) use crate::embedded::node::directory::salvage::check_records;
 pub(crate) use crate::embedded::node::directory::{Directory, release_inherited_locks};
-pub(crate) use crate::embedded::node::engine::library::PATH_VARIABLE;
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::functions::call_each;
 pub(crate) use crate::embedded::node::lifecycle::bounded::start_within;
 pub(crate) use crate::embedded::node::monitor::confirm_spare;
 pub(crate) use crate::embedded::node::options::OptionValue;
-pub(crate) use crate::embedded::node::patches::PATCHES_VARIABLE;
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
 pub(crate) use crate::embedded::node::transport::address::{
@@ -129,7 +114,7 @@ pub(crate) use crate::embedded::node::transport::socket::{
 };
 
 use crate::embedded::node::consensus::history::Stoppable;
-use crate::embedded::node::engine::library::Library;
+use crate::embedded::node::engine::raw;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::monitor::Monitor;
 use crate::embedded::node::storage::listing::record_end;
@@ -137,6 +122,7 @@ use crate::embedded::node::storage::seal;
 use crate::embedded::node::transport::socket::remove_socket;
 
 use crate::config::Storage;
+use crate::embedded::linux;
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::LogLevel;
 use crate::process::Own;
@@ -201,8 +187,8 @@ impl Node {
     }
 
     /// Returns the error that made the node stop by itself, if any. A node stops by itself if it started a new cluster
-    /// in an empty directory, and an older cluster turns out to have a member at its address. With libdqlite 1.11, it
-    /// also stops if it has peers and cannot write to its log.
+    /// in an empty directory, and an older cluster turns out to have a member at its address. It
+    /// also stops if raft cannot continue, as on a full disk.
     pub fn failure(&self) -> Option<Error> {
         self.running.failure()
     }
@@ -231,7 +217,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Unsupported`] before libdqlite 1.15.0. [`ErrorKind::Node`] if the handover is incomplete, for
+    /// [`ErrorKind::Node`] if the handover is incomplete, for
     /// example because there is no other node; the node can still be stopped. [`ErrorKind::Forked`] if called in a
     /// forked child of the process that started the node.
     pub fn handover(&mut self) -> Result<()> {
@@ -298,40 +284,30 @@ impl fmt::Debug for Node {
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Config`] if the address contains a NUL. [`ErrorKind::Node`] if libdqlite is missing.
+/// [`ErrorKind::Config`] if the address contains a NUL. [`ErrorKind::Unsupported`] on another system than Linux.
 pub fn generate_id(address: &str) -> Result<u64> {
     let address = CString::new(address).map_err(|error| {
         Error::new(ErrorKind::Config, "the node's address contains a NUL").with_source(error)
     })?;
-    Ok(Library::open(None)?.generate_id(&address))
+    linux::require().map(|()| raw::generate_id(&address))
 }
 
-/// Reports whether the leadership can be transferred safely. 1.11.1 may crash when it is.
-pub(crate) fn may_pass_leadership() -> bool {
-    library_version().is_ok_and(|version| version >= (1, 12, 0))
-}
-
-/// Returns the version of libdqlite: major, minor, release.
-///
-/// libdqlite 1.11 and 1.15 report a wrong version, which this function corrects. 1.16.6, 1.17.2 and 1.18.1 cannot be
-/// distinguished from the release before them.
+/// Returns the version of the engine's dqlite: major, minor, release.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Node`] if libdqlite is missing.
+/// [`ErrorKind::Unsupported`] on another system than Linux.
 pub fn library_version() -> Result<(u32, u32, u32)> {
-    Ok(Library::open(None)?.version())
+    linux::require().map(|()| raw::dqlite_version())
 }
 
-/// Returns the version of SQLite that libdqlite uses, such as `3.53.4`.
+/// Returns the version of the engine's SQLite, such as `3.53.4`.
 ///
 /// # Errors
 ///
-/// [`ErrorKind::Node`] if libdqlite is missing, or does not expose its SQLite.
+/// [`ErrorKind::Unsupported`] on another system than Linux.
 pub fn sqlite_version() -> Result<&'static str> {
-    let sqlite = Library::open(None)?.sqlite.as_ref();
-    let unknown = || Error::new(ErrorKind::Node, "the SQLite of libdqlite was not found");
-    sqlite.map(|sqlite| sqlite.version).ok_or_else(unknown)
+    linux::require().map(|()| raw::sqlite_version())
 }
 
 const _: () = {

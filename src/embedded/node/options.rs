@@ -3,7 +3,10 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::config::{EXTENSIONS_FORM, parse_duration, parse_extensions, parse_switch, word};
+use crate::config::{
+    EXTENSIONS_FORM, ONE_ENGINE, cure_for_removed, parse_duration, parse_extensions, parse_switch,
+    word,
+};
 use crate::embedded::node::NodeBuilder;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::tls::{TlsConfig, TlsMode};
@@ -66,27 +69,37 @@ impl NodeBuilder {
             }
             "dynamic_trailing" => self.dynamic_trailing(written.boolean()?),
             "block_size" => self.block_size(written.number()?),
-            "role_management" => self.role_management(written.boolean()?),
-            "disk_mode" => self.disk_mode(written.boolean()?),
-            "target_voters" => self.target_voters(written.number()?),
-            "target_standbys" => self.target_standbys(written.number()?),
             "auto_recovery" => self.auto_recovery(written.boolean()?),
             "snapshot_compression" => self.snapshot_compression(written.boolean()?),
             "pool_threads" => self.pool_threads(written.number()?),
             "busy_timeout" => self.busy_timeout(written.duration()?),
-            "library" => self.library(value),
             "sslmode" | "sslrootcert" | "sslcert" | "sslkey" | "sslservername" => {
                 let mut tls = self.tls_config().clone();
                 set_tls(&mut tls, option, value)?;
                 self.tls(tls)
             }
             _ => {
-                return Err(Error::new(
-                    ErrorKind::Config,
-                    format!("a node has no option {option:?}"),
-                ));
+                let cure =
+                    cure_for_removed(option).map_or(String::new(), |cure| format!(": {cure}"));
+                let message = format!("a node has no option {option:?}{cure}");
+                return Err(Error::new(ErrorKind::Config, message));
             }
         })
+    }
+}
+
+/// Refuses a variable that asks for another server than the engine, which would otherwise run in its place unnoticed.
+pub(super) fn check_environment() -> Result<()> {
+    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    match ["QUORATE_LIBDQLITE", "QUORATE_PATCHES"]
+        .into_iter()
+        .find(is_set)
+    {
+        Some(name) => Err(Error::new(
+            ErrorKind::Config,
+            format!("the environment has {name}, which a node does not take: {ONE_ENGINE}"),
+        )),
+        None => Ok(()),
     }
 }
 

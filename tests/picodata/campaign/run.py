@@ -31,7 +31,7 @@ def options() -> argparse.Namespace:
     parser.add_argument("--rate", type=float, default=1, help="calls a second of each client (%(default)s)")
     parser.add_argument("--timeout", type=float, default=3, help="the deadline of a call, in seconds (%(default)s)")
     parser.add_argument("--jobs", type=int, default=3, help="clusters at a time (%(default)s)")
-    parser.add_argument("--library", type=Path, default=ROOT / "target/debug-library", help="the folder of libquorate.so.0")
+    parser.add_argument("--library", type=Path, default=ROOT / "target/debug-library", help="the folder of libquorate.so.1")
     found = parser.parse_args()
     for name, known in lists.items():
         chosen = getattr(found, name).split(",")

@@ -8,9 +8,7 @@
 // The other nodes add app.WithCluster([]string{"10.0.0.1:9001"}). Before your program exits, call node.Handover(ctx)
 // and then node.Close().
 //
-// This package can open a data directory of go-dqlite's app and vice versa, and a cluster may mix both. The library
-// libdqlite.so.0 is loaded when the first node starts (quorate's own, the system's, or the file that the environment
-// variable QUORATE_LIBDQLITE names).
+// This package can open a data directory of go-dqlite's app and vice versa, and a cluster may mix both.
 package app
 
 import (

@@ -182,12 +182,14 @@ func WithBusyTimeout(timeout time.Duration) Option {
 	return func(o *options) { o.busy = timeout }
 }
 
-// WithDiskMode stores the databases in files instead of in memory, if libdqlite supports it; see dqlite.WithDiskMode.
-func WithDiskMode(disk bool) Option { return set("disk_mode", disk) }
+// WithDiskMode is the option storage=disk; see dqlite.WithDiskMode.
+func WithDiskMode(disk bool) Option {
+	return func(o *options) { o.node.SetDiskMode(disk) }
+}
 
 // WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This allows a node to
 // start, and may lose data. It is allowed by default, but only if the cluster has other voters. A node with the only
-// replica refuses to start, and names the file to repair with `quorate salvage`. Disabling it needs libdqlite 1.16.0.
+// replica refuses to start, and names the file to repair with `quorate salvage`.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *options) { o.node.SetAutoRecovery(recovery) }
 }

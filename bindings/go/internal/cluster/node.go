@@ -28,6 +28,21 @@ func (o *NodeOptions) Get(name string) (value string) {
 	return value
 }
 
+// SetDiskMode is go-dqlite's option of that name, which stands for storage=disk. False takes that back, and leaves a directory in the
+// mode that it has.
+func (o *NodeOptions) SetDiskMode(disk bool) {
+	onDisk := [2]string{"storage", "disk"}
+	var kept [][2]string
+	for _, option := range o.values {
+		if option != onDisk {
+			kept = append(kept, option)
+		}
+	}
+	if o.values = kept; disk {
+		o.values = append(kept, onDisk)
+	}
+}
+
 // SetNetworkLatency sets the average one-way latency to the other nodes.
 func (o *NodeOptions) SetNetworkLatency(latency time.Duration) {
 	if latency != 0 {

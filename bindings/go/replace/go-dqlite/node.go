@@ -24,7 +24,7 @@ type TrailingStrategy = core.TrailingStrategy
 const (
 	// TrailingStrategyStatic keeps SnapshotParams.Trailing entries.
 	TrailingStrategyStatic = core.TrailingStrategyStatic
-	// TrailingStrategyDynamic keeps fewer if they take more space than the snapshot. It needs libdqlite 1.18.2.
+	// TrailingStrategyDynamic keeps fewer if they take more space than the snapshot.
 	TrailingStrategyDynamic = core.TrailingStrategyDynamic
 )
 
@@ -75,7 +75,7 @@ func WithSnapshotParams(params SnapshotParams) Option {
 // WithBlockSize sets the size of the log's blocks in bytes.
 func WithBlockSize(size uint) Option { return set("block", true, core.WithBlockSize(size)) }
 
-// WithDiskMode stores the databases in files instead of in memory, with libdqlite 1.13.0 to 1.18.2.
+// WithDiskMode keeps the databases on disk, where they may be larger than the memory. It is quorate's option storage=disk.
 func WithDiskMode(disk bool) Option { return set("disk", true, core.WithDiskMode(disk)) }
 
 // WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This is allowed by default,
@@ -85,7 +85,7 @@ func WithAutoRecovery(recovery bool) Option {
 }
 
 // WithBusyTimeout sets how many milliseconds a write waits for another connection's transaction. By default it fails at
-// once, or on the engine when one transaction has had the lock for 50 ms. The option needs libdqlite 1.18.2.
+// once, or when one transaction has had the lock for 50 ms.
 func WithBusyTimeout(msecs int64) Option { return set("busy", true, core.WithBusyTimeout(msecs)) }
 
 // Node runs a dqlite node.

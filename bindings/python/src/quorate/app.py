@@ -74,7 +74,7 @@ class App(Owner, Closing):
     - Further options are those of the C API (`quorate_app_config_set`), such as `roles_interval`, `bind_address` and
       `snapshot_params`; a float is a number of seconds.
 
-    Several threads may use an app at once. It needs libdqlite, like a Node. If you do not close it, it is closed when
+    Several threads may use an app at once. If you do not close it, it is closed when
     the interpreter exits. After a fork it keeps running only in the parent: in a child, calls raise InterfaceError.
     """
 

@@ -46,9 +46,8 @@ class Node(Owner, Closing):
     (`quorate_node_config_set`), such as `bind_address`, `failure_domain`, `snapshot_params=(1024, 8192)`, `sslcert`,
     `sslkey` and `sslrootcert`; a float is a number of seconds.
 
-    It needs libdqlite: the one bundled in the wheel, the system's, or the file that QUORATE_LIBDQLITE names. Any thread
-    may use a node. If you do not stop it, it is stopped when the interpreter exits. After a fork it keeps running only
-    in the parent.
+    Any thread may use a node. If you do not stop it, it is stopped when the interpreter exits. After a fork it keeps running
+    only in the parent.
     """
 
     def __init__(
@@ -115,7 +114,7 @@ class Node(Owner, Closing):
         """Prepare for a graceful shutdown: transfer the leadership to another voter, then the voter role to another
         node.
 
-        Raise NotSupportedError with libdqlite before 1.15. You can stop the node even if this fails.
+        You can stop the node even if this fails.
         """
         node = self._running()
         run_in_thread(lambda: invoke(library.quorate_node_handover, node))

@@ -23,8 +23,8 @@ use crate::dqlite::voters::{Contact, Voters};
 use crate::dqlite::wire::request::Request;
 use crate::embedded::node::consensus::isolation::{self, LIMIT};
 use crate::embedded::node::consensus::suspicion::{Leader, PAUSE, Suspicion};
+use crate::embedded::node::engine::patches::Patches;
 use crate::embedded::node::lifecycle::periodic::Periodic;
-use crate::embedded::node::patches::Clock;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -76,7 +76,7 @@ pub(crate) struct Follower {
     pub(crate) address: String,
     /// Where this process reaches it in plain text.
     pub(crate) local_address: String,
-    pub(crate) clock: Clock,
+    pub(crate) patches: Patches,
     pub(crate) latency: Option<Duration>,
 }
 
@@ -109,8 +109,6 @@ struct Watch {
     suspicion: Suspicion,
     /// The questions that the leader has left unanswered since its last answer.
     missed: u32,
-    /// When the leader was last seen in another state.
-    changed: Instant,
 }
 
 impl Watch {
@@ -130,7 +128,6 @@ impl Watch {
             plain: Dialer::new(None, None, LIMIT),
             suspicion: Suspicion::default(),
             missed: 0,
-            changed: Instant::now(),
         })
     }
 
@@ -147,7 +144,7 @@ impl Watch {
 
     /// Returns the pause before the next step.
     fn step(&mut self, call: &Call<'_>) -> Duration {
-        let heard = self.node.clock.last_heard();
+        let heard = self.node.patches.last_heard();
         // There is no deadline: a node that is busy cannot hold an election either.
         let Ok(named) = self.named(call) else {
             return LIMIT;
@@ -160,19 +157,18 @@ impl Watch {
         if named == self.node.address {
             if self.is_cut_off(call) {
                 // Raft then counts its followers at the next tick, and steps down if too few have answered since the last count.
-                self.node.clock.advance(timeout, heard);
+                self.node.patches.advance_clock(timeout, heard);
             }
             return PAUSE;
         }
         if !named.is_empty() {
-            let leader = self.look_at_leader(call);
-            if std::mem::replace(&mut self.suspicion.leader, leader) != leader {
-                self.changed = Instant::now();
-            }
+            self.suspicion.leader = self.look_at_leader(call);
         }
-        let clock = &self.node.clock;
-        let silence = clock.silence().unwrap_or(self.changed.elapsed());
-        if let Some(pause) = self.suspicion.pause(silence, clock.is_asked_to_vote()) {
+        let patches = self.node.patches;
+        if let Some(pause) = self
+            .suspicion
+            .pause(patches.silence(), patches.is_asked_to_vote())
+        {
             return pause;
         }
         // The node may have found another leader while this one was asked.
@@ -181,12 +177,12 @@ impl Watch {
             return PAUSE;
         }
         // A leader that hung may be back, and have renewed its lease during this step. The engine checks that again.
-        if self.node.clock.last_heard() != heard {
+        if self.node.patches.last_heard() != heard {
             return PAUSE;
         }
         log::debug!(target: "quorate", "the leader {} is gone: {} starts an election", self.leader.address, self.node.address);
         // Raft waits for a random time of up to twice the timeout.
-        self.node.clock.advance(timeout * 2, heard);
+        self.node.patches.advance_clock(timeout * 2, heard);
         // This question has the engine look at its timers before its next tick. The next step meets any error again.
         let _ = self.named(call);
         tick * fastrand::u32(RETRY_PAUSE) / 100
@@ -297,7 +293,7 @@ mod tests {
         let follower = Follower {
             address: node.address().into(),
             local_address: node.local_address().into(),
-            clock: node.running.clock().unwrap(),
+            patches: node.running.patches().unwrap(),
             latency,
         };
         Watch::new(follower, &TlsConfig::new(TlsMode::Disable)).unwrap()

@@ -21,7 +21,7 @@ pub(crate) use crate::embedded::node::consensus::guard::abstention::Abstention;
 use crate::dqlite::wire::extensions::{HAS_NO_LOG, NO_ENTRY};
 use crate::embedded::node::consensus::behind::BEHIND;
 use crate::embedded::node::consensus::history::Gate;
-use crate::embedded::node::patches::messages::{
+use crate::embedded::node::engine::messages::{
     ENTRIES, ENTRIES_RESULT, Filter, Message, SNAPSHOT, State, VOTE_RESULT,
 };
 use crate::embedded::node::storage::progress::{Progress, Recorder};

@@ -9,11 +9,11 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use crate::embedded::node::engine::patches::Patches;
 use crate::embedded::node::lifecycle::periodic::Periodic;
-use crate::embedded::node::patches::SnapshotParams;
 use crate::error::Result;
 
-/// The threshold and trailing that libdqlite uses by default (`src/server.c`, 1.11 to 1.18).
+/// The threshold and trailing that libdqlite uses by default (`src/server.c`).
 pub(crate) const DEFAULT_SNAPSHOT_PARAMS: (u32, u32) = (1024, 8192);
 
 /// The bytes of log between two snapshots of an empty database. As many are kept after a snapshot, so that the one before
@@ -40,8 +40,8 @@ struct Segment {
     bytes: u64,
 }
 
-/// Starts the thread that sets `params` for the node in `directory`.
-pub(crate) fn follow(directory: PathBuf, params: SnapshotParams) -> Result<Periodic> {
+/// Starts the thread that sets the numbers for the node in `directory`.
+pub(crate) fn follow(directory: PathBuf, patches: Patches) -> Result<Periodic> {
     let (mut seen, mut changed) = (None, Instant::now());
     Periodic::start("quorate-log", "that limits the log", move |_| {
         let modified = fs::metadata(&directory).and_then(|one| one.modified()).ok();
@@ -53,7 +53,7 @@ pub(crate) fn follow(directory: PathBuf, params: SnapshotParams) -> Result<Perio
             return IDLE_PAUSE;
         }
         match params_for(&directory) {
-            Ok((threshold, trailing)) => params.set(threshold, trailing),
+            Ok((threshold, trailing)) => patches.set_snapshot_params(threshold, trailing),
             // Raft may just have removed a file.
             Err(error) => log::trace!(target: "quorate", "cannot measure the log: {error}"),
         }

@@ -13,7 +13,7 @@ use crate::embedded::node::consensus::behind::{Behind, UNKNOWN};
 use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::Gate;
 use crate::embedded::node::consensus::suspicion::{Leader, Suspicion};
-use crate::embedded::node::patches::messages::{CALLS, Calls, Filter};
+use crate::embedded::node::engine::messages::{CALLS, Calls, Filter};
 use crate::embedded::node::storage::progress::Recorder;
 use crate::logging::Logger;
 use crate::node_store::{NodeInfo, NodeRole};

@@ -7,11 +7,9 @@
 //! | `N-N`, `open-N` | reads it as a segment of the log, and may cut, rename or delete it |
 //! | `metadata1`, `metadata2` | deletes it if it is short, and overwrites it |
 //! | `.probe`, `.probe_fallocate` | deletes it |
-//! | a name of 128 bytes or more | aborts the process, unless assertions are off |
-//! | `database/*` | deletes it, in disk mode |
+//! | a name of 128 bytes or more | aborts the process |
 //!
-//! Sources: `uv.c`, `uv_fs.c`, `uv_metadata.c`, `uv_segment.c` and `uv_snapshot.c` of raft 0.15 and of dqlite 1.18.6,
-//! and `src/server.c` of dqlite 1.18.1.
+//! Sources: `uv.c`, `uv_fs.c`, `uv_metadata.c`, `uv_segment.c` and `uv_snapshot.c` of raft 0.15 and of dqlite 1.18.6.
 //!
 //! A file with such a name is the node's if libdqlite spells the name in that way and the file begins as libdqlite
 //! begins it. A file that a crash has left without content is the node's only beside other files of a node.
@@ -26,7 +24,6 @@ use crate::error::{Error, ErrorKind, Result};
 
 const SQLITE: &[u8] = b"SQLite format 3\0";
 /// The first bytes of SQLite's write-ahead log.
-const WAL: [u8; 3] = [0x37, 0x7f, 0x06];
 /// The number of bytes of a file that are examined.
 const HEAD: u64 = 4096;
 /// raft's limit for the name of a file, in bytes, with its NUL.
@@ -101,24 +98,6 @@ pub(crate) fn check_lengths(directory: &Path) -> Result<()> {
             ),
         )),
     }
-}
-
-/// Fails if the folder that disk mode empties has a file that is not a database of the node.
-pub(crate) fn check_disk_mode(directory: &Path) -> Result<()> {
-    let folder = directory.join("database");
-    if !folder.is_dir() {
-        return Ok(());
-    }
-    let has_node = has_log(directory)?;
-    let mut foreign = Vec::new();
-    for name in names(&folder)? {
-        let is_database =
-            |head: Vec<u8>| is_blank(&head) || head.starts_with(SQLITE) || head.starts_with(&WAL);
-        if !has_node || !head(&folder.join(&name))?.is_some_and(is_database) {
-            foreign.push(format!("database/{name}"));
-        }
-    }
-    refuse(directory, foreign)
 }
 
 /// Reports whether `path` is an SQLite database.
@@ -380,19 +359,5 @@ mod tests {
             let exact = format!("{first:016}-{last:016}");
             assert_eq!(spelling(&exact), Some(Spelling::Exact));
         }
-    }
-
-    #[test]
-    fn disk_mode_does_not_empty_a_folder_of_the_user() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path();
-        fs::create_dir(path.join("database")).unwrap();
-        fs::write(path.join("database/main"), SQLITE).unwrap();
-        assert!(check_disk_mode(path).is_err());
-        fs::write(path.join("metadata1"), FORMAT).unwrap();
-        check_disk_mode(path).unwrap();
-        fs::write(path.join("database/schema.sql"), "CREATE").unwrap();
-        let error = check_disk_mode(path).unwrap_err();
-        assert!(error.message().contains("database/schema.sql"), "{error}");
     }
 }

@@ -8,7 +8,6 @@
 // For the CLI alone.
 #[doc(hidden)]
 pub mod copy;
-pub(crate) mod downgrade;
 pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod marks;
@@ -33,7 +32,6 @@ use rustix::process::Pid;
 
 use crate::embedded::linux;
 use crate::embedded::node::directory::marks::{Mark, Marks};
-use crate::embedded::node::engine::library::Library;
 use crate::embedded::node::transport::socket::{dial_shared, is_dead, remove_socket};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::deadline::Deadline;
@@ -244,12 +242,9 @@ impl Directory {
         &self.path
     }
 
-    /// Returns the path as a C string for `library`. Fails if the directory would make it abort.
-    pub(super) fn c_path(&self, library: &Library) -> Result<CString> {
-        // Only from 1.16 on, which has this function, can raft be a part of libdqlite, built with its assertions.
-        if library.functions.set_auto_recovery.function.is_some() {
-            files::check_lengths(&self.path)?;
-        }
+    /// Returns the path as a C string for dqlite. Fails if the directory would make it abort.
+    pub(super) fn c_path(&self) -> Result<CString> {
+        files::check_lengths(&self.path)?;
         let path = match &self.handle {
             Some(handle) if self.is_pinned => {
                 format!("/proc/self/fd/{}", handle.as_raw_fd()).into()

@@ -10,7 +10,7 @@ use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::identity::{self, BOOTSTRAP_ID};
 use crate::embedded::node::directory::salvage::{self, Inspection, LastEntry};
 use crate::embedded::node::directory::{files, unjoined};
-use crate::embedded::node::engine::library::Library;
+use crate::embedded::node::engine::calls;
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::Survey;
@@ -189,13 +189,14 @@ fn existing(directory: &Path) -> Result<Directory> {
 
 /// Returns a node object that is never started. Its id and address have no meaning.
 fn idle_node(directory: &Directory) -> Result<RawNode> {
-    let library = Library::open(None)?;
     let address = CString::from(c"1");
-    let path = directory.c_path(library)?;
-    let mut node = RawNode::create(library, BOOTSTRAP_ID, &address, &path, None, Duration::ZERO)?;
-    if let Some(set) = library.functions.set_auto_recovery.function {
-        // Reading the log must not remove any of it.
-        node.set("auto_recovery", set, false)?;
-    }
+    let path = directory.c_path()?;
+    let mut node = RawNode::create(BOOTSTRAP_ID, &address, &path, None, Duration::ZERO)?;
+    // Reading the log must not remove any of it.
+    node.set(
+        "auto_recovery",
+        calls::dqlite_node_set_auto_recovery,
+        Some(false),
+    )?;
     Ok(node)
 }

@@ -2,8 +2,9 @@
 #![allow(unsafe_code)]
 
 use std::ffi::c_int;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI32, Ordering};
+
+use crate::embedded::node::engine::calls;
 
 /// The text before the name of the signal.
 pub(crate) const CRASH: &str = "\nquorate: fatal signal ";
@@ -23,19 +24,8 @@ const FAULTS: [(c_int, &str); 6] = [
 /// The seconds after which the process ends without its report: standard error may be full, or the loader's lock taken.
 const REPORT_TIME: u32 = 2;
 
-/// The function of `engine/src/backtrace.c`. Another libdqlite does not have it.
-static PRINT_BACKTRACE: OnceLock<extern "C" fn()> = OnceLock::new();
-
 /// The signal of the first thread that has crashed, or 0.
 static SIGNAL: AtomicI32 = AtomicI32::new(0);
-
-pub(super) fn look_up(library: &'static libloading::Library) {
-    // SAFETY: that is the function's type, and the library is never unloaded.
-    let found = unsafe { library.get::<extern "C" fn()>(b"quorate_engine_print_backtrace\0") };
-    if let Ok(print) = found {
-        PRINT_BACKTRACE.get_or_init(|| *print);
-    }
-}
 
 /// Installs handlers that print the name of a fatal signal and a backtrace. For the CLI alone.
 pub fn report_crashes() {
@@ -69,8 +59,9 @@ extern "C" fn report(signal: c_int) {
         });
         libc::writev(libc::STDERR_FILENO, line.as_ptr(), 2);
     }
-    if let Some(print) = PRINT_BACKTRACE.get() {
-        print();
+    if cfg!(target_os = "linux") {
+        // SAFETY: `engine/src/backtrace.c` is written for a signal handler.
+        unsafe { calls::print_backtrace() };
     }
     end(signal);
 }

@@ -1,11 +1,10 @@
-//! libdqlite as a library: which one is opened, its functions, its SQLite, and its node object.
+//! The engine, which `build.rs` links in: its functions, its node object, and what it calls in Rust.
 
+pub(crate) mod calls;
 pub(crate) mod crash;
-pub(crate) mod exit;
-pub(crate) mod image;
-pub(crate) mod library;
+pub(crate) mod failure;
+pub(crate) mod forks;
+pub(crate) mod messages;
+pub(crate) mod patches;
 pub(crate) mod raw;
-pub(crate) mod search;
-pub(crate) mod sqlite;
-pub(crate) mod version;
-pub(crate) mod vfs;
+pub(crate) mod watch;

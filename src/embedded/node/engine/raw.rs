@@ -1,16 +1,15 @@
-//! One owned node object of libdqlite, and its sockets, which libdqlite opens and does not expose. The object is
-//! stopped before it is destroyed, and leaked if destroying it would be wrong.
+//! One owned node object of dqlite, and its sockets, which dqlite opens and does not expose.
 //!
-//! What libdqlite does not document (1.11.1 and 1.18.6 unless a version is named):
+//! What dqlite does not document:
 //!
-//! - `dqlite_node_destroy` must not be given NULL, whatever the newer header says.
-//! - `dqlite_node_stop` of a node that was not started crashes 1.11.1. Destroying such a node is right, but leaves
-//!   the descriptors of its loop open.
-//! - A failed create gives no reason in 1.11.1, which frees the node. Later versions leave the node, with its reason.
-//! - Id 0 ends the process in 1.18.6, by an assertion.
+//! - `dqlite_node_destroy` must not be given NULL, whatever the header says. It can abort for a node that has run, as after a
+//!   cancelled query, so such a node is only detached, which frees its databases.
+//! - Destroying a node that was not started leaves the descriptors of its loop open.
+//! - A failed create leaves the node, with its reason.
+//! - Id 0 ends the process, by an assertion.
 #![allow(unsafe_code)]
 
-use std::ffi::{CStr, CString, c_char, c_int, c_uint};
+use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
 use std::fs;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -20,29 +19,43 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use rustix::fs::fstat;
-use rustix::io::{FdFlags, fcntl_getfd, fcntl_setfd};
 use rustix::net::{Shutdown, SocketAddrAny, SocketAddrUnix, getsockname, shutdown};
 
-use crate::config::Quota;
 use crate::embedded::linux;
-use crate::embedded::node::engine::library::{
-    Library, RawHandle, RawMember, Setter, SnapshotSetter, Switch,
-};
-use crate::embedded::node::engine::{exit, sqlite};
+use crate::embedded::node::engine::calls::{self, Member, Pointer, Setter};
+use crate::embedded::node::engine::forks::hold_locks_at_forks;
+use crate::embedded::node::engine::patches::{self, Callbacks, Patches, Setup};
+use crate::embedded::node::functions::add_to_nodes;
 use crate::embedded::node::lifecycle::periodic::Periodic;
-use crate::embedded::node::loadable::Loadable;
-use crate::embedded::node::patches::messages::Filter;
-use crate::embedded::node::patches::watch::Watcher;
-use crate::embedded::node::patches::{NodePatches, SnapshotParams};
 use crate::embedded::node::transport;
 use crate::embedded::node::transport::address::Bindable;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::net::socket::Keepalive;
 use crate::node_store::NodeInfo;
 use crate::process::{self, Own};
+
+/// Returns the major, minor and release number of the engine's dqlite.
+pub(crate) fn dqlite_version() -> (u32, u32, u32) {
+    // SAFETY: the function returns a constant.
+    let number = unsafe { calls::dqlite_version_number() }.cast_unsigned();
+    (number / 10_000, number / 100 % 100, number % 100)
+}
+
+pub(crate) fn sqlite_version() -> &'static str {
+    // SAFETY: the function returns a constant text.
+    let version = unsafe { CStr::from_ptr(calls::sqlite3_libversion()) };
+    version.to_str().expect("BUG: a version is ASCII")
+}
+
+/// Makes a node id from `address` and the clock.
+pub(crate) fn generate_id(address: &CStr) -> u64 {
+    // SAFETY: the function reads the text up to its NUL and keeps no pointer to it.
+    unsafe { calls::dqlite_generate_node_id(address.as_ptr()) }
+}
 
 /// Returns the meaning of a code of `dqlite.h`.
 fn meaning(code: c_int) -> &'static str {
@@ -56,23 +69,18 @@ fn meaning(code: c_int) -> &'static str {
 
 /// A node object that was created and not yet destroyed.
 pub(crate) struct RawNode {
-    library: &'static Library,
-    handle: NonNull<RawHandle>,
+    handle: NonNull<c_void>,
     state: State,
     /// The address that was bound.
     address: Option<Bindable>,
     /// The node's own function for connecting to other nodes, if it has one. libdqlite has a pointer to it.
     dial: Option<Box<Arc<DialFn>>>,
-    /// What sees the messages of raft, if anything does. libdqlite may have a pointer to it.
-    filter: Option<Box<Arc<dyn Filter>>>,
-    /// The same for what receives the node's reports.
-    watcher: Option<Own<Box<Arc<dyn Watcher>>>>,
+    /// libdqlite has pointers into the box.
+    callbacks: Option<Own<Box<Callbacks>>>,
     stop_timeout: Duration,
     /// The process that created the node. A forked child has a copy of the object but not its thread.
     process: u32,
-    /// The address of the node's VFS, if it is known.
-    file_system: Option<usize>,
-    patches: Own<NodePatches>,
+    patches: Option<Patches>,
     /// The threads that serve the node. They end before it stops.
     threads: Own<Vec<Periodic>>,
 }
@@ -96,61 +104,48 @@ unsafe impl Sync for RawNode {}
 impl RawNode {
     /// Creates the object and sets this library's function for connecting to other nodes.
     pub(crate) fn create(
-        library: &'static Library,
         id: u64,
         address: &CStr,
         directory: &CStr,
         dial: Option<Arc<DialFn>>,
         stop_timeout: Duration,
     ) -> Result<RawNode> {
-        if let Some(uv) = &library.uv {
-            exit::let_children_exit(uv);
-        }
-        let creating = library.file_systems.lock();
-        let before = sqlite::Before::take(library);
+        /// dqlite numbers the file systems of its nodes without a lock.
+        static CREATING: Mutex<()> = Mutex::new(());
+        hold_locks_at_forks();
+        add_to_nodes()?;
+        let creating = CREATING.lock();
         let mut handle = ptr::null_mut();
         // SAFETY: both texts end with a NUL and are copied before the call returns; `handle` is valid for writes.
-        let (code, patches) = library.patches.create(|| unsafe {
-            (library.functions.create)(id, address.as_ptr(), directory.as_ptr(), &raw mut handle)
-        });
-        let Some(handle) = NonNull::new(handle) else {
-            if let Some(before) = before {
-                before.restore();
-            }
-            return Err(failed(
-                "create the node",
-                code,
-                "libdqlite gives no reason: check the data directory's files and the limit of open files",
-            ));
+        let code = unsafe {
+            calls::on_warning(patches::warn);
+            calls::dqlite_node_create(id, address.as_ptr(), directory.as_ptr(), &raw mut handle)
         };
+        drop(creating);
+        let handle = NonNull::new(handle).ok_or_else(|| failed("create the node", code, ""))?;
         if code != 0 {
             // The object is not destroyed but leaked. Whenever a create fails, libdqlite leaves a VFS inside the
             // object registered with SQLite, which would then walk over freed memory the next time any database is
-            // opened. Versions before 1.12 free the object themselves, which is the case above.
-            return Err(failed("create the node", code, &message(library, handle)));
+            // opened.
+            return Err(failed("create the node", code, &message(handle)));
         }
-        let file_system = before.and_then(|before| before.added());
-        drop(creating);
         let mut node = RawNode {
-            library,
             handle,
             state: State::Created,
             address: None,
             dial: dial.map(Box::new),
-            filter: None,
-            watcher: None,
+            callbacks: None,
             stop_timeout,
             process: process::id(),
-            file_system,
-            patches: Own::new(patches),
+            patches: None,
             threads: Own::new(Vec::new()),
         };
         let argument: *const Arc<DialFn> = node.dial.as_deref().map_or(ptr::null(), ptr::from_ref);
-        node.call("set the connect function", |functions, handle| {
+        node.call("set the connect function", |handle| {
             let argument = argument.cast_mut().cast();
             // SAFETY: the handle is alive. The function is safe to call from any thread, and the argument is what it
             // expects: it does not move for as long as the node may call.
-            unsafe { (functions.set_connect_func)(handle, transport::connect, argument) }
+            unsafe { calls::dqlite_node_set_connect_func(handle, transport::connect, argument) }
         })?;
         Ok(node)
     }
@@ -159,31 +154,18 @@ impl RawNode {
     /// chose for `@`, and the same as libdqlite writes it.
     pub(crate) fn bind(&mut self, address: Bindable) -> Result<(Bindable, String)> {
         let given = text(&address.to_string())?;
-        self.call("bind the address", |functions, handle| {
+        self.call("bind the address", |handle| {
             // SAFETY: the handle is alive; the text ends with a NUL and is copied.
-            unsafe { (functions.set_bind_address)(handle, given.as_ptr()) }
-        })
-        .map_err(|error| match &address {
-            Bindable::Tcp(address) if address.is_ipv6() => Error::new(
-                ErrorKind::Unsupported,
-                format!("cannot bind {address}: this libdqlite accepts only IPv4 addresses"),
-            )
-            .with_source(error),
-            _ => error,
+            unsafe { calls::dqlite_node_set_bind_address(handle, given.as_ptr()) }
         })?;
         // SAFETY: the handle is alive. The result is NULL or a text that lives until the node is destroyed or bound
         // again, and it is copied here.
-        let written = unsafe {
-            copied((self.library.functions.get_bind_address)(
-                self.handle.as_ptr(),
-            ))
-        };
+        let written = unsafe { copied(calls::dqlite_node_get_bind_address(self.handle.as_ptr())) };
         let written = written.unwrap_or_else(|| address.to_string());
         let bound = match address {
             Bindable::Abstract(_) => Bindable::Abstract(written.trim_start_matches('@').into()),
             tcp => tcp,
         };
-        close_on_exec(&bound);
         // Accepted sockets inherit this. A client whose machine is gone would otherwise keep its lock for ever.
         for_each_socket(&bound, |socket| Keepalive::default().apply(socket));
         self.address = Some(bound.clone());
@@ -192,9 +174,9 @@ impl RawNode {
 
     /// Starts the node's thread and waits until it accepts connections.
     pub(crate) fn start(&mut self) -> Result<()> {
-        let started = self.call("start the node", |functions, handle| {
+        let started = self.call("start the node", |handle| {
             // SAFETY: the handle is alive, bound and not started.
-            unsafe { (functions.start)(handle) }
+            unsafe { calls::dqlite_node_start(handle) }
         });
         match (&started, &self.address) {
             (Ok(()), _) => self.state = State::Running,
@@ -212,11 +194,9 @@ impl RawNode {
                 "the node belongs to the parent process and continues there",
             ));
         }
-        let functions = &self.library.functions;
-        let handover = self.library.need(&functions.handover, "handover")?;
-        self.call("hand over", |_, handle| {
+        self.call("hand over", |handle| {
             // SAFETY: the handle is alive and started.
-            unsafe { handover(handle) }
+            unsafe { calls::dqlite_node_handover(handle) }
         })
     }
 
@@ -245,7 +225,7 @@ impl RawNode {
         match self.stop_in_time(self.stop_timeout.saturating_sub(start.elapsed()))? {
             0 => self.state = State::Stopped,
             code => {
-                let message = message(self.library, self.handle);
+                let message = message(self.handle);
                 return Err(failed("stop the node", code, &message));
             }
         }
@@ -255,11 +235,11 @@ impl RawNode {
     /// Returns the result of `dqlite_node_stop`. That function has no time limit, so it is called on a thread of its
     /// own.
     fn stop_in_time(&self, limit: Duration) -> Result<c_int> {
-        let (library, object) = (self.library, Object(self.handle));
+        let object = Object(self.handle);
         let (sender, answer) = mpsc::channel();
         let stop = move || {
             // SAFETY: the handle is alive and started, and is not destroyed before this call has returned.
-            let code = unsafe { (library.functions.stop)(object.pointer()) };
+            let code = unsafe { calls::dqlite_node_stop(object.pointer()) };
             // The receiver is gone if the node was abandoned.
             let _ = sender.send(code);
         };
@@ -277,122 +257,63 @@ impl RawNode {
     }
 
     /// Calls `function`, and turns a result other than 0 into an error with libdqlite's own message.
-    fn call(
-        &mut self,
-        what: &str,
-        function: impl FnOnce(
-            &crate::embedded::node::engine::library::Functions,
-            *mut RawHandle,
-        ) -> c_int,
-    ) -> Result<()> {
-        match function(&self.library.functions, self.handle.as_ptr()) {
+    fn call(&mut self, what: &str, function: impl FnOnce(Pointer) -> c_int) -> Result<()> {
+        match function(self.handle.as_ptr()) {
             0 => Ok(()),
-            code => Err(failed(what, code, &message(self.library, self.handle))),
+            code => Err(failed(what, code, &message(self.handle))),
         }
     }
 }
 
 /// The setters. Each must be called before the start.
 impl RawNode {
-    /// Calls `set`, one of the table's functions, with `value`, for the builder's option `option`.
-    pub(crate) fn set<T>(&mut self, option: &str, set: Setter<T>, value: T) -> Result<()> {
-        self.call(&format!("set {option}"), |_, handle| {
-            // SAFETY: the handle is alive, and the value has the type that the table of functions, the only source of
-            // setters, gives this function.
-            unsafe { set(handle, value) }
+    /// Calls `set`, one of dqlite's setters, if the builder's `option` has a value.
+    pub(crate) fn set<T>(&mut self, option: &str, set: Setter<T>, value: Option<T>) -> Result<()> {
+        let Some(value) = value else {
+            return Ok(());
+        };
+        // SAFETY: the handle is alive, and the setters that callers pass take a number or a switch.
+        self.call(&format!("set {option}"), |handle| unsafe {
+            set(handle, value)
         })
     }
 
-    /// Sets the number of entries between snapshots and the number kept after one, which is fixed or (`dynamic`)
+    /// Sets the number of entries between snapshots and the number kept after one, which is fixed or (`is_dynamic`)
     /// limited by the size of the snapshot.
     pub(crate) fn set_snapshot_params(
         &mut self,
-        threshold: c_uint,
-        trailing: c_uint,
-        dynamic: Option<SnapshotSetter>,
+        (threshold, trailing): (c_uint, c_uint),
+        is_dynamic: bool,
     ) -> Result<()> {
-        /// `DQLITE_SNAPSHOT_TRAILING_DYNAMIC` of `dqlite.h`.
-        const DYNAMIC: c_int = 1;
-        self.call("set snapshot_params", |functions, handle| match dynamic {
-            // SAFETY: the handle is alive; the function is the table's.
-            Some(set) => unsafe { set(handle, threshold, trailing, DYNAMIC) },
+        // `DQLITE_SNAPSHOT_TRAILING_STATIC` is 0, and `DQLITE_SNAPSHOT_TRAILING_DYNAMIC` 1.
+        let strategy = c_int::from(is_dynamic);
+        self.call("set snapshot_params", |handle| {
             // SAFETY: the handle is alive.
-            None => unsafe { (functions.set_snapshot_params)(handle, threshold, trailing) },
+            unsafe {
+                calls::dqlite_node_set_snapshot_params_v2(handle, threshold, trailing, strategy)
+            }
         })
     }
 
-    /// Turns on the builder's option `option`. `enable` is the table's function for it.
-    pub(crate) fn enable(&mut self, option: &str, enable: Switch) -> Result<()> {
-        self.call(&format!("set {option}"), |_, handle| {
-            // SAFETY: the handle is alive; the function is the table's.
-            unsafe { enable(handle) }
-        })
+    /// Attaches our C code, once. The result may be used only by a thread that is given to [`keep`](Self::keep).
+    pub(crate) fn patch(&mut self, setup: &Setup<'_>, callbacks: Callbacks) -> Result<Patches> {
+        let (major, minor, release) = dqlite_version();
+        let version = text(&format!("{major}.{minor}.{release}"))?;
+        let callbacks = self.callbacks.insert(Own::new(Box::new(callbacks)));
+        // SAFETY: the node is not started, and `drop` detaches it. The box is dropped after the node's thread has ended, or never.
+        unsafe {
+            let patches = *self
+                .patches
+                .insert(Patches::attach(self.handle, &version, setup)?);
+            patches.set_up(setup, callbacks).map(|()| patches)
+        }
     }
 }
 
-/// What this library adds to a node.
 impl RawNode {
-    /// Patches a node that is not started. `has_exact_values` makes it send each value as it is stored.
-    pub(crate) fn patch(&mut self, has_exact_values: bool, is_on_disk: bool) -> Result<()> {
-        let exact = self.file_system.filter(|_| has_exact_values);
-        // SAFETY: the handle is that of the node that the patches were made with, and `drop` detaches them.
-        unsafe { self.patches.attach(self.handle, exact, is_on_disk) }
-    }
-
-    /// Sets the filter of a node that is patched and not started.
-    pub(crate) fn set_filter(&mut self, filter: Arc<dyn Filter>) {
-        let filter = self.filter.insert(Box::new(filter));
-        // SAFETY: the box is dropped after the node's thread has ended, or never.
-        unsafe { self.patches.set_filter(filter) };
-    }
-
-    /// Sets the watcher of a node that is patched and not started. `wants_totals` asks for the figures that only metrics need.
-    pub(crate) fn set_watcher(&mut self, watcher: Arc<dyn Watcher>, wants_totals: bool) {
-        let watcher = self.watcher.insert(Own::new(Box::new(watcher)));
-        // SAFETY: as for the filter.
-        unsafe { self.patches.set_watcher(watcher, wants_totals) };
-    }
-
-    /// For a node that is patched and not started, before [`set_quota`](Self::set_quota). `committed` is an index and a term.
-    pub(crate) fn use_disk(&mut self, committed: (u64, u64)) -> Result<()> {
-        let message = "storage=disk needs a file descriptor and the system call memfd_create, which the node did not get";
-        // SAFETY: the node is not started.
-        let is_used = unsafe { self.patches.use_disk(committed) };
-        (is_used.then_some(())).ok_or_else(|| Error::new(ErrorKind::Node, message))
-    }
-
-    /// For a node that is patched and not started.
-    pub(crate) fn set_quota(&mut self, quota: Option<Quota>) {
-        // SAFETY: the node is not started.
-        unsafe { self.patches.set_quota(quota) };
-    }
-
-    /// For a node that is patched and not started.
-    pub(crate) fn set_loadables(&mut self, all: &[&'static Loadable]) -> Result<()> {
-        // SAFETY: the node is not started.
-        let is_set = all.is_empty() || unsafe { self.patches.set_loadables(all) };
-        (is_set.then_some(()))
-            .ok_or_else(|| Error::new(ErrorKind::Node, "cannot create the node: out of memory"))
-    }
-
-    /// What is taken from the patches may be used only by a thread that is given to [`keep`](Self::keep).
-    pub(crate) fn patches(&self) -> &NodePatches {
-        &self.patches
-    }
-
-    /// Sets the snapshot parameters of a node that is not started, and returns a way to change them later, if there is one.
-    /// Only a thread that is given to [`keep`](Self::keep) may use it.
-    pub(crate) fn find_snapshot_params(
-        &mut self,
-        (threshold, trailing): (u32, u32),
-    ) -> Result<Option<SnapshotParams>> {
-        let patches = std::mem::take(&mut *self.patches);
-        let set = |threshold, trailing| self.set_snapshot_params(threshold, trailing, None);
-        // SAFETY: the node is not started, and the thread that uses the result ends before the node does.
-        let found = unsafe { patches.snapshot_params(set) };
-        *self.patches = patches;
-        self.set_snapshot_params(threshold, trailing, None)?;
-        found
+    /// The result is valid for as long as this object.
+    pub(crate) fn patches(&self) -> Option<Patches> {
+        self.patches
     }
 
     /// Keeps a thread until the running node is stopped.
@@ -403,28 +324,26 @@ impl RawNode {
 
 impl Drop for RawNode {
     fn drop(&mut self) {
-        let halted = self.halt();
+        // An error leaves the node abandoned, and `stop` has returned it to an owner that asks.
+        let _ = self.halt();
         if self.state == State::Abandoned {
             // libdqlite's threads may still call them.
-            std::mem::forget((self.dial.take(), self.filter.take(), self.watcher.take()));
+            std::mem::forget((self.dial.take(), self.callbacks.take()));
         }
-        if self.is_ours() && matches!(self.state, State::Created | State::Stopped) {
-            self.threads.clear();
-            // SAFETY: the node's thread has ended or was never started, and so have those that use its patches.
-            unsafe { self.patches.detach() };
-        }
-        let is_left = match self.state {
-            State::Created => halted.is_err(),
-            State::Stopped => !self.library.may_destroy_after_run(),
-            State::Running | State::Abandoned => true,
-        };
-        if is_left || !self.is_ours() {
+        if !self.is_ours() || !matches!(self.state, State::Created | State::Stopped) {
             return;
         }
-        let _destroying = self.library.file_systems.lock();
-        // SAFETY: the node's thread has ended or was never started (a failed start ends it), and the handle is not
-        // used again.
-        unsafe { (self.library.functions.destroy)(self.handle.as_ptr()) }
+        self.threads.clear();
+        // SAFETY: the node's thread has ended or was never started (a failed start ends it), and so have those that use its
+        // patches. Neither pointer is used again.
+        unsafe {
+            if let Some(patches) = self.patches {
+                patches.detach();
+            }
+            if self.state == State::Created {
+                calls::dqlite_node_destroy(self.handle.as_ptr());
+            }
+        }
     }
 }
 
@@ -432,9 +351,6 @@ impl Drop for RawNode {
 impl RawNode {
     /// Appends a configuration with these members to the log.
     pub(crate) fn recover(&mut self, members: &[NodeInfo]) -> Result<()> {
-        let functions = &self.library.functions;
-        let recover =
-            (self.library).need(&functions.recover, "the recovery of a data directory")?;
         let addresses = members
             .iter()
             .map(|member| CString::new(member.address.as_str()))
@@ -443,11 +359,11 @@ impl RawNode {
                 Error::new(ErrorKind::Config, "the address of a node contains a NUL")
                     .with_source(error)
             })?;
-        let mut raw: Vec<RawMember> = members
+        let mut raw: Vec<Member> = members
             .iter()
             .zip(&addresses)
-            .map(|(member, address)| RawMember {
-                size: size_of::<RawMember>() as u64,
+            .map(|(member, address)| Member {
+                size: size_of::<Member>() as u64,
                 id: member.id,
                 address: address.as_ptr() as u64,
                 role: member.role.into(),
@@ -456,30 +372,30 @@ impl RawNode {
         let count = c_int::try_from(raw.len()).map_err(|error| {
             Error::new(ErrorKind::Config, "there are too many nodes").with_source(error)
         })?;
-        self.call("reconfigure the directory", |_, handle| {
+        self.call("reconfigure the directory", |handle| {
             // SAFETY: the handle is alive and not started; the members and their addresses outlive the call, which
             // copies them.
-            unsafe { recover(handle, raw.as_mut_ptr(), count) }
+            unsafe { calls::dqlite_node_recover_ext(handle, raw.as_mut_ptr(), count) }
         })
     }
 }
 
 /// A node object that is passed to another thread.
-struct Object(NonNull<RawHandle>);
+struct Object(NonNull<c_void>);
 
 // SAFETY: as for `RawNode`.
 unsafe impl Send for Object {}
 
 impl Object {
-    fn pointer(&self) -> *mut RawHandle {
+    fn pointer(&self) -> Pointer {
         self.0.as_ptr()
     }
 }
 
 /// Returns the text of the node's last error, or an empty text if libdqlite gives none.
-fn message(library: &Library, handle: NonNull<RawHandle>) -> String {
+fn message(handle: NonNull<c_void>) -> String {
     // SAFETY: the handle is alive; the result is a NUL-terminated buffer inside the node, and is copied here.
-    unsafe { copied((library.functions.errmsg)(handle.as_ptr())) }.unwrap_or_default()
+    unsafe { copied(calls::dqlite_node_errmsg(handle.as_ptr())) }.unwrap_or_default()
 }
 
 /// Copies a text of libdqlite.
@@ -515,17 +431,6 @@ fn failed(what: &str, code: c_int, message: &str) -> Error {
     Error::new(ErrorKind::Node, message).with_code(code)
 }
 
-/// Keeps programs that the host starts from inheriting the node's socket. Version 1.11 tries to, but passes the flag
-/// in place of the command. A child would then hold the address beyond the node's end.
-fn close_on_exec(address: &Bindable) {
-    for_each_socket(address, |socket| {
-        if let Ok(flags) = fcntl_getfd(socket) {
-            // If this fails, the flags stay as libdqlite has set them.
-            let _ = fcntl_setfd(socket, flags | FdFlags::CLOEXEC);
-        }
-    });
-}
-
 /// Closes the socket of a node whose start failed. libdqlite leaves it listening without a thread that answers, so
 /// clients would connect and wait.
 fn close_abandoned(address: &Bindable) {
@@ -540,8 +445,8 @@ fn close_abandoned(address: &Bindable) {
 
 /// Ends the connections of the node's clients, and waits until the node has released them, for `limit` at most.
 ///
-/// libdqlite does not do this itself when it is stopped: it continues with rows that it has just closed, which
-/// crashes 1.11.1, or waits for them forever (1.18.6). It does handle a client that disconnects.
+/// libdqlite does not do this itself when it is stopped: it waits for ever for the rows that it has just closed.
+/// It does handle a client that disconnects.
 fn disconnect(address: &Bindable, limit: Duration) {
     /// The first pause between two checks of the sockets, and the longest.
     const PAUSE: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(2));

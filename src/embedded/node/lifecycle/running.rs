@@ -36,9 +36,9 @@ impl Running {
     }
 
     #[cfg(test)]
-    pub(crate) fn clock(&self) -> Option<crate::embedded::node::patches::Clock> {
+    pub(crate) fn patches(&self) -> Option<crate::embedded::node::engine::patches::Patches> {
         match &*self.state.lock() {
-            State::Runs(raw, _) => raw.patches().clock(),
+            State::Runs(raw, _) => raw.patches(),
             _ => None,
         }
     }
@@ -46,14 +46,16 @@ impl Running {
     /// Returns the file with the node's pages, if it runs in this process and shares them. Never blocks.
     pub(crate) fn pages(&self) -> Option<OwnedFd> {
         match &*self.state.is_ours().then(|| self.state.try_lock())?? {
-            State::Runs(raw, _) => raw.patches().pages(),
+            State::Runs(raw, _) => raw.patches()?.pages(),
             _ => None,
         }
     }
 
     pub(crate) fn serve(&self) {
-        if let State::Runs(raw, _) = &*self.state.lock() {
-            raw.patches().withhold(false);
+        if let State::Runs(raw, _) = &*self.state.lock()
+            && let Some(patches) = raw.patches()
+        {
+            patches.serve();
         }
     }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crate::config::Storage;
 use crate::embedded::node::consensus::election::{self, Follower};
-use crate::embedded::node::consensus::log_size::{self, DEFAULT_SNAPSHOT_PARAMS};
+use crate::embedded::node::consensus::log_size;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::directory::{downgrade, files, identity, tls_record};
+use crate::embedded::node::directory::{identity, tls_record};
+use crate::embedded::node::engine::patches::{Callbacks, Patches, Setup};
 use crate::embedded::node::engine::raw::{RawNode, text};
-use crate::embedded::node::engine::version::check_sqlite;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::lifecycle::startup::Startup;
 use crate::embedded::node::monitor::{Starting, Subject};
@@ -16,10 +16,15 @@ use crate::embedded::node::storage::mode;
 use crate::embedded::node::transport::Transport;
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::embedded::node::{Node, NodeBuilder};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result};
+use crate::lock::Mutex;
 use crate::node_store::NodeInfo;
 use crate::process::Own;
 use crate::thread::with_signals_blocked;
+
+/// Locked from the check of a node's address to the end of its start. Two nodes that listen on one address at the same moment would
+/// hang in `dqlite_node_start`.
+static STARTING: Mutex<()> = Mutex::new(());
 
 impl NodeBuilder {
     /// Starts the node in a directory that the caller has prepared.
@@ -29,22 +34,9 @@ impl NodeBuilder {
 
     /// `local` is the abstract socket at which libdqlite has listened before a restart.
     pub(super) fn start_at(self, directory: Directory, local: Option<Bindable>) -> Result<Node> {
-        // Every function is looked up before there is a node, which is therefore never left half configured.
-        let library = self.check()?;
-        if let Some(sqlite) = &library.sqlite {
-            check_sqlite(library.version(), sqlite.version)?;
-        }
-        if self.disk_mode && library.functions.enable_disk_mode.function.is_none() {
-            log::warn!(
-                target: "quorate",
-                "this libdqlite has no disk_mode: the node at {} keeps its databases in memory",
-                self.address
-            );
-        } else if self.disk_mode {
-            files::check_disk_mode(directory.path())?;
-        }
+        self.check()?;
         identity::check(&directory, self.id, &self.address, self.moved)?;
-        let loadables = self.loadables(library)?;
+        let loadables = self.loadables()?;
         let subject = Subject {
             id: self.id,
             address: self.address.clone(),
@@ -55,9 +47,7 @@ impl NodeBuilder {
         };
         let monitor = Starting::new(subject, self.monitor.as_deref())?;
         let own = NodeInfo::voter(self.id, &self.address);
-        downgrade::check(directory.path(), library.version())?;
-        let has_disk = library.patches.has_disk();
-        let storage = mode::choose(directory.path(), self.parsed_storage()?, has_disk)?;
+        let storage = mode::choose(directory.path(), self.parsed_storage()?);
         let mut startup = Startup::begin(
             directory.path(),
             &own,
@@ -71,15 +61,9 @@ impl NodeBuilder {
         let is_new = startup.is_first_start()?;
         let follows_data = self.snapshot_params.is_none() && !self.dynamic_trailing;
 
-        let _one_at_a_time = library.setup.lock();
+        let _one_at_a_time = STARTING.lock();
         outer.check_free()?;
-        let mut transport = Transport::new(
-            &self.tls,
-            self.dial.clone(),
-            outer,
-            &directory,
-            library.patches.has_limits(),
-        )?;
+        let mut transport = Transport::new(&self.tls, self.dial.clone(), outer, &directory)?;
         monitor.note_acceptor(transport.acceptor());
         tls_record::keep(
             directory.path(),
@@ -96,46 +80,45 @@ impl NodeBuilder {
         if self.dial.is_none() {
             startup.note_address(&self.address);
         }
-        startup.note_version(library.version());
         startup.found(&own)?;
         // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
         // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
         // otherwise end a host that keeps the default disposition.
         let (raw, bound, bind_address) = with_signals_blocked(|| {
             let mut raw = RawNode::create(
-                library,
                 self.id,
                 &text(&self.address)?,
-                &directory.c_path(library)?,
+                &directory.c_path()?,
                 Some(startup.dial(transport.dial())),
                 self.stop_timeout,
             )?;
-            self.configure(library, Some(&mut raw))?;
+            self.configure(&mut raw)?;
             let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
-            raw.patch(self.has_exact_values, self.disk_mode)?;
-            if storage == Storage::Disk {
-                raw.use_disk(startup.known_commit()?)?;
-            }
-            raw.set_quota(self.parsed_quota()?);
-            raw.set_loadables(&loadables)?;
-            raw.patches().withhold(self.is_withheld);
-            raw.set_watcher(monitor.watcher(), self.monitor.is_some());
-            startup.watch(raw.patches().failure());
-            let params = match follows_data {
-                true => raw.find_snapshot_params(DEFAULT_SNAPSHOT_PARAMS)?,
-                false => None,
+            let on_disk = (storage == Storage::Disk).then(|| startup.known_commit());
+            let setup = Setup {
+                has_exact_values: self.has_exact_values,
+                on_disk: on_disk.transpose()?,
+                quota: self.parsed_quota()?,
+                loadables: &loadables,
+                is_withheld: self.is_withheld,
+                wants_totals: self.monitor.is_some(),
             };
             if is_new {
                 election::mark(directory.path())?;
             }
-            startup.guard(&mut raw, &own, self.auto_recovery, self.logger.clone())?;
+            let callbacks = Callbacks {
+                filter: Arc::new(startup.guard(&own, self.logger.clone())?),
+                watcher: monitor.watcher(),
+                failure: startup.failure(),
+            };
+            let patches = raw.patch(&setup, callbacks)?;
             raw.start()?;
             startup.keep_log();
             mode::record(directory.path(), storage)?;
-            if let Some(params) = params {
-                raw.keep(log_size::follow(directory.path().to_owned(), params)?);
+            if follows_data {
+                raw.keep(log_size::follow(directory.path().to_owned(), patches)?);
             }
-            self.watch_leader(&mut raw, &directory, &bind_address)?;
+            self.watch_leader(&mut raw, patches, &directory, &bind_address)?;
             Ok::<_, Error>((raw, bound, bind_address))
         })
         .map_err(|error| error.with_node(&self.address))?;
@@ -153,7 +136,7 @@ impl NodeBuilder {
             directory,
         };
         for (level, message) in node.messages() {
-            self.logger.pass_on(*level, message);
+            self.logger.write(*level, format_args!("{message}"));
         }
         node.monitor = Some(Own::new(monitor.finish(self.logger)?));
         // This comes last, because a directory in which no node has run yet has no owner.
@@ -165,6 +148,7 @@ impl NodeBuilder {
     fn watch_leader(
         &self,
         raw: &mut RawNode,
+        patches: Patches,
         directory: &Directory,
         local_address: &str,
     ) -> Result<()> {
@@ -174,22 +158,15 @@ impl NodeBuilder {
             let is_in_network = self.dial.is_none() && is_tcp;
             is_in_network && self.network_latency.is_none() && election::is_marked(directory.path())
         };
-        match raw.patches().clock() {
-            Some(clock) if self.fast_election.unwrap_or_else(is_default) => {
-                let node = Follower {
-                    address: self.address.clone(),
-                    local_address: local_address.to_owned(),
-                    clock,
-                    latency: self.network_latency,
-                };
-                raw.keep(election::watch(node, &self.tls)?);
-                Ok(())
-            }
-            None if self.fast_election == Some(true) => Err(Error::new(
-                ErrorKind::Unsupported,
-                "fast_election needs a patch that this libdqlite does not have: set network_latency instead",
-            )),
-            _ => Ok(()),
+        if self.fast_election.unwrap_or_else(is_default) {
+            let node = Follower {
+                address: self.address.clone(),
+                local_address: local_address.to_owned(),
+                patches,
+                latency: self.network_latency,
+            };
+            raw.keep(election::watch(node, &self.tls)?);
         }
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! What happens to a data directory before libdqlite sees it, at every start of a node.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use crate::config::Storage;
 use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
@@ -9,11 +9,8 @@ use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
 use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::{files, identity, salvage};
-use crate::embedded::node::engine::raw::RawNode;
-use crate::embedded::node::engine::search;
-use crate::embedded::node::engine::version::{self, Version};
+use crate::embedded::node::engine::failure::Failure;
 use crate::embedded::node::lifecycle::running::Running;
-use crate::embedded::node::patches::Failure;
 use crate::embedded::node::storage::listing::{Closed, END, METADATA, record_end};
 use crate::embedded::node::storage::progress::{PROGRESS, Progress, Record, Recorder};
 use crate::embedded::node::storage::seal::Seal;
@@ -31,8 +28,7 @@ pub(crate) struct Startup {
     directory: PathBuf,
     survey: Survey,
     gate: Arc<Gate>,
-    /// Set before the node starts, if it has that patch.
-    failure: Arc<OnceLock<Arc<Failure>>>,
+    failure: Arc<Failure>,
     messages: Vec<(LogLevel, String)>,
     has_founded: bool,
 }
@@ -151,25 +147,9 @@ impl Startup {
         Ok(())
     }
 
-    /// Gives the node `own` its [`Guard`], just before it starts. Fails if it needs one, and libdqlite allows none, unless
-    /// `auto_recovery` asks for a start at any price.
-    pub(crate) fn guard(
-        &mut self,
-        node: &mut RawNode,
-        own: &NodeInfo,
-        auto_recovery: Option<bool>,
-        logger: Logger,
-    ) -> Result<()> {
+    /// Returns the guard of the node `own`, just before it starts.
+    pub(crate) fn guard(&mut self, own: &NodeInfo, logger: Logger) -> Result<Guard> {
         let (directory, survey) = (&self.directory, &self.survey);
-        if !node.patches().can_filter() {
-            let has_lost = Behind::read(directory)?.is_some_and(|behind| behind.is_certain);
-            if has_lost && auto_recovery != Some(true) {
-                let why = "without the patch `messages`, this libdqlite would let it vote before it has caught up";
-                return Err(has_lost_entries(directory, why));
-            }
-            repair::remove(directory, BEHIND)?;
-            return repair::remove(directory, PROGRESS);
-        }
         let (_, end) = survey.last_entry();
         // A new node cannot tell whether it has had another disk.
         let begins_log = identity::is_first(own.id) && survey.metadata.term == 0;
@@ -199,10 +179,7 @@ impl Startup {
         let recorder = Recorder::open(directory, progress);
         let gate = Arc::clone(&self.gate);
         let abstention = behind.map(|behind| Abstention::new(behind, survey.last_entry()));
-        node.set_filter(Arc::new(Guard::new(
-            directory, gate, logger, recorder, abstention,
-        )));
-        Ok(())
+        Ok(Guard::new(directory, gate, logger, recorder, abstention))
     }
 
     /// Notes that the node runs, and may have written to its log.
@@ -239,27 +216,13 @@ impl Startup {
 
     /// Returns the function with which the node connects to others. `own` is that of its transport.
     pub(crate) fn dial(&self, own: Arc<DialFn>) -> Arc<DialFn> {
-        let failure = Arc::clone(&self.failure);
-        self.gate.around(move |address, deadline| {
-            if let Some(failure) = failure.get() {
-                failure.note_peer();
-            }
-            own(address, deadline)
-        })
+        self.gate
+            .around(move |address, deadline| own(address, deadline))
     }
 
-    /// Notes what the node risks with this version of libdqlite.
-    pub(crate) fn note_version(&mut self, version: Version) {
-        self.messages.extend(
-            version::risk(version, search::passed_over()).map(|text| (LogLevel::Warn, text)),
-        );
-    }
-
-    /// Makes the node stop after a failure from which it cannot go on, if it has that patch.
-    pub(crate) fn watch(&self, failure: Option<Arc<Failure>>) {
-        if let Some(failure) = failure {
-            self.failure.get_or_init(|| failure);
-        }
+    /// Returns where the engine reports a failure from which the node cannot go on.
+    pub(crate) fn failure(&self) -> Arc<Failure> {
+        Arc::clone(&self.failure)
     }
 
     /// Ends the start of a node that runs. Returns the messages for its operator.
@@ -270,14 +233,12 @@ impl Startup {
     ) -> Vec<(LogLevel, String)> {
         self.gate
             .attach(local_address, Arc::<Running>::downgrade(node));
-        if let Some(failure) = self.failure.get() {
-            let (node, directory) = (Arc::downgrade(node), self.directory.clone());
-            failure.on_failure(move |cause| {
-                if let Some(node) = node.upgrade() {
-                    stop_after_failure(node, &directory, &cause);
-                }
-            });
-        }
+        let (node, directory) = (Arc::downgrade(node), self.directory.clone());
+        self.failure.on_failure(move |cause| {
+            if let Some(node) = node.upgrade() {
+                stop_after_failure(node, &directory, &cause);
+            }
+        });
         if voters(&self.survey.members).count() <= 1 {
             record_end(&self.directory);
         }

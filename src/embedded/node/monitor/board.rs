@@ -8,9 +8,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::config::Quota;
 use crate::dqlite::facts::{Extension, Facts};
+use crate::embedded::node::engine::watch::{Flush, Report, Standing, Watcher};
 use crate::embedded::node::monitor::health::{Progress, Status};
 use crate::embedded::node::monitor::journal::is_slow;
-use crate::embedded::node::patches::watch::{Flush, Report, Standing, Watcher};
 use crate::lock::Mutex;
 use crate::net::tls::{TlsAcceptor, TlsConfig};
 

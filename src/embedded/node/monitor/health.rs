@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::embedded::node::patches::watch::Report;
+use crate::embedded::node::engine::watch::Report;
 use crate::embedded::node::transport::descriptors;
 use crate::node_store::NodeRole;
 

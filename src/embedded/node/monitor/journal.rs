@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::embedded::node::patches::watch::{Flush, Member, Standing};
+use crate::embedded::node::engine::watch::{Flush, Member, Standing};
 use crate::logging::LogLevel;
 use crate::node_store::NodeRole;
 

@@ -10,9 +10,9 @@ use rustix::process::{Resource, getrlimit};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
+use crate::embedded::node::engine::watch::{Memory, Report};
 use crate::embedded::node::monitor::board::{BOUNDS, Board, Histogram};
 use crate::embedded::node::monitor::health::{self, Status};
-use crate::embedded::node::patches::watch::{Memory, Report};
 use crate::embedded::node::storage::terms::History;
 use crate::net::tls::contents::digest_of;
 use crate::net::tls::{TlsAcceptor, TlsConfig};
@@ -273,17 +273,12 @@ fn work(text: &mut Text, report: &Report) {
     ] {
         text.one(&format!("quorate_{name}"), value, help);
     }
-    if let Some(limit) = report.data_limit {
-        let help = "The quota for all databases, or else the size for which the memory or the disk is safe.";
-        text.one("quorate_data_limit_bytes", limit, help);
-    }
-    if let Some(is_full) = report.is_full {
-        let help = "Whether the node leads, and its quota refuses writes.";
-        text.one("quorate_quota_exhausted", u8::from(is_full), help);
-    }
-    if let Some(account) = &report.memory {
-        memory(text, account);
-    }
+    let help =
+        "The quota for all databases, or else the size for which the memory or the disk is safe.";
+    text.one("quorate_data_limit_bytes", report.data_limit, help);
+    let help = "Whether the node leads, and its quota refuses writes.";
+    text.one("quorate_quota_exhausted", u8::from(report.is_full), help);
+    memory(text, &report.memory);
     text.one(
         "quorate_lock_held_seconds",
         Duration::from_millis(totals.longest_lock_ms).as_secs_f64(),

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
+use crate::embedded::node::engine::watch::Watcher;
 use crate::embedded::node::monitor::board::{Board, News};
 use crate::embedded::node::monitor::http::{Answer, Server};
 use crate::embedded::node::monitor::scribe::Scribe;
-use crate::embedded::node::patches::watch::Watcher;
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;

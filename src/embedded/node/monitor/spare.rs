@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Instant, SystemTime};
 
 use crate::embedded::node::directory::identity::{CLUSTER, JOIN};
-use crate::embedded::node::patches::watch::Standing;
+use crate::embedded::node::engine::watch::Standing;
 use crate::node_store::{NodeInfo, NodeRole, NodeStore, YamlNodeStore};
 
 fn is_listed(id: u64, nodes: &[NodeInfo]) -> bool {

@@ -2,7 +2,7 @@
 //! design, and `engine/src/readers/reader.c` does the work.
 #![allow(unsafe_code)]
 
-use std::ffi::{CString, c_char, c_int, c_void};
+use std::ffi::{CString, c_int, c_void};
 use std::num::NonZeroUsize;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::ptr::{self, NonNull};
@@ -10,8 +10,8 @@ use std::sync::{Arc, Weak};
 
 use lru::LruCache;
 
-use crate::embedded::node::engine::library::Library;
-use crate::embedded::node::lifecycle::bounded::start_within;
+use crate::embedded::node::engine::calls;
+use crate::embedded::node::engine::forks::hold_locks_at_forks;
 use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Reader, Replica};
@@ -41,49 +41,6 @@ struct RawRead<'a> {
 
 extern "C" fn has_ended(call: &Call<'_>) -> bool {
     call.check().is_err()
-}
-
-/// The functions of `reader.c`, and SQLite's `finalize`.
-#[derive(Clone, Copy)]
-struct Functions {
-    open: unsafe extern "C" fn(c_int, *const c_char, &mut *mut c_void) -> c_int,
-    close: unsafe extern "C" fn(*mut c_void),
-    read: unsafe extern "C" fn(*mut c_void, &mut RawRead<'_>, u64) -> c_int,
-    release: unsafe extern "C" fn(*mut c_void),
-    time: unsafe extern "C" fn() -> u64,
-    finalize: unsafe extern "C" fn(*mut c_void) -> c_int,
-}
-
-/// Functions of the engine, once they were looked up. They are missing if this process has no engine, or one of an earlier release.
-pub(super) type Found<T> = Mutex<Option<Option<T>>>;
-
-pub(super) fn look_up_once<T: Copy + Send>(
-    found: &'static Found<T>,
-    look_up: fn() -> Option<T>,
-    call: &Call<'_>,
-) -> Option<T> {
-    if let Some(found) = *found.try_lock()? {
-        return found;
-    }
-    // On a thread of its own, because that of the program may have a small stack.
-    start_within(call, move || Ok(*found.lock().get_or_insert_with(look_up))).ok()?
-}
-
-impl Functions {
-    fn look_up() -> Option<Functions> {
-        let library = Library::open_for_reading()?;
-        // SAFETY: the types are those of `reader.c` and `sqlite3.h`, and the library is never unloaded.
-        unsafe {
-            Some(Functions {
-                open: *library.get(b"quorate_engine_reader_open\0").ok()?,
-                close: *library.get(b"quorate_engine_reader_close\0").ok()?,
-                read: *library.get(b"quorate_engine_read_at\0").ok()?,
-                release: *library.get(b"quorate_engine_reader_release\0").ok()?,
-                time: *library.get(b"quorate_engine_time\0").ok()?,
-                finalize: *library.get(b"sqlite3_finalize\0").ok()?,
-            })
-        }
-    }
 }
 
 /// Returns the file with the pages of the node that runs now, if that shares them. Blocks until the call ends at the latest.
@@ -130,11 +87,10 @@ impl Replica for SharedPages {
             Some(file) => file,
             None => Arc::new(Own::new((self.fetch)(call)?)),
         };
-        static FOUND: Found<Functions> = Mutex::new(None);
-        let functions = look_up_once(&FOUND, Functions::look_up, call)?;
+        hold_locks_at_forks();
         let mut handle = ptr::null_mut();
         // SAFETY: the name ends with a NUL, and the reader keeps the file open.
-        let result = unsafe { (functions.open)(file.as_raw_fd(), name.as_ptr(), &mut handle) };
+        let result = unsafe { calls::reader_open(file.as_raw_fd(), name.as_ptr(), &mut handle) };
         if let Some(mut known) = self.file.try_lock() {
             *known = match result {
                 GONE => Weak::new(),
@@ -142,7 +98,6 @@ impl Replica for SharedPages {
             };
         }
         Some(Box::new(PageReader {
-            functions,
             handle: NonNull::new(handle)?,
             statements: LruCache::sparse(statements),
             file,
@@ -158,7 +113,6 @@ struct Statement {
 }
 
 struct PageReader {
-    functions: Functions,
     handle: NonNull<c_void>,
     statements: LruCache<Box<str>, Statement>,
     file: Arc<Own<OwnedFd>>,
@@ -176,7 +130,7 @@ impl PageReader {
         };
         if let Some((_, old)) = self.statements.push(sql.into(), new) {
             // SAFETY: the statement is null or one of this reader, and is not used again.
-            unsafe { (self.functions.finalize)(old.handle) };
+            unsafe { calls::sqlite3_finalize(old.handle) };
         }
         self.statements.get_mut(sql)
     }
@@ -184,7 +138,7 @@ impl PageReader {
 
 impl Reader for PageReader {
     fn read(&mut self, query: &LocalQuery<'_>, call: &Call<'_>) -> LocalAnswer<'_> {
-        let (function, reader) = (self.functions.read, self.handle.as_ptr());
+        let reader = self.handle.as_ptr();
         let statement = match self.statements.get_mut(query.sql) {
             Some(known) => Some(known),
             None => self.add(query.sql),
@@ -211,7 +165,8 @@ impl Reader for PageReader {
         };
         let snapshot = query.snapshot.unwrap_or(0);
         // SAFETY: the reader is open, the statement is null or one of it, and the other pointers outlive the call.
-        let result = on_own_stack(|| unsafe { function(reader, &mut read, snapshot) });
+        let result =
+            on_own_stack(|| unsafe { calls::read_at(reader, (&raw mut read).cast(), snapshot) });
         let (answer, size) = (read.answer, read.answer_size);
         if matches!(result, ANSWERED | NOT_THIS) {
             attempts.note(result == ANSWERED);
@@ -226,12 +181,12 @@ impl Reader for PageReader {
 
     fn release(&mut self) {
         // SAFETY: the reader is open, and `&mut self` shows that its last answer is no longer borrowed.
-        unsafe { (self.functions.release)(self.handle.as_ptr()) }
+        unsafe { calls::reader_release(self.handle.as_ptr()) }
     }
 
     fn time(&self) -> u64 {
         // SAFETY: it takes no arguments, and any thread may call it.
-        unsafe { (self.functions.time)() }
+        unsafe { calls::time() }
     }
 }
 
@@ -244,9 +199,9 @@ impl Drop for PageReader {
         // SAFETY: the statements are null or those of this reader, and nothing uses either again.
         unsafe {
             for (_, statement) in &self.statements {
-                (self.functions.finalize)(statement.handle);
+                calls::sqlite3_finalize(statement.handle);
             }
-            (self.functions.close)(self.handle.as_ptr());
+            calls::reader_close(self.handle.as_ptr());
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::config::{Storage, cache_of_tests};
 use crate::embedded::node::storage::listing::{Listing, Snapshot};
 use crate::embedded::node::storage::repair;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::Result;
 
 /// Only its presence counts.
 pub(crate) const ON_DISK: &str = "quorate-on-disk";
@@ -14,21 +14,12 @@ const TEXT: &str = "The node has storage=disk. A start with storage=memory remov
 /// The bytes for the open segments of a node that starts.
 const ROOM_FOR_LOG: u64 = 32 << 20;
 
-/// Returns the mode in which the node is to run. `has_disk` says whether its libdqlite knows that mode.
-pub(crate) fn choose(directory: &Path, option: Option<Storage>, has_disk: bool) -> Result<Storage> {
+/// Returns the mode in which the node is to run.
+pub(crate) fn choose(directory: &Path, option: Option<Storage>) -> Storage {
     match option {
-        Some(mode) => Ok(mode),
-        None if has_disk && cache_of_tests().is_some() => Ok(Storage::Disk),
-        None if !is_recorded(directory) => Ok(Storage::Memory),
-        None if has_disk => Ok(Storage::Disk),
-        None => {
-            let message = format!(
-                "the data directory {} has storage=disk, which needs the engine of this version of quorate, with its patches: use \
-                 that, or give the option storage=memory if all data fits the memory",
-                directory.display()
-            );
-            Err(Error::new(ErrorKind::Unsupported, message))
-        }
+        Some(mode) => mode,
+        None if cache_of_tests().is_some() || is_recorded(directory) => Storage::Disk,
+        None => Storage::Memory,
     }
 }
 

@@ -50,7 +50,6 @@ impl Transport {
         dial: Option<Arc<DialFn>>,
         outer: Bindable,
         directory: &Directory,
-        knows_roles: bool,
     ) -> Result<Transport> {
         let mut transport = Transport {
             outer,
@@ -93,7 +92,6 @@ impl Transport {
             listener: listener.into(),
             acceptor: Some(acceptor),
             checks_user: false,
-            knows_roles,
         });
         transport.has_tls = true;
         Ok(transport)
@@ -125,7 +123,6 @@ impl Transport {
                 listener,
                 acceptor: None,
                 checks_user: !has_socket_file,
-                knows_roles: false,
             }),
             Err(error) => log::warn!(
                 target: "quorate",

@@ -55,8 +55,6 @@ pub(crate) struct Entrance {
     pub(crate) acceptor: Option<Arc<TlsAcceptor>>,
     /// Whether processes of other users are turned away, as the mode of a file would do.
     pub(crate) checks_user: bool,
-    /// Whether the node is told of each certificate. If not, one with a role is refused.
-    pub(crate) knows_roles: bool,
 }
 
 /// The state that the relay's thread shares with the threads that give it connections.
@@ -224,7 +222,7 @@ impl Links {
             self.handshakes
                 .push_back((link.since + HANDSHAKE_TIMEOUT, self.last_key));
         }
-        if link.introduces == Some(true) && is_reserved(&link.local) {
+        if link.introduces && is_reserved(&link.local) {
             self.crowd.push(self.last_key);
         }
         self.due.push(self.last_key);
@@ -233,7 +231,7 @@ impl Links {
 
     /// Reports whether no client is to be accepted now, and then ends those that are slow.
     fn is_crowded(&mut self) -> bool {
-        let is_new = |link: &Link| link.introduces.is_some();
+        let is_new = |link: &Link| link.introduces;
         self.crowd
             .retain(|key| self.all.get(key).is_some_and(is_new));
         let is_crowded = self.crowd.len() >= CROWD.0;
@@ -379,7 +377,7 @@ fn accept(entrance: &Entrance, node: &Bindable) -> Result<Option<Link>> {
     })?;
     name_after(&local, &remote);
     Ok(Some(Link {
-        introduces: entrance.acceptor.as_ref().map(|_| entrance.knows_roles),
+        introduces: entrance.acceptor.is_some(),
         ..Link::new(remote, local.into())
     }))
 }
@@ -396,8 +394,8 @@ struct Link {
     /// Whether the last turn ended with work left to do.
     has_more: bool,
     since: Instant,
-    /// Until the handshake of a client has ended: whether the node knows roles.
-    introduces: Option<bool>,
+    /// Whether the node has yet to be told of the certificate of this client.
+    introduces: bool,
     /// How often the TLS files had changed when the peer was last verified again.
     checked: u64,
     /// What the poller waits for, at the remote and at the local end.
@@ -415,7 +413,7 @@ impl Link {
             local_has_ended: false,
             has_more: true,
             since: Instant::now(),
-            introduces: None,
+            introduces: false,
             checked: 0,
             watched: [None; 2],
         }
@@ -501,28 +499,19 @@ impl Link {
 }
 
 /// Reads from the remote end. The first byte of a client comes behind what the node has to know of its certificate.
-fn read_client(
-    remote: &mut Socket,
-    introduces: &mut Option<bool>,
-    buffer: &mut [u8],
-) -> io::Result<usize> {
-    let Some(knows_roles) = *introduces else {
+fn read_client(remote: &mut Socket, introduces: &mut bool, buffer: &mut [u8]) -> io::Result<usize> {
+    if !*introduces {
         return remote.try_read(buffer);
-    };
+    }
     let mut first = [0];
     if remote.try_read(&mut first)? == 0 {
         return Ok(0);
     }
-    let before = match remote.tls().and_then(TlsSession::client) {
-        Some((name, role)) if knows_roles => introduction(&name, role),
-        Some((_, None)) => Vec::new(),
-        _ => {
-            return Err(io::Error::other(
-                "its certificate has a role, which needs the engine",
-            ));
-        }
-    };
-    *introduces = None;
+    let client = remote.tls().and_then(TlsSession::client);
+    let (name, role) =
+        client.ok_or_else(|| io::Error::other("its certificate has no role that a node knows"))?;
+    let before = introduction(&name, role);
+    *introduces = false;
     [&before[..], &first].concat().as_slice().read(buffer)
 }
 

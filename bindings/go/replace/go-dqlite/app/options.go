@@ -122,7 +122,7 @@ func WithDiskMode(disk bool) Option { return set("disk", core.WithDiskMode(disk)
 func WithAutoRecovery(recovery bool) Option { return set("recovery", core.WithAutoRecovery(recovery)) }
 
 // WithBusyTimeout sets how long a write waits for another connection's transaction. By default it fails at once, or on
-// the engine when one transaction has had the lock for 50 ms. The option needs libdqlite 1.18.2.
+// the engine when one transaction has had the lock for 50 ms.
 func WithBusyTimeout(timeout time.Duration) Option { return func(o *options) { o.busy = timeout } }
 
 // forCore returns the options for quorate's package, with go-dqlite's defaults.

@@ -211,7 +211,7 @@ class Callbacks:
                 if error.code != 1:
                     raise
                 raise NotSupportedError(_NO_NODE if "no such function" in str(error) else str(error)) from None
-            (self._socket, self._mailbox), self.is_cut_off = accept(listener, secret, native._time_left()), False
+            (self._socket, self._mailbox), self.is_cut_off = accept(listener, secret), False
         self._aggregates.clear()
         try:
             served = weakref.ref(self), native._turn, self._socket

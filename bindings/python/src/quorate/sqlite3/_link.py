@@ -62,7 +62,7 @@ class Mailbox:
         return not found
 
 
-def accept(listener: socket.socket, secret: bytes, timeout: int) -> tuple[socket.socket, Mailbox | None]:
+def accept(listener: socket.socket, secret: bytes) -> tuple[socket.socket, Mailbox | None]:
     """Return the connection of the node, which waits with the secret. Any process could have dialled the name."""
     listener.setblocking(False)
     # Under gevent, the greenlet that answers must not block.
@@ -78,7 +78,7 @@ def accept(listener: socket.socket, secret: bytes, timeout: int) -> tuple[socket
                 if hmac.compare_digest(proof, secret):
                     link.setblocking(True)
                     handle = _MailboxHandle()
-                    handle.value = library.quorate_mailbox_open(files[0], timeout) if files else None
+                    handle.value = library.quorate_mailbox_open(files[0]) if files else None
                     return link, Mailbox(handle) if handle else None
         finally:
             for file in files:

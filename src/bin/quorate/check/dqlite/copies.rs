@@ -52,7 +52,7 @@ pub(super) fn check(
     };
     if !is_complete {
         let text = format!(
-            "only {name} is checked: {leader} does not list its other databases, because quorate does not run it"
+            "only {name} is checked: {leader} does not list its other databases, because it does not run the engine"
         );
         report.skipped("databases", text);
     }

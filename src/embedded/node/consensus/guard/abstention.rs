@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::dqlite::wire::extensions::{HAS_NO_LOG, NO_ENTRY};
 use crate::embedded::node::consensus::behind::{Behind, Position};
-use crate::embedded::node::patches::messages::{
+use crate::embedded::node::engine::messages::{
     ENTRIES, ENTRIES_RESULT, Message, State, VOTE, VOTE_RESULT,
 };
 

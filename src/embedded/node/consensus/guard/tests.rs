@@ -2,7 +2,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::embedded::node::consensus::behind::{Behind, Position, UNKNOWN};
-use crate::embedded::node::patches::messages::VOTE;
+use crate::embedded::node::engine::messages::VOTE;
 
 const TERM: u64 = 7;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::dqlite::facts::Facts;
+use crate::embedded::node::engine::calls::Put;
 use crate::node_store::NodeRole;
 
 /// Receives the reports of a node. It is called on the node's loop, so it must not wait for anything.
@@ -85,14 +86,14 @@ pub(crate) struct Report {
     pub(crate) totals: Totals,
     pub(crate) commits: Commits,
     /// The quota in bytes, or else the size for which the memory or the disk is safe.
-    pub(crate) data_limit: Option<u64>,
-    pub(crate) memory: Option<Memory>,
+    pub(crate) data_limit: u64,
+    pub(crate) memory: Memory,
     /// Whether the node leads, and the quota refuses writes.
-    pub(crate) is_full: Option<bool>,
+    pub(crate) is_full: bool,
 }
 
 /// The `enum figure` of the engine, in bytes. They are 0 unless the totals were asked for.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 #[repr(C)]
 pub(crate) struct Memory {
     pub(crate) limit: u64,
@@ -168,9 +169,12 @@ struct Observation {
     write_size: u64,
     totals: Totals,
     commits: Commits,
+    data_limit: u64,
+    memory: Memory,
+    is_full: u64,
 }
 
-pub(super) type Context = *const Arc<dyn Watcher>;
+type Context = *const Arc<dyn Watcher>;
 
 #[repr(C)]
 pub(super) struct Calls {
@@ -179,22 +183,11 @@ pub(super) struct Calls {
     note_flush: unsafe extern "C" fn(Context, u64, u64),
 }
 
-/// An engine with limits has the limit of the data behind each observation, and one with an account also its [`Memory`], and
-/// whether the quota refuses writes.
-pub(super) fn calls(has_limits: bool, has_account: bool) -> &'static Calls {
-    const fn of<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>() -> Calls {
-        Calls {
-            observe: observe::<HAS_LIMIT, HAS_ACCOUNT>,
-            note_commit,
-            note_flush,
-        }
-    }
-    match (has_limits, has_account) {
-        (true, true) => &const { of::<true, true>() },
-        (true, false) => &const { of::<true, false>() },
-        (false, _) => &const { of::<false, false>() },
-    }
-}
+pub(super) static CALLS: Calls = Calls {
+    observe,
+    note_commit,
+    note_flush,
+};
 
 /// # Safety
 ///
@@ -211,20 +204,7 @@ unsafe fn copied(text: *const c_char) -> String {
 /// # Safety
 ///
 /// Both pointers must be valid, and so must those of the observation.
-unsafe extern "C" fn observe<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>(
-    watcher: Context,
-    seen: *const Observation,
-) {
-    // SAFETY: such an engine passes a longer struct, with this field next.
-    let data_limit = HAS_LIMIT.then(|| unsafe { seen.add(1).cast::<u64>().read() });
-    // SAFETY: as above, behind that field.
-    let memory =
-        HAS_ACCOUNT.then(|| unsafe { seen.add(1).cast::<u64>().add(1).cast::<Memory>().read() });
-    // SAFETY: as above, behind those figures.
-    let is_full = HAS_ACCOUNT.then(|| unsafe {
-        let memory = seen.add(1).cast::<u64>().add(1).cast::<Memory>();
-        memory.add(1).cast::<u64>().read() != 0
-    });
+unsafe extern "C" fn observe(watcher: Context, seen: *const Observation) {
     // SAFETY: guaranteed by the caller.
     let (watcher, seen) = unsafe { (&*watcher, &*seen) };
     // SAFETY: as above. The engine has an array also for no members.
@@ -261,21 +241,25 @@ unsafe extern "C" fn observe<const HAS_LIMIT: bool, const HAS_ACCOUNT: bool>(
         log: seen.log,
         totals: seen.totals,
         commits: seen.commits,
-        data_limit,
-        memory,
-        is_full,
+        data_limit: seen.data_limit,
+        memory: seen.memory,
+        is_full: seen.is_full != 0,
     });
 }
 
-type Put = unsafe extern "C" fn(*mut c_void, *const u8, usize) -> c_int;
-pub(super) type Describe = unsafe extern "C" fn(Context, Put, *mut c_void) -> c_int;
-
 /// # Safety
 ///
-/// `watcher` must be valid, and `put` must append bytes to `answer`.
-pub(super) unsafe extern "C" fn describe(watcher: Context, put: Put, answer: *mut c_void) -> c_int {
+/// `watcher` must be a [`Context`], and `put` must append bytes to `answer`.
+pub(super) unsafe extern "C" fn describe(
+    watcher: *const c_void,
+    put: Put,
+    answer: *mut c_void,
+) -> c_int {
     // SAFETY: guaranteed by the caller.
-    let text = unsafe { &*watcher }.facts().encode() + "\0";
+    let text = unsafe { &*watcher.cast::<Arc<dyn Watcher>>() }
+        .facts()
+        .encode()
+        + "\0";
     // SAFETY: as above.
     unsafe { put(answer, text.as_ptr(), text.len()) }
 }

@@ -1,6 +1,6 @@
-//! Raft's messages and progress, in one form for all versions, and the filter that sees them on the node's thread.
+//! Raft's messages and progress, and the filter that sees them on the node's thread.
 //!
-//! `engine/src/raft/messages.c` has the same types, and `system/messages.rs` makes them of those of raft 0.15.
+//! `engine/src/raft/messages.c` has the same types.
 #![allow(unsafe_code)]
 
 use std::borrow::Cow;
@@ -22,7 +22,7 @@ const VOTER: c_int = 1;
 pub(crate) struct Message {
     pub(crate) kind: u64,
     pub(crate) peer: u64,
-    pub(super) address: *const c_char,
+    address: *const c_char,
     pub(crate) term: u64,
     /// The entry before the `entries`; or the last one of a follower, a candidate or a snapshot.
     pub(crate) index: u64,
@@ -47,13 +47,14 @@ impl Message {
         self.kind == ENTRIES && self.rejected != 0
     }
 
-    /// Makes an [`ENTRIES_RESULT`] say that its follower does not vote yet. It has no field of its own, since engines of earlier
-    /// releases fix the size of a message; they ignore it.
+    /// Makes an [`ENTRIES_RESULT`] say that its follower does not vote yet. It has no field of its own, since raft
+    /// fixes the size of a message; other servers ignore it.
     pub(crate) fn note_abstention(&mut self) {
         self.entries = 1;
     }
 
     /// Returns a message that has only what all kinds have.
+    #[cfg(test)]
     pub(crate) fn new(kind: u64, peer: u64, term: u64) -> Message {
         Message {
             kind,
@@ -71,7 +72,7 @@ impl Message {
 
 /// `struct raft_server`.
 #[repr(C)]
-pub(super) struct Server {
+struct Server {
     id: u64,
     address: *const c_char,
     role: c_int,
@@ -86,8 +87,8 @@ pub(crate) struct State {
     pub(crate) stored: u64,
     /// The last entry that is known to be committed.
     pub(crate) committed: u64,
-    pub(super) servers: *const Server,
-    pub(super) server_count: usize,
+    servers: *const Server,
+    server_count: usize,
 }
 
 impl State {
