@@ -63,8 +63,7 @@
  * that takes them fails, unless they are revoked (`quorate_callbacks_revoke`).
  *
  * UNLOADING. A program that has opened the library with dlopen may close it, and open it again. The library stays
- * in memory; its threads exit shortly after the last handle is freed. But if a node has run inside the process on a
- * system's libdqlite, four idle libuv threads remain: terminate such a program with exit, not pthread_exit.
+ * in memory; its threads exit shortly after the last handle is freed.
  *
  * VERSIONS. The numeric values of statuses, types and other enums are never reused; a caller must expect new ones.
  * The comment of a function that was added after 0.1.0 says in which version.
@@ -2409,27 +2408,24 @@ quorate_status quorate_config_new(const char *url,
  * Options of the node of an embedded database:
  *
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
- * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP; it needs the engine
- * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the memory or the disk. It needs the engine
- * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new one has `memory`. `disk` needs the engine
- * - `extensions`: the files of [loadable extensions](extensions.md), separated by commas; without it, those of `QUORATE_EXTENSIONS`. Their code is run, as that of `library` is. It needs the engine
+ * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP
+ * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the memory or the disk
+ * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new one has `memory`
+ * - `extensions`: the files of [loadable extensions](extensions.md), separated by commas; without it, those of `QUORATE_EXTENSIONS`. Their code is run, so accept no connection string from a source that you do not trust
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
- * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or, on the engine, hangs. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
+ * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or hangs. Without it: on in a directory that version 0.2 or later has set up, unless `network_latency` is given
  * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
- * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit (libdqlite 1.18.2)
- * - `snapshot_compression`: whether snapshots are compressed, as they are without it (1.16.2)
- * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144 (1.15)
- * - `disk_mode`: whether the databases are kept in files; experimental (1.13 to 1.18.2), and a warning with other versions. The engine has `storage` instead
- * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if its cluster has other voters (1.16)
- * - `pool_threads`: the number of threads for SQLite's work; 4 without it (1.16.5)
- * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout` (1.18.2)
+ * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit
+ * - `snapshot_compression`: whether snapshots are compressed, as they are without it
+ * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144
+ * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if its cluster has other voters
+ * - `pool_threads`: the number of threads for SQLite's work; 4 without it
+ * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout`
  * - `stop_timeout`: how long the node may take to stop; 10s without it
- * - `library`: the file of libdqlite. Its code is run, so accept no connection string from a source that you do not trust
  * - `initial_cluster`: in place of `join`, all nodes that [start a cluster together](cluster.md#the-same-command-on-every-node), separated by commas; it needs `address`
  * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
  * - `roles_interval`: how often the leader checks the roles; 30s without it
  * - `failure_domain`, `weight`: numbers by which [roles](cluster.md#roles) are assigned: voters are spread over the domains, such as availability zones, and lower weights are preferred
- * - `role_management`, `target_voters`, `target_standbys`: whether libdqlite assigns roles by itself, and how many voters and stand-bys it aims for; rarely needed, since quorate does that by `voters` and `standbys` (1.15)
  *
  * Options of Picodata and PostgreSQL:
  *
@@ -4862,13 +4858,12 @@ void quorate_pending_free(struct quorate_pending *pending);
  */
 
 /**
- * Maps the file that a node has sent, which the caller closes. Returns NULL if that is not possible within the
- * timeout. All calls then take the socket.
+ * Maps the file that a node has sent, which the caller closes. Returns NULL if that is not possible. All calls then take
+ * the socket.
  *
  * Since 0.4.0.
  */
-struct quorate_mailbox *quorate_mailbox_open(int32_t descriptor,
-                                             int64_t timeout_ms);
+struct quorate_mailbox *quorate_mailbox_open(int32_t descriptor);
 
 /**
  * Returns the bytes that have each call, and get its answer. They belong to the mailbox. Returns NULL for NULL.
@@ -5758,15 +5753,14 @@ quorate_status quorate_node_config_new(uint64_t id,
 
 /**
  * Sets an option by its name. Durations are written as `500ms` or as a plain number of seconds, and booleans as `true`
- * and `false`. A version in parentheses is that of the libdqlite that introduced the option. With an older libdqlite,
- * starting the node returns `QUORATE_STATUS_UNSUPPORTED`.
+ * and `false`.
  *
  * - `bind_address`: where the node listens, if that is not its address
- * - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP (quorate's engine)
- * - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto` (quorate's engine)
- * - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode (quorate's engine)
+ * - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP
+ * - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto`
+ * - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode
  * - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
- *   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS` (quorate's engine)
+ *   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS`
  * - `moved`: allow an address that differs from the one recorded in the data directory
  * - `stop_timeout` (default 10s): how long stopping the node may take before the library stops waiting for it
  * - `failure_domain`: the number of the failure domain that the node reports
@@ -5775,21 +5769,17 @@ quorate_status quorate_node_config_new(uint64_t id,
  *   without `network_latency`
  * - `snapshot_params`: the number of log entries between two snapshots, and the number kept after one, as
  *   `1024,8192`
- * - `dynamic_trailing`: keep fewer entries if they take more room than the snapshot (libdqlite 1.18.2)
- * - `block_size`: the size in bytes of a block of the log (1.15.0)
- * - `role_management`: let the leader assign and withdraw roles (1.15.0)
- * - `disk_mode`: keep the databases in files, not in memory, if libdqlite can (1.13.0 to 1.18.2)
- * - `target_voters`, `target_standbys`: the numbers of voters and stand-bys that role management maintains (1.15.0)
- * - `auto_recovery`: whether corrupt files may be removed at startup (1.16.0)
- * - `snapshot_compression`: whether snapshots are compressed (1.16.2)
- * - `pool_threads`: the number of threads for SQLite's work on disk (1.16.5)
- * - `busy_timeout`: how long a write waits for another transaction (1.18.2)
+ * - `dynamic_trailing`: keep fewer entries if they take more room than the snapshot
+ * - `block_size`: the size in bytes of a block of the log
+ * - `auto_recovery`: whether corrupt files may be removed at startup
+ * - `snapshot_compression`: whether snapshots are compressed
+ * - `pool_threads`: the number of threads for SQLite's work on disk
+ * - `busy_timeout`: how long a write waits for another transaction
  * - `sslcert`, `sslkey`, `sslrootcert`: the files of the node's certificate, its key and the cluster's CA. They
  *   turn on TLS between the nodes and to clients, and are read again when they change
  * - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of
  *   other nodes
  * - `sslservername`: the name to expect in those certificates instead of the host
- * - `library`: the path of the libdqlite shared library
  */
 quorate_status quorate_node_config_set(const struct quorate_node_config *config,
                                        const char *option,
@@ -5866,8 +5856,8 @@ const char *quorate_node_local_address(const struct quorate_node *node,
 
 /**
  * Hands over a node's duties before it is stopped: leadership to another voter, then its vote to another node. Blocks
- * without a timeout. Returns `QUORATE_STATUS_UNSUPPORTED` before libdqlite 1.15.0, and `QUORATE_STATUS_NODE` if not
- * everything could be handed over. You can still stop the node.
+ * without a timeout. Returns `QUORATE_STATUS_NODE` if not everything could be handed over. You can still stop the
+ * node.
  */
 quorate_status quorate_node_handover(const struct quorate_node *node,
                                      struct quorate_error **out_error);
@@ -5925,8 +5915,7 @@ quorate_status quorate_node_last_entry(const char *directory,
                                        struct quorate_error **out_error);
 
 /**
- * Gets the version that libdqlite reports: major × 1,000,000 + minor × 1,000 + release. Some releases report an
- * older one.
+ * Gets the version of the engine's dqlite: major × 1,000,000 + minor × 1,000 + release.
  */
 quorate_status quorate_node_library_version(uint32_t *out_version,
                                             struct quorate_error **out_error);

@@ -129,9 +129,12 @@ pub(crate) struct Options {
     /// The flags that a node refuses, each with its cure.
     #[arg(long, hide = true, value_parser = refuse("library"))]
     library: Option<String>,
-    #[arg(long, hide = true, aliases = ["target-voters", "target-standbys"], num_args = 0..=1, default_missing_value = "on")]
-    #[arg(value_parser = refuse("role_management"))]
+    #[arg(long, hide = true, num_args = 0, default_missing_value = "on", value_parser = refuse("role_management"))]
     role_management: Option<String>,
+    #[arg(long, hide = true, value_parser = refuse("target_voters"))]
+    target_voters: Option<String>,
+    #[arg(long, hide = true, value_parser = refuse("target_standbys"))]
+    target_standbys: Option<String>,
     /// Kill the node when its parent process exits
     #[arg(long)]
     die_with_parent: bool,
@@ -279,11 +282,12 @@ fn wait(
 }
 
 /// Returns a parser that answers each value with the library's error for `option`.
-fn refuse(option: &'static str) -> impl Fn(&str) -> quorate::Result<String> + Clone {
+fn refuse(option: &'static str) -> impl Fn(&str) -> Result<String, String> + Clone {
     move |value| {
-        Config::parse("dqlite:///main/main")?
-            .set(option, value)
-            .map(|_| value.to_owned())
+        let set = Config::parse("dqlite:///main/main")
+            .and_then(|mut config| config.set(option, value).map(drop));
+        set.map(|()| value.to_owned())
+            .map_err(|error| error.message().to_owned())
     }
 }
 

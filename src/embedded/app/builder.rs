@@ -460,6 +460,7 @@ impl AppBuilder {
     }
 
     fn check(&self) -> Result<()> {
+        crate::embedded::node::check_environment()?;
         let bad = |message: String| Err(Error::new(ErrorKind::Config, message));
         if self.voters < 3 || self.voters.is_multiple_of(2) {
             return bad(format!(

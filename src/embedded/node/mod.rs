@@ -101,7 +101,7 @@ pub(crate) use crate::embedded::node::directory::{Directory, release_inherited_l
 pub(crate) use crate::embedded::node::functions::call_each;
 pub(crate) use crate::embedded::node::lifecycle::bounded::start_within;
 pub(crate) use crate::embedded::node::monitor::confirm_spare;
-pub(crate) use crate::embedded::node::options::OptionValue;
+pub(crate) use crate::embedded::node::options::{OptionValue, check_environment};
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
 pub(crate) use crate::embedded::node::transport::address::{

@@ -89,7 +89,7 @@ impl NodeBuilder {
 }
 
 /// Refuses a variable that asks for another server than the engine, which would otherwise run in its place unnoticed.
-pub(super) fn check_environment() -> Result<()> {
+pub(crate) fn check_environment() -> Result<()> {
     let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     match ["QUORATE_LIBDQLITE", "QUORATE_PATCHES"]
         .into_iter()

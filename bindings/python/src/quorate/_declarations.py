@@ -487,7 +487,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_retry_pause": (c_uint64, [c_uint32]),
     "quorate_status_is_transient": (c_bool, [c_int32]),
     "quorate_many_stays": (c_bool, [POINTER(Many)]),
-    "quorate_mailbox_open": (c_void_p, [c_int32, c_int64]),
+    "quorate_mailbox_open": (c_void_p, [c_int32]),
     "quorate_mailbox_bytes": (c_void_p, [c_void_p]),
     "quorate_mailbox_listen": (None, [c_void_p, c_void_p]),
     "quorate_mailbox_next": (c_int32, [c_void_p]),

@@ -37,7 +37,6 @@ class Options(TypedDict, total=False):
     crash_guard: bool | str
     dbname: Value
     dial_timeout: Duration
-    disk_mode: bool | str
     dynamic_trailing: bool | str
     early_answers: bool | str
     exactly_once: bool | str
@@ -55,7 +54,6 @@ class Options(TypedDict, total=False):
     keepalives_count: int | str
     keepalives_idle: Duration
     keepalives_interval: Duration
-    library: Value
     load_balance_hosts: Value
     log_slow: Duration
     max_message: int | str
@@ -94,7 +92,6 @@ class Options(TypedDict, total=False):
     retry_limit: int | str
     rewrite: bool | str
     role: Value
-    role_management: bool | str
     roles_interval: Duration
     rows_in_flight: Value
     service_url: Value
@@ -124,8 +121,6 @@ class Options(TypedDict, total=False):
     storage: Value
     store: Value
     target_session_attrs: Value
-    target_standbys: int | str
-    target_voters: int | str
     tcp_user_timeout: Value
     tier: Value
     topology: bool | str
@@ -151,18 +146,15 @@ class NodeOptions(TypedDict, total=False):
     bind_address: Value
     block_size: int | str
     busy_timeout: Duration
-    disk_mode: bool | str
     dynamic_trailing: bool | str
     extensions: Value
     failure_domain: int | str
     fast_election: bool | str
-    library: Value
     monitor: Value
     moved: bool | str
     network_latency: Duration
     pool_threads: int | str
     quota: Value
-    role_management: bool | str
     snapshot_compression: bool | str
     snapshot_params: Value
     sslcert: Value
@@ -172,8 +164,6 @@ class NodeOptions(TypedDict, total=False):
     sslservername: Value
     stop_timeout: Duration
     storage: Value
-    target_standbys: int | str
-    target_voters: int | str
 
 
 class AppOptions(TypedDict, total=False):
@@ -183,19 +173,16 @@ class AppOptions(TypedDict, total=False):
     bind_address: Value
     block_size: int | str
     busy_timeout: Duration
-    disk_mode: bool | str
     dynamic_trailing: bool | str
     early_standby: bool | str
     extensions: Value
     fast_election: bool | str
     initial_cluster: Value
-    library: Value
     monitor: Value
     moved: Value
     network_latency: Duration
     pool_threads: int | str
     quota: Value
-    role_management: bool | str
     roles_interval: Duration
     snapshot_compression: bool | str
     snapshot_params: Value
@@ -204,5 +191,3 @@ class AppOptions(TypedDict, total=False):
     sslservername: Value
     stop_timeout: Duration
     storage: Value
-    target_standbys: int | str
-    target_voters: int | str

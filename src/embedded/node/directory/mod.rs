@@ -191,7 +191,7 @@ impl Directory {
 
     fn lock(path: &Path) -> Result<Option<Directory>> {
         let handle = File::open(path).map_err(|error| failed("cannot open", path, error))?;
-        // libdqlite locks a file there itself, but only since 1.16.5. The kernel releases this lock when the process
+        // libdqlite locks a file there itself, but only when the node starts. The kernel releases this lock when the process
         // ends.
         let lock = || flock(&handle, FlockOperation::NonBlockingLockExclusive);
         let locked = match lock() {

@@ -1,7 +1,7 @@
 //! The log, the snapshots and the term in a data directory, read without libdqlite.
 //!
-//! libdqlite is no judge of damage: it drops a segment with a wrong checksum and goes on, aborts on an open segment that
-//! is cut short, and 1.11.1 never returns from a snapshot that is. So the files are examined before it sees them.
+//! libdqlite is no judge of damage: it drops a segment with a wrong checksum and goes on, and aborts on an open segment that
+//! is cut short. So the files are examined before it sees them.
 //!
 //! | module | purpose |
 //! | --- | --- |

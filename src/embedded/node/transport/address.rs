@@ -1,8 +1,7 @@
 //! The addresses of a node: their form, the socket addresses that they resolve to, and whether one is free to bind.
 //! Also the address of this machine in its network, for a node without a given one.
 //!
-//! 1.11 binds only numeric IPv4 addresses, and takes a port that is not a number for 0, which is any free port. No
-//! version accepts a host name. Names are therefore resolved and ports checked here.
+//! dqlite accepts no host name, so names are resolved and ports checked here.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::os::fd::OwnedFd;

@@ -1,6 +1,6 @@
 //! How a node is reached and reaches others: through libdqlite itself, or through the relay.
 //!
-//! libdqlite has a connect function of its own, but that one accepts only numeric IPv4 addresses (up to 1.18.6), waits
+//! libdqlite has a connect function of its own, but that one accepts only numeric IPv4 addresses, waits
 //! for as long as the kernel does, and leaves its sockets open in child processes.
 #![allow(unsafe_code)]
 
@@ -199,8 +199,7 @@ impl Drop for Connections {
     }
 }
 
-/// Connects to the node at `address`. The engine calls this function on a thread of its own, and another libdqlite on one
-/// of libuv's pool.
+/// Connects to the node at `address`. The engine calls this function on a thread of its own.
 ///
 /// # Safety
 ///
