@@ -1,5 +1,5 @@
 #!/bin/sh
-# Links the simulation with the objects of the engine. The status is 3 if the engine's sources cannot be had.
+# Links the simulation with the objects of the engine.
 #
 #     build.sh FOLDER      FOLDER must not exist; it gets libdqlite.so.0
 #

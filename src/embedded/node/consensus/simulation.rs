@@ -17,7 +17,7 @@ use crate::embedded::node::engine::messages::{CALLS, Calls, Filter};
 use crate::embedded::node::storage::progress::Recorder;
 use crate::logging::Logger;
 use crate::node_store::{NodeInfo, NodeRole};
-use crate::postgres::tests::basic::{TempDir, not_run, run_alone};
+use crate::postgres::tests::basic::{TempDir, run_alone};
 
 /// By raft's numbers.
 const ROLES: [NodeRole; 3] = [NodeRole::StandBy, NodeRole::Voter, NodeRole::Spare];
@@ -132,9 +132,6 @@ fn a_simulated_cluster_is_safe_and_recovers() {
         .env_remove("LD_PRELOAD")
         .status()
         .unwrap();
-    if built.code() == Some(3) {
-        return not_run("it needs the sources of the engine");
-    }
     assert!(built.success());
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let (first, count) = (number("RAFT_SEED", 1), number("RAFT_SEEDS", 300));
