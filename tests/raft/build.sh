@@ -1,5 +1,5 @@
 #!/bin/sh
-# Links the simulation with the objects of the engine. The status is 3 if the engine's sources cannot be had.
+# Links the simulation with the objects of the engine.
 #
 #     build.sh FOLDER      FOLDER must not exist; it gets libdqlite.so.0
 #
@@ -18,4 +18,5 @@ for file in "$simulation"/*.h "$simulation"/*.c; do
     sed 's/^#include "world.h"$//' "$file"
 done >"$1/quorate/simulation.c"
 cd "$1"
-sh "$here/compile.sh" library "$cache/objects" "$variant"
+sh "$here/compile.sh" all "$cache/objects" "$variant"
+sh "$here/link.sh" libdqlite.so.0

@@ -1,6 +1,6 @@
 //! How a node is reached and reaches others: through libdqlite itself, or through the relay.
 //!
-//! libdqlite has a connect function of its own, but that one accepts only numeric IPv4 addresses (up to 1.18.6), waits
+//! libdqlite has a connect function of its own, but that one accepts only numeric IPv4 addresses, waits
 //! for as long as the kernel does, and leaves its sockets open in child processes.
 #![allow(unsafe_code)]
 
@@ -50,7 +50,6 @@ impl Transport {
         dial: Option<Arc<DialFn>>,
         outer: Bindable,
         directory: &Directory,
-        knows_roles: bool,
     ) -> Result<Transport> {
         let mut transport = Transport {
             outer,
@@ -93,7 +92,6 @@ impl Transport {
             listener: listener.into(),
             acceptor: Some(acceptor),
             checks_user: false,
-            knows_roles,
         });
         transport.has_tls = true;
         Ok(transport)
@@ -125,7 +123,6 @@ impl Transport {
                 listener,
                 acceptor: None,
                 checks_user: !has_socket_file,
-                knows_roles: false,
             }),
             Err(error) => log::warn!(
                 target: "quorate",
@@ -202,8 +199,7 @@ impl Drop for Connections {
     }
 }
 
-/// Connects to the node at `address`. The engine calls this function on a thread of its own, and another libdqlite on one
-/// of libuv's pool.
+/// Connects to the node at `address`. The engine calls this function on a thread of its own.
 ///
 /// # Safety
 ///
