@@ -383,18 +383,21 @@ fn a_statement_whose_rows_were_closed_early_sends_only_the_first_ones() {
         return quorate_testing::not_run("it needs the engine");
     }
     let proxy = Proxy::start(cluster.address(0));
-    let mut config = Config::parse(&format!("dqlite://{}/test", cluster.address(0))).unwrap();
+    // Otherwise the pool's thread reads the list of nodes at some time, over a connection that the proxy counts too.
+    let url = format!("dqlite://{}/test?refresh=off", cluster.address(0));
+    let mut config = Config::parse(&url).unwrap();
     let address = proxy.address().to_owned();
     config.set_dial(move |_: &str, _| TcpStream::connect(&address).map(OwnedFd::from));
     let pool = Pool::with_config(config).unwrap();
     let sql = format!("{NUMBERS} SELECT i FROM n LIMIT ?");
     let first = || assert_eq!(pool.query_row::<(i64,)>(&sql, (-1,)).unwrap(), (1,));
-    first();
+    // The node sends these rows until it is stopped. Endless ones could fill the sockets with more than a drop has time to read.
+    assert_eq!(pool.query_row::<(i64,)>(&sql, (10_000,)).unwrap(), (1,));
     let before = proxy.stats();
     (0..20).for_each(|_| first());
     let after = proxy.stats();
     assert!(after.bytes_to_client - before.bytes_to_client < 20 * 2 * 4096);
-    assert_eq!(after.connections, before.connections);
+    assert_eq!(after.connections, 1);
     // SQLite refuses this beside a statement that is still parked.
     pool.exec("VACUUM", ()).unwrap();
     for count in [100_000, 3] {
