@@ -373,11 +373,12 @@ fn a_list_of_nodes_that_is_garbage_does_not_cost_the_leader() {
         nodes(&many),
         frame(3, 0, &u64::MAX.to_le_bytes()),
     ] {
+        let played = leader.played();
         leader.act_on(CLUSTER, vec![Step::Send(list)]);
         let url = format!("dqlite://{}/test?retry_limit=2", leader.address());
         let pool = Pool::open(&url).unwrap();
-        wait_for("the worker has asked", SOON, || {
-            (leader.forget() == 0).then_some(())
+        wait_for("the worker has read the list", SOON, || {
+            (leader.played() > played && pool.stats().refreshes > 0).then_some(())
         });
         for _ in 0..3 {
             assert_pool_works(&pool);

@@ -5,9 +5,9 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::fake::{ANSWER, FakeLeader, PREPARE, failure, result};
-use crate::common::loopback;
 use crate::common::raw::{frame, text};
 use crate::common::scripted::{ScriptedServer, Step};
+use crate::common::{loopback, wait_for};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::store::MemoryNodeStore;
 use quorate::{Batch, Config, ErrorKind, Pool};
@@ -83,16 +83,24 @@ fn a_statement_is_retried_after_a_new_leader_has_caught_up() {
     assert_eq!(query(&pool).unwrap_err().kind(), ErrorKind::Database);
 }
 
+/// Waits until the leader has closed a connection so many times, and then for so long that a session checks its socket.
+fn idle_until_closed(leader: &FakeLeader, times: usize) {
+    wait_for("the leader closes it", Duration::from_secs(20), || {
+        (leader.played() == times).then_some(())
+    });
+    thread::sleep(Duration::from_millis(60));
+}
+
 #[test]
 fn an_idle_connection_that_was_closed_is_replaced() {
     let leader = FakeLeader::start();
     let pool = Pool::open(&format!("dqlite://{}/test", leader.address())).unwrap();
     let mut connection = pool.acquire().unwrap();
-    for _ in 0..3 {
+    for times in 1..=3 {
         leader.act(vec![Step::Send(result(1, 1)), Step::Close]);
         let done = connection.exec("INSERT INTO t VALUES (1)", ()).unwrap();
         assert_eq!(done.rows_affected, 1);
-        thread::sleep(Duration::from_millis(60));
+        idle_until_closed(&leader, times);
     }
 }
 
@@ -103,11 +111,11 @@ fn a_batch_replaces_an_idle_connection_that_was_closed() {
     let mut connection = pool.acquire().unwrap();
     let mut batch = Batch::new();
     batch.queue("INSERT INTO t VALUES (1)", ()).unwrap();
-    for _ in 0..3 {
+    for times in 1..=3 {
         leader.act(vec![Step::Send(result(1, 1)), Step::Close]);
         let done = connection.send_batch(&batch).unwrap().exec().unwrap();
         assert_eq!(done.rows_affected, 1);
-        thread::sleep(Duration::from_millis(60));
+        idle_until_closed(&leader, times);
     }
 }
 
