@@ -7,6 +7,7 @@ mod children;
 mod connecting;
 mod conversions;
 mod discarded_connections;
+mod disk_mode;
 mod exactly_once;
 mod first_rows;
 mod hook;
