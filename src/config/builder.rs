@@ -76,7 +76,6 @@ setters! {
     pool_health_check_period: Duration,
     statement_cache: usize,
     placeholders: &str,
-    compatibility: &str,
     sslmode: TlsMode,
     sslservername: &str,
     dial_timeout: Duration,

@@ -44,14 +44,6 @@ use crate::sql;
 use crate::sql::{Dialect, Placeholders, TransactionMode};
 use crate::topology::BalanceStrategy;
 
-/// The release whose behaviour a program asks for. Only Python differs for 0.4.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Compatibility {
-    Current,
-    V0_3,
-    V0_4,
-}
-
 /// The database that a pool connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -197,7 +189,6 @@ pub struct Config {
     pub(crate) pool: PoolConfig,
     pub(crate) statement_cache: usize,
     pub(crate) placeholders: Placeholders,
-    pub(crate) compatibility: Compatibility,
     pub(crate) refresh_interval: Duration,
     pub(crate) tls: TlsConfig,
     pub(crate) dial_timeout: Duration,
@@ -244,7 +235,6 @@ impl Config {
             },
             statement_cache: 128,
             placeholders: Placeholders::Native,
-            compatibility: Compatibility::Current,
             refresh_interval: match database {
                 Database::Dqlite => Duration::from_secs(30),
                 Database::Picodata => Duration::from_millis(500),
@@ -596,7 +586,6 @@ impl fmt::Debug for Config {
             .field("pool", &self.pool)
             .field("statement_cache", &self.statement_cache)
             .field("placeholders", &self.placeholders)
-            .field("compatibility", &self.compatibility)
             .field("refresh_interval", &self.refresh_interval)
             .field("tls", &self.tls)
             .field("dial_timeout", &self.dial_timeout)

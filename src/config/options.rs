@@ -63,11 +63,6 @@ const SHARED: &[OptionEntry] = &[
         "numbered" => Placeholders::Numbered,
         "pyformat" => Placeholders::Pyformat
     ]),
-    words!("compatibility", compatibility, "current, 0.4 or 0.3", [
-        "current" => super::Compatibility::Current,
-        "0.4" => super::Compatibility::V0_4,
-        "0.3" => super::Compatibility::V0_3
-    ]),
     entry(
         "sslmode",
         |c, v| match TlsMode::from_str(&word(v)) {
@@ -213,6 +208,17 @@ pub(super) const FREE_TEXT_OPTIONS: [&str; 6] = [
     "service_url",
 ];
 
+/// Returns the error for an option that was removed, with its cure.
+fn removed(name: &str) -> Option<Error> {
+    let cure = match name {
+        "compatibility" => {
+            "leave it out, after the steps for it under \"Upgrading\" in CHANGELOG.md; without those, a program may miss its rows"
+        }
+        _ => return None,
+    };
+    Some(bad(format!("the option {name} was removed: {cure}")))
+}
+
 /// Reports whether a connection string for `database` has the word `name`.
 pub(super) fn is_known(database: Database, name: &str) -> bool {
     places(database).contains(&name) || options(database).any(|entry| entry.name == name)
@@ -230,6 +236,9 @@ pub(super) fn check_known(
 ) -> Result<()> {
     if is_known(database, name) {
         return Ok(());
+    }
+    if let Some(error) = removed(name) {
+        return Err(error);
     }
     let fault = match all().any(|entry| entry.name == name) {
         true if database == Database::Dqlite => {
@@ -262,7 +271,7 @@ fn may_be_secret(name: &str, value: &str, previous: Option<&str>) -> bool {
 fn find(config: &Config, name: &str) -> Result<&'static OptionEntry> {
     options(config.database)
         .find(|entry| entry.name == name)
-        .ok_or_else(|| unknown(name, config))
+        .ok_or_else(|| removed(name).unwrap_or_else(|| unknown(name, config)))
 }
 
 /// Returns the value of the option called `name`, written as [`set`] accepts it.

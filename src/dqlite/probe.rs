@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use crate::config::Compatibility;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::confirmation::Confirmations;
@@ -45,7 +44,6 @@ pub(crate) struct Prober {
     rewrite: bool,
     convert_types: bool,
     early_answers: bool,
-    is_as_0_3: bool,
     is_embedded: bool,
     logger: Logger,
     /// The number of changes that the sessions have made to the schema.
@@ -98,7 +96,6 @@ impl Prober {
             rewrite: config.dqlite.rewrite,
             convert_types: config.dqlite.convert_types,
             early_answers: config.dqlite.early_answers,
-            is_as_0_3: config.compatibility == Compatibility::V0_3,
             is_embedded: config.is_embedded(),
             logger: config.logger.clone(),
             schema_changes: Arc::default(),
@@ -438,7 +435,6 @@ impl Prober {
         .with_busy_timeout(self.busy_timeout)
         .with_shared_commits(Arc::clone(&self.shared_commits))
         .with_forms(self.placeholders, self.rewrite, self.convert_types)
-        .with_compatibility(self.is_as_0_3, self.is_embedded)
         .with_schema_changes(Arc::clone(&self.schema_changes));
         // An embedded database without a port meets no other cluster.
         if !(self.is_embedded && address.starts_with('@'))

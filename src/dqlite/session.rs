@@ -118,8 +118,6 @@ pub(crate) struct DqliteSession {
     /// Only if the pool has a node of its own, whose replica the session may read.
     local: Option<Box<Local>>,
     tables: Tables,
-    /// For `compatibility=0.3`.
-    is_as_0_3: bool,
     stop: Stop,
     transaction: Transaction,
     schema: SchemaChanges,
@@ -214,7 +212,6 @@ impl DqliteSession {
             has_shared_commit: false,
             setup: Setup::default(),
             tables: Tables::default(),
-            is_as_0_3: false,
             stop: Stop::default(),
             transaction: Transaction::default(),
             schema: SchemaChanges::default(),

@@ -95,9 +95,8 @@ pub unsafe extern "C" fn quorate_rows_fetch_columns(
         for column in columns {
             sinks.push(Sink::new(column, max_rows)?);
         }
-        let (mut fits, coerces_null) = (true, rows.coerces_null());
+        let mut fits = true;
         let count = inside.read_rows(max_rows, |row, index| {
-            let row = &row.coercing_null(coerces_null);
             for (column, sink) in sinks.iter_mut().enumerate() {
                 if let Put::Full(needed) = sink.put(row, column, index)? {
                     *sink.needed = needed;
@@ -158,14 +157,11 @@ pub unsafe extern "C" fn quorate_rows_fetch_values(
         if width == 0 {
             return Ok((0, true));
         }
-        let (mut used, mut needed, coerces) = (0, 0, rows.needs_coercion());
+        let (mut used, mut needed) = (0, 0);
         let count = inside.read_rows(max_rows, |row, index| {
             let mut end = used;
             let places = &mut values[index * width..][..width];
             put_row(*row, places, bytes, &mut end)?;
-            if coerces {
-                coerce(row, places);
-            }
             if end > bytes.len() {
                 needed = end - used;
                 return Ok(false);
@@ -179,15 +175,6 @@ pub unsafe extern "C" fn quorate_rows_fetch_values(
         }
         Ok((count, inside.is_done()))
     })
-}
-
-#[cold]
-fn coerce(row: &Row<'_>, places: &mut [quorate_value]) {
-    for (column, place) in places.iter_mut().enumerate() {
-        if let Some(value) = row.coerced(column) {
-            *place = quorate_value::of(value);
-        }
-    }
 }
 
 /// Copies the bytes of a value to `end` in the buffer, if they fit, and advances `end` in any case.

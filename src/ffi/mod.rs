@@ -59,7 +59,6 @@ mod batch;
 mod buffer;
 mod bulk;
 mod callback;
-mod caller;
 mod cancel;
 mod capsule;
 mod cluster;

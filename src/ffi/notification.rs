@@ -46,9 +46,6 @@ pub unsafe extern "C" fn quorate_connection_listen(
 
 /// Makes the connection reject LISTEN statements, as a pool does. This is for a connection pool of your own that may
 /// run each statement on a different connection. `quorate_connection_listen` still works. Never blocks.
-///
-/// On dqlite over TCP, `quorate_rows_fetch_values` then returns values as with `compatibility=0.3`, until you call
-/// `quorate_rows_column_declared_type`. Go programs that were built against that release need this.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_refuse_listen(
     connection: *const quorate_connection,
@@ -57,7 +54,6 @@ pub unsafe extern "C" fn quorate_connection_refuse_listen(
     boundary(out_error, (), || {
         let mut inside = borrow(connection, "connection")?.enter()?;
         inside.connection()?.accept_listen(false);
-        inside.shared().caller.note_refuses_listen();
         Ok(())
     })
 }

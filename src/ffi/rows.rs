@@ -117,25 +117,6 @@ impl quorate_rows {
         self.outcome
     }
 
-    /// Reports whether the getters read the NULL of a BOOLEAN column as false.
-    #[inline]
-    pub(super) fn coerces_null(&self) -> bool {
-        !self.shared.pool.config().is_embedded()
-    }
-
-    pub(super) fn needs_coercion(&self) -> bool {
-        self.shared.caller.needs_coercion(self.shared.pool.config())
-    }
-
-    /// Receives all remaining rows, and takes them away from the connection.
-    pub(super) fn detach(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
-        let mut inside = self.enter()?;
-        if let Some(detached) = inside.keep_rows(&self.columns, bounds)? {
-            inside.follow_detached(self.detached.get_or_init(|| detached))?;
-        }
-        Ok(())
-    }
-
     /// Takes the rows away from the connection, and leaves a large rest to a server that can keep it.
     pub(super) fn set_aside(&self, bounds: &Bounds<'_>) -> FfiResult<()> {
         let mut inside = self.enter()?;
@@ -288,7 +269,6 @@ pub unsafe extern "C" fn quorate_rows_column_declared_type(
     out_len: *mut usize,
 ) -> *const c_char {
     answer_text(rows, out_len, |rows| {
-        rows.shared.caller.note_declared_types();
         rows.columns.terminated_declared_type(column)
     })
 }
@@ -429,11 +409,11 @@ pub unsafe extern "C" fn quorate_rows_is_null(
 unsafe fn get<T: for<'a> FromValue<'a>>(rows: *const quorate_rows, column: usize) -> FfiResult<T> {
     // SAFETY: guaranteed by the caller.
     let rows = unsafe { borrow(rows, "rows") }?;
-    rows.with_row(|row| row.coercing_null(rows.coerces_null()).get(column))
+    rows.with_row(|row| row.get(column))
 }
 
-/// Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
-/// false unless the database is embedded; see `quorate_rows_is_null`. A count above 1 is true, unless AS has renamed it.
+/// Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true. So is a
+/// count above 1, unless AS has renamed it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_get_bool(
     rows: *const quorate_rows,

@@ -25,7 +25,6 @@ use crate::api::pool::Pool;
 use crate::connection::Connection;
 use crate::connection::batch::BatchProgress;
 use crate::error::{Error, ErrorKind, Outcome};
-use crate::ffi::caller::Caller;
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::aside::Rest;
 use crate::ffi::shared_connection::kept::KeptRows;
@@ -44,7 +43,6 @@ pub(super) struct SharedConnection {
     /// The handles that were freed while another thread was inside. That thread cleans up when it leaves.
     abandoned: Mutex<Vec<HandleId>>,
     has_abandoned: AtomicBool,
-    pub(super) caller: Caller,
     // Declared after the state, so that the connection returns to the pool before the pool can close.
     pub(super) pool: Pool,
 }
@@ -93,7 +91,6 @@ impl SharedConnection {
             state: Exclusive::new(state),
             abandoned: Mutex::default(),
             has_abandoned: AtomicBool::new(false),
-            caller: Caller::default(),
             pool: pool.clone(),
         })
     }

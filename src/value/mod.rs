@@ -1,7 +1,6 @@
 //! Values: the types of parameters and columns, the same for both databases.
 
 pub(crate) mod array;
-pub(crate) mod coercion;
 pub(crate) mod convert;
 pub(crate) mod decimal;
 pub(crate) mod external;

@@ -272,8 +272,6 @@ pub struct Row<'a> {
     data: &'a [u8],
     /// The outcome of the errors in converting it: its statement has run.
     outcome: Outcome,
-    /// Whether a type without NULL gets false for that of a BOOLEAN column.
-    coerces_null: bool,
 }
 
 impl<'a> Row<'a> {
@@ -283,21 +281,12 @@ impl<'a> Row<'a> {
             cells,
             data,
             outcome: Outcome::NotSent,
-            coerces_null: false,
         }
     }
 
     #[inline]
     pub(crate) fn with_outcome(self, outcome: Outcome) -> Self {
         Row { outcome, ..self }
-    }
-
-    #[inline]
-    pub(crate) fn coercing_null(self, coerces_null: bool) -> Self {
-        Row {
-            coerces_null,
-            ..self
-        }
     }
 
     #[inline]
@@ -344,28 +333,29 @@ impl<'a> Row<'a> {
         };
         match value {
             Ok(value) => Ok(value),
-            Err(error) => self.get_coerced(index, error),
+            Err(error) => self.get_truth(index, error),
         }
     }
 
-    /// Returns a value that `T` takes only as the declared type of its column, such as -1 of a BOOLEAN. Otherwise returns `error`.
+    /// Returns true if `T` is `bool`, for an integer other than 0 and 1 that has this meaning: one in a column declared BOOLEAN, or a
+    /// count under the name that PostgreSQL or SQLite gives it. Otherwise returns `error`.
     #[cold]
     #[inline(never)]
-    fn get_coerced<T: FromValue<'a>>(&self, index: usize, error: Error) -> Result<T> {
-        let applies = self.coerces_null || self.cell(index) != Some(Cell::Null);
-        let coerced = self.coerced(index).filter(|_| applies);
-        let coerced = coerced.or_else(|| self.as_truth(index).filter(|_| T::IS_BOOL));
-        (coerced.and_then(|one| T::from_value(one).ok())).ok_or_else(|| self.at(index, error))
-    }
-
-    /// Returns true for a count above 1, in a column with the name that PostgreSQL or SQLite gives it. Any other such integer does
-    /// not fit `bool`, which released programs rely on.
-    #[cold]
-    fn as_truth(&self, index: usize) -> Option<ValueRef<'a>> {
-        let function = self.columns.name(index)?.split('(').next()?.trim_end();
-        let is_count =
-            function.eq_ignore_ascii_case("count") && matches!(self.cell(index)?, Cell::Int(2..));
-        is_count.then_some(ValueRef::Bool(true))
+    fn get_truth<T: FromValue<'a>>(&self, index: usize, error: Error) -> Result<T> {
+        let is_boolean = (self.columns.declared_type(index))
+            .is_some_and(|declared| declared.eq_ignore_ascii_case("BOOLEAN"));
+        let is_count = (self
+            .columns
+            .name(index)
+            .and_then(|name| name.split('(').next()))
+        .is_some_and(|function| function.trim_end().eq_ignore_ascii_case("count"));
+        match self.cell(index) {
+            Some(Cell::Int(number)) if T::IS_BOOL && (is_boolean || is_count && number > 1) => {
+                T::from_value(ValueRef::Bool(number != 0))
+            }
+            _ => Err(error),
+        }
+        .map_err(|error| self.at(index, error))
     }
 
     /// Same as [`get`](Row::get), for values other than numbers and texts. It is separate so that the conversions of

@@ -5,6 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
+	"fmt"
 	"log"
 	"reflect"
 	"strings"
@@ -108,5 +110,34 @@ func TestDroppedFieldsGetOneWarning(t *testing.T) {
 		if strings.Count(logged.String(), "shortened") != (i+1)/2 {
 			t.Error(kind, logged.String())
 		}
+	}
+}
+
+type point struct{ X, Y int }
+
+func (p point) String() string { return fmt.Sprintf("(%d,%d)", p.X, p.Y) }
+
+// The statements are those of the changelog.
+func TestAValueThatIsStoredAsJSONIsFoundAfterTheUpdate(t *testing.T) {
+	db := openPostgres(t, testcluster.Picodata(t))
+	_, err := db.Exec("CREATE TABLE as_json (c text)")
+	must(t, err)
+	stored, err := json.Marshal(point{1, 2})
+	must(t, err)
+	_, err = db.Exec("INSERT INTO as_json VALUES ($1), ('(1,2)')", stored)
+	must(t, err)
+	count := func() (n int) {
+		must(t, db.QueryRow("SELECT count(*) FROM as_json WHERE c = $1", point{1, 2}).Scan(&n))
+		return n
+	}
+	before := count()
+	var old string
+	var v point
+	must(t, db.QueryRow("SELECT DISTINCT c FROM as_json WHERE c ~ '^[[{]'").Scan(&old))
+	must(t, json.Unmarshal([]byte(old), &v))
+	_, err = db.Exec("UPDATE as_json SET c = $1 WHERE c = $2", v, old)
+	must(t, err)
+	if after := count(); before != 1 || after != 2 {
+		t.Error(before, after)
 	}
 }

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import copy
 import csv
 import os
-import pickle
 import random
 import sqlite3
 import uuid
@@ -83,14 +81,10 @@ def test_a_plain_pool_reads_dates_and_remembers_nothing(dqlite: str) -> None:
         assert plain.query_row("SELECT ?, ?, ?", usual.query_row(query)) == (str(MOMENT),) * 3
 
 
-@pytest.mark.parametrize("stored", ["2024-03-01", "2024-03-01 10:00:00", "2024-03-01 10:00:00.250000", "2024-03-01T10:00:00Z"])
-def test_with_compatibility_a_copy_of_a_time_keeps_its_form(dqlite: str, stored: str) -> None:
-    with quorate.connect(dqlite, compatibility="0.4") as db:
-        db.execute("CREATE TABLE t (day DATE)")
-        db.execute("INSERT INTO t VALUES (?)", (stored,))
-        (time,) = db.execute("SELECT day FROM t").fetchone()
-        copies = (time, copy.deepcopy(time), pickle.loads(pickle.dumps(time)))
-        assert db.execute("SELECT ?, ?, ?", copies).fetchone() == (stored,) * 3
+@pytest.mark.parametrize("value", ["0.4", 0.4, "current"])
+def test_a_removed_keyword_is_refused_with_its_cure(dqlite: str, value: object) -> None:
+    with pytest.raises(quorate.Error, match="compatibility was removed: leave it out"):
+        quorate.connect(dqlite, compatibility=value)
 
 
 def reusing() -> Iterator[list[int]]:
@@ -99,7 +93,7 @@ def reusing() -> Iterator[list[int]]:
         yield row
 
 
-@pytest.mark.parametrize("option", ["", "read_ahead=on", "compatibility=0.4"])
+@pytest.mark.parametrize("option", ["", "read_ahead=on"])
 @pytest.mark.parametrize("rows", [reusing, lambda: csv.reader(["1,2", "2,3", "3,1"])])
 def test_rows_that_are_read_ahead_may_refer_to_later_ones(dqlite: str, option: str, rows) -> None:
     with closing(quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}{option}", isolation_level=None)) as db:

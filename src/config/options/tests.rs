@@ -277,7 +277,6 @@ const SAMPLES: &[(&str, &str)] = &[
     ("tier", "default,hot"),
     ("failure_domain", "dc=1,host=a"),
     ("session_reset", "always"),
-    ("compatibility", "0.3"),
     ("sharding", "off"),
     ("sharding_delay", "0s"),
     ("rows_in_flight", "4096"),

@@ -1,4 +1,4 @@
-//! The forms in which a program writes parameters and reads values: the options `placeholders`, `rewrite`, `convert_types` and `compatibility`.
+//! The forms in which a program writes parameters and reads values: the options `placeholders`, `rewrite` and `convert_types`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -29,12 +29,6 @@ impl DqliteSession {
         self.setup.set_plain(!rewrite);
         self.setup.set_placeholders(placeholders);
         self.reading.set_as_stored(!convert_types);
-        self
-    }
-
-    pub(crate) fn with_compatibility(mut self, is_as_0_3: bool, is_embedded: bool) -> Self {
-        self.is_as_0_3 = is_as_0_3;
-        self.reading.is_coerced = is_as_0_3 && !is_embedded;
         self
     }
 

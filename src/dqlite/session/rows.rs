@@ -38,8 +38,6 @@ pub(super) struct Reading {
     statement: Option<u32>,
     /// Whether booleans and times are returned as the integers and texts that SQLite stores.
     is_as_stored: bool,
-    /// Whether values are [coerced](crate::value::coercion) to their declared types.
-    pub(super) is_coerced: bool,
     /// Whether the rows are those of an INSERT whose last id is not known yet.
     lacks_last_id: bool,
 }
@@ -163,9 +161,6 @@ impl Reading {
             Some(Ok(RowStep::Row)) | None => cursor.decode(body, &mut self.rows),
             Some(end) => end,
         };
-        if self.is_coerced {
-            self.rows.coerce(&self.columns);
-        }
         if self.is_as_stored {
             self.rows.forget_declared_types();
         }

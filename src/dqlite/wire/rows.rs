@@ -215,14 +215,6 @@ impl DecodedRows {
         }
     }
 
-    /// Gives the rows the values that dqlite's own protocol has for them.
-    pub(crate) fn coerce(&mut self, columns: &crate::value::row::Columns) {
-        let cells = self.cells.iter_mut().take(self.end);
-        for (cell, column) in cells.zip((0..self.columns).cycle()) {
-            *cell = columns.coerced(column, *cell).unwrap_or(*cell);
-        }
-    }
-
     /// Advances to the next row. Returns false if there is none.
     #[inline]
     pub(crate) fn advance(&mut self) -> bool {

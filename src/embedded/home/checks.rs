@@ -26,10 +26,6 @@ pub(super) fn check_not_data_directory(config: &Config) -> Result<()> {
          name of another database in it",
         whole.display()
     );
-    if config.compatibility == crate::config::Compatibility::V0_3 {
-        config.logger.warn(format_args!("{message}"));
-        return Ok(());
-    }
     refuse_unless_in_use(config, directory, message)
 }
 

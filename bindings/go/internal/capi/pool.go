@@ -36,7 +36,6 @@ type Pool struct {
 	reporting reporting
 	// isAsStored reports whether convert_types is off.
 	isAsStored bool
-	isAs03     bool
 	// hasLostTransaction is set from LoseTransaction until TakeLostTransaction.
 	hasLostTransaction *atomic.Bool
 	// rowsInFlight is the size of a batch of many rows.
@@ -71,10 +70,6 @@ func OpenPool(config *Config) (*Pool, error) {
 		p.isAsStored = converts == "off"
 	}
 	p.hasLostTransaction = new(atomic.Bool)
-	// A library before 0.5.0 lacks this one.
-	if release, _, err := config.Get("compatibility"); err == nil {
-		p.isAs03 = release == "0.3"
-	}
 	if p.reporting, err = config.reporting(); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func withElements(list reflect.Value, usual value.Value) value.Value {
 			return test != nil && test(element)
 		})
 	}
-	each := except(usual, applies, func(number uint32) (value.Value, error) { return listFor(list, number, false) })
+	each := except(usual, applies, func(number uint32) (value.Value, error) { return listFor(list, number) })
 	if anyElement(list, isLostInJSON) {
 		return each
 	}
@@ -32,11 +32,10 @@ func withElements(list reflect.Value, usual value.Value) value.Value {
 		}
 		return dropped != nil
 	})
-	tookJSON := func(number uint32) bool {
+	return dropping(each, dropped, func(number uint32) bool {
 		element := elementFor(number)
-		return applies(number) && (dropped == nil || isTextual(element) || element == value.TypeBytea)
-	}
-	return formerly(each, usual, tookJSON, dropped)
+		return applies(number) && (isTextual(element) || element == value.TypeBytea)
+	})
 }
 
 // unsuited returns a test for the results of elementFor that the JSON of a type does not suit, or nil if it suits all.

@@ -41,10 +41,7 @@ func withOwnJSON(arg any, usual value.Value) value.Value {
 	if !defines {
 		return usual
 	}
-	if usual.Kind == value.Text {
-		return except(usual, isJSON, func(uint32) (value.Value, error) { return toJSON(arg) })
-	}
-	return changed(usual, isJSON, func(uint32) (value.Value, error) { return toJSON(arg) })
+	return except(usual, isJSON, func(uint32) (value.Value, error) { return toJSON(arg) })
 }
 
 // withXML lets a struct that has XML tags be XML for a parameter of that type, which would take its JSON as mere text.
@@ -146,14 +143,30 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 		}
 		return value.FromText(pointer.(error).Error()), nil
 	})
-	var dropped reflect.Type
-	if hasFields(kind) {
-		dropped = kind
+	if needsText || !hasFields(kind) {
+		return text, nil
 	}
-	tookJSON := func(number uint32) bool {
-		return !needsText && takesText(number) && (isTextual(number) || number == value.TypeBytea || number >= value.FirstOwnType)
+	return dropping(text, kind, func(number uint32) bool {
+		return takesText(number) && (isTextual(number) || number == value.TypeBytea || number >= value.FirstOwnType)
+	}), nil
+}
+
+// dropping returns open, which has a ForType. For the server's types for which applies holds, its result has Dropped.
+func dropping(open value.Value, dropped reflect.Type, applies func(number uint32) bool) value.Value {
+	forType := open.ForType
+	open.ForType = func(number uint32) (value.Value, error) {
+		v, err := forType(number)
+		if applies(number) {
+			v.Dropped = dropped
+		}
+		return v, err
 	}
-	return formerly(text, usual, tookJSON, dropped), nil
+	return open
+}
+
+// hasFields reports whether encoding/json writes the fields or elements of a type one by one.
+func hasFields(kind reflect.Type) bool {
+	return kind.Size() > 0 && !isOpaque(kind) && !isEncoded(reflect.PointerTo(kind))
 }
 
 // hasJSONTags reports whether a struct, or the elements of a list or a map, have JSON tags.

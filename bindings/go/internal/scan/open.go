@@ -72,13 +72,12 @@ func fromList(v reflect.Value) (value.Value, error) {
 		return withElements(v, whole), err
 	}
 	whole.Kind = value.JSON
-	whole.ForType = func(number uint32) (value.Value, error) { return listFor(v, number, false) }
-	former := value.Value{ForType: func(number uint32) (value.Value, error) { return listFor(v, number, true) }}
-	return formerly(whole, former, func(uint32) bool { return true }, nil), nil
+	whole.ForType = func(number uint32) (value.Value, error) { return listFor(v, number) }
+	return whole, nil
 }
 
-// listFor returns a list in the form that a type needs. With asFormerly, its elements are those of release 0.3.
-func listFor(v reflect.Value, number uint32, asFormerly bool) (value.Value, error) {
+// listFor returns a list in the form that a type needs.
+func listFor(v reflect.Value, number uint32) (value.Value, error) {
 	if isTextual(number) && anyElement(v, isLostInJSON) {
 		return value.Value{}, errOpaque(v.Type())
 	}
@@ -86,7 +85,7 @@ func listFor(v reflect.Value, number uint32, asFormerly bool) (value.Value, erro
 	if element == 0 {
 		return toJSON(v.Interface())
 	}
-	items, err := itemsOf(v, element, 1, asFormerly)
+	items, err := itemsOf(v, element, 1)
 	if err != nil {
 		return value.Value{}, err
 	}
@@ -271,7 +270,7 @@ const mostDimensions = 6
 
 // itemsOf returns the elements of an array parameter, with a slice for each further dimension and nil for NULL. They
 // are texts in PostgreSQL's format, or JSON if that is what the array holds.
-func itemsOf(list reflect.Value, element uint32, dimension int, asFormerly bool) ([]any, error) {
+func itemsOf(list reflect.Value, element uint32, dimension int) ([]any, error) {
 	if dimension > mostDimensions {
 		return nil, fmt.Errorf("an array has at most %d dimensions", mostDimensions)
 	}
@@ -282,14 +281,13 @@ func itemsOf(list reflect.Value, element uint32, dimension int, asFormerly bool)
 			continue
 		}
 		var err error
-		isDocument := isBytes(item.Type()) && (!asFormerly || reflect.TypeOf(list.Index(i).Interface()).Kind() != reflect.Ptr)
 		switch {
-		case isJSON(element) && !item.Type().Implements(valuerType) && !isDocument:
+		case isJSON(element) && !item.Type().Implements(valuerType) && !isBytes(item.Type()):
 			items[i] = item.Interface()
 		case isInner(item.Type()):
-			items[i], err = itemsOf(item, element, dimension+1, asFormerly)
+			items[i], err = itemsOf(item, element, dimension+1)
 		default:
-			items[i], err = itemOf(item.Interface(), element, asFormerly)
+			items[i], err = itemOf(item.Interface(), element)
 		}
 		if err != nil {
 			return nil, err
@@ -298,16 +296,13 @@ func itemsOf(list reflect.Value, element uint32, dimension int, asFormerly bool)
 	return items, nil
 }
 
-func itemOf(item any, element uint32, asFormerly bool) (any, error) {
+func itemOf(item any, element uint32) (any, error) {
 	if (element == value.TypeText || element == otherType) && isEncodedNumber(reflect.TypeOf(item)) {
 		return item, nil
 	}
 	v, err := FromGo(item)
 	if err == nil && v.ForType != nil {
 		v, err = v.ForType(element)
-	}
-	for asFormerly && v.Change != nil {
-		v, err = v.Change.Former()
 	}
 	if err != nil || v.Kind == value.Null {
 		return nil, err

@@ -48,7 +48,7 @@ func fromPgx(v reflect.Value, write func(reflect.Value, uint32) (string, error))
 
 // partOf returns a bound or an element as a text, or NULL.
 func partOf(v reflect.Value, number uint32) (value.Value, error) {
-	item, err := itemOf(v.Interface(), number, false)
+	item, err := itemOf(v.Interface(), number)
 	if err != nil || item == nil {
 		return value.Value{}, err
 	}

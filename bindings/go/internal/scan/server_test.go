@@ -99,8 +99,7 @@ func TestSomeValuesDependOnTheirParameter(t *testing.T) {
 			t.Fatalf("%T: %v", c.arg, err)
 		}
 		got, err := open.ForType(c.kind)
-		// The judge of upgrades compares that with release 0.3 itself.
-		got.Change = nil
+		got.Dropped = nil
 		if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%v for %d: %+v (%s), %v", c.arg, c.kind, got, got.Bytes, err)
 		}

@@ -84,10 +84,8 @@ func fromValuer(arg driver.Valuer) (value.Value, error) {
 			takesBasic := func(number uint32) bool {
 				return isBlob && (number == value.TypeBytea || number == value.TypeUUID) || isJSON(number) && v.Kind != value.Text
 			}
-			former, err := FromGo(basic)
-			now := except(v, takesBasic, func(uint32) (value.Value, error) { return former, nil })
-			// An interval took the nanoseconds of a duration for seconds.
-			return formerly(now, former, func(number uint32) bool { return number != value.TypeInterval }, nil), err
+			converted, err := FromGo(basic)
+			return except(v, takesBasic, func(uint32) (value.Value, error) { return converted, nil }), err
 		}
 	}
 	return v, nil
@@ -99,7 +97,7 @@ func withoutUnit(arg any, v value.Value) value.Value {
 	if v.Int == 0 || v.Int%int64(time.Millisecond) != 0 {
 		return v
 	}
-	return changed(v, func(number uint32) bool { return number == value.TypeInterval }, func(uint32) (value.Value, error) {
+	return except(v, func(number uint32) bool { return number == value.TypeInterval }, func(uint32) (value.Value, error) {
 		return value.Value{}, fmt.Errorf("a %T has no unit: convert it to a time.Duration for an interval", arg)
 	})
 }

@@ -48,7 +48,7 @@ func (r *Rows) kind(index int) (value.Kind, bool) {
 // it is the type of the value in the next row, or in the row that was read last, and empty if there is no row.
 func (r *Rows) ColumnTypeDatabaseTypeName(index int) string {
 	number, _ := r.declared(index)
-	if number != 0 && !r.isAs03 {
+	if number != 0 {
 		name := strings.ToUpper(r.rows.Declaration(index).Name)
 		switch {
 		case name == "":
@@ -85,7 +85,6 @@ func (r *Rows) ColumnTypeScanType(index int) reflect.Type {
 		return r.scanTypeOf(index, declared)
 	}
 	switch number, _ := r.declared(index); {
-	case r.isAs03:
 	case number == value.TypeInt2:
 		return reflect.TypeOf(int16(0))
 	case number == value.TypeInt4:

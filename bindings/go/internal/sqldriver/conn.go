@@ -145,7 +145,7 @@ func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue
 	if err != nil {
 		return nil, c.fail(err)
 	}
-	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName, isAsStored: c.conn.IsAsStored(), isAs03: c.conn.IsAs03()}, nil
+	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName, isAsStored: c.conn.IsAsStored()}, nil
 }
 
 // Prepare prepares a statement.

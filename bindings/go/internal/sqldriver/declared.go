@@ -16,7 +16,7 @@ func (r *Rows) declaredType(index int) (string, bool) {
 		return "", false
 	}
 	declaration := r.rows.Declaration(index)
-	if !declaration.OfSQLite || r.isAs03 {
+	if !declaration.OfSQLite {
 		return "", false
 	}
 	return declaration.Name, true

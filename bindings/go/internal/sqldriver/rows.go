@@ -36,8 +36,6 @@ type Rows struct {
 	typeName func(value.Kind) string
 	// isAsStored reports whether convert_types is off.
 	isAsStored bool
-	// isAs03 reports whether the option compatibility is 0.3, so that declared types do not count.
-	isAs03 bool
 	// columns is the copy of the names that the program may change.
 	columns []string
 }

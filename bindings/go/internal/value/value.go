@@ -47,14 +47,7 @@ type Value struct {
 	ForType func(number uint32) (Value, error)
 	// HasDefault reports whether ForType(0) may be sent if the statement cannot be prepared beforehand.
 	HasDefault bool
-	// Change is set in a result of ForType, also beside an error, if release 0.3 has sent something else.
-	Change *Change
-}
-
-// Change is what release 0.3 has sent in place of a parameter.
-type Change struct {
-	Former func() (Value, error)
-	// Dropped is the type whose exported fields or elements only the former value has, or nil.
+	// Dropped is set in a result of ForType that lacks the exported fields or the elements of this type.
 	Dropped reflect.Type
 }
 

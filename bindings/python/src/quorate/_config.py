@@ -120,7 +120,7 @@ def set_option(config: c_void_p, name: str, value: object, setter: Any = library
         value = value.total_seconds()
     if isinstance(value, bool):
         value = "true" if value else "false"
-    elif isinstance(value, float) and value >= 0 and name != "compatibility":
+    elif isinstance(value, float) and value >= 0:
         value = f"{min(value, _FOREVER):.9f}s"
     elif name == "extensions":
         value = extensions_text(value)

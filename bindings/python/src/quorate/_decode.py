@@ -26,7 +26,7 @@ from quorate import _declarations as c
 from quorate._documents import Unparsed
 from quorate._errors import DataError, Error, Outcome
 from quorate._server_types import READERS
-from quorate._stored_time import Forms, stored_time
+from quorate._stored_time import stored_time
 
 UNFIT = (OverflowError, ValueError, RecursionError, decimal.InvalidOperation)
 """The exceptions for a value that Python cannot represent: a year after 9999, a document that is nested too deeply,
@@ -68,10 +68,12 @@ MAKERS: Makers = {
     ("quorate._stored_time", "stored_day"): stored_time,
 }
 """What a pickle may name; see src/ffi/pickle/answer.rs."""
-
-
-def makers_of(forms: Forms) -> Makers:
-    return {**MAKERS, ("quorate._stored_time", "stored_time"): forms.time, ("quorate._stored_time", "stored_day"): forms.day}
+PLAIN_MAKERS: Makers = {
+    **MAKERS,
+    ("quorate._stored_time", "stored_time"): lambda time, _: time,
+    ("quorate._stored_time", "stored_day"): lambda time, _: time.date(),
+}
+"""For `rewrite=off`."""
 
 
 class Decoder(pickle.Unpickler):

@@ -30,7 +30,6 @@ class Options(TypedDict, total=False):
     busy_timeout: Duration
     channel_binding: Value
     client_encoding: Value
-    compatibility: Value
     connect_timeout: Value
     consistency: Value
     convert_types: bool | str

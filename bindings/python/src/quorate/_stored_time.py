@@ -10,7 +10,7 @@ import datetime
 import re
 import sys
 from collections.abc import Callable
-from typing import Any, NamedTuple, SupportsIndex
+from typing import Any, SupportsIndex
 
 
 class StoredTime(datetime.datetime):
@@ -76,32 +76,5 @@ def stored_time(time: datetime.datetime, stored: str | int | None) -> datetime.d
     return made
 
 
-def _marked(time: datetime.datetime, stored: str | int | None) -> datetime.datetime:
-    """As release 0.4 did, mark a short form with `fold`, which a copy keeps. It cannot tell midnight from a date."""
-    is_short = type(stored) is str and len(stored) in _BY_LENGTH and _is_plain(stored) and not stored.endswith(" 00:00:00")
-    return time.replace(fold=1) if is_short else stored_time(time, stored)
-
-
-def _as_marked(time: datetime.datetime) -> datetime.datetime:
-    if not time.fold or time.tzinfo is not datetime.timezone.utc:
-        return time
-    made = StoredTime.combine(time.date(), time.timetz())
-    made.stored = time.isoformat(" ").removesuffix("+00:00").removesuffix(" 00:00:00")
-    return made
-
-
-class Forms(NamedTuple):
-    """How a pool reads the times of a column, those of a column of dates, and how it adapts them as parameters."""
-
-    time: Callable[[datetime.datetime, Any], object]
-    day: Callable[[datetime.datetime, Any], object]
-    adapters: dict[type, Callable[[Any], Any]]
-
-
-_FORGETS: dict[type, Callable[[Any], Any]] = dict.fromkeys((datetime.datetime, StoredTime), _without_form)
-PLAIN = Forms(lambda time, _: time, lambda time, _: time.date(), _FORGETS)
+PLAIN_ADAPTERS: dict[type, Callable[[Any], Any]] = dict.fromkeys((datetime.datetime, StoredTime), _without_form)
 """For `rewrite=off`."""
-OF_RELEASES = {
-    "0.3": Forms(stored_time, stored_time, {datetime.datetime: _without_form}),
-    "0.4": Forms(_marked, _marked, {datetime.datetime: _as_marked}),
-}

@@ -23,7 +23,7 @@ from quorate._callbacks import (
 )
 from quorate._closing import Closing
 from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
-from quorate._decode import Buffer, makers_of
+from quorate._decode import PLAIN_MAKERS, Buffer
 from quorate._ending import LastCall, end
 from quorate._errors import Error, OperationalError, invoke
 from quorate._hook import set_reporting
@@ -36,7 +36,7 @@ from quorate._retry import run
 from quorate._rows import Reader
 from quorate._source import Source
 from quorate._statements import read
-from quorate._stored_time import OF_RELEASES, PLAIN
+from quorate._stored_time import PLAIN_ADAPTERS
 from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
@@ -142,13 +142,11 @@ class Pool(Source, Closing):
                 self._rows_in_flight = None if self._is_dqlite else int(option_of(config, "rows_in_flight"))
                 if not self._is_dqlite and option_of(config, "parameter_types") == "value":
                     self._adapters = ADAPTERS
-                release = option_of(config, "compatibility")
-                self._is_as_0_3 = release == "0.3"
                 if self._is_dqlite:
                     self._has_early_answers = option_of(config, "early_answers") == "on"
-                    self._reads_ahead = release == "0.4" or option_of(config, "read_ahead") == "on"
-                    if forms := OF_RELEASES.get(release) if option_of(config, "rewrite") == "on" else PLAIN:
-                        self._adapters, self._makers = forms.adapters, makers_of(forms)
+                    self._reads_ahead = option_of(config, "read_ahead") == "on"
+                    if option_of(config, "rewrite") == "off":
+                        self._adapters, self._makers = PLAIN_ADAPTERS, PLAIN_MAKERS
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))

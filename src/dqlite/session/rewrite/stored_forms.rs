@@ -259,9 +259,7 @@ impl DqliteSession {
                 None => as_form(first),
                 Some(Some(text)) => text,
                 // No release has refused these.
-                Some(None)
-                    if self.is_as_0_3 || forms.iter().all(|form| [&sent, &own].contains(&form)) =>
-                {
+                Some(None) if forms.iter().all(|form| [&sent, &own].contains(&form)) => {
                     as_form(&own)
                 }
                 Some(None) => return Err(one.refusal(flow.index, lookup)),

@@ -84,8 +84,6 @@ class Connection(Functions, errors.HasExceptions):
         with translated:
             native = quorate.connect(url, autocommit=True, convert_types=False, **options)
         try:
-            if native.pool._is_as_0_3:
-                session._converters = Converters(detect_types)
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:
                 with closing(native.cursor()) as first:
