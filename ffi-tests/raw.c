@@ -42,7 +42,7 @@ static void rows_are_the_servers_bytes(quorate_pool *pool)
     quorate_rows_free(rows);
 
     OK(quorate_pool_query(pool, TEXT("SELECT id FROM c_raw"), NULL, 0, DEFAULT, &rows, &error));
-    OK(quorate_rows_keep(rows, DEFAULT, &error));
+    OK(quorate_rows_set_aside(rows, DEFAULT, &error));
     EXPECT(MISUSE, quorate_rows_fetch_raw(rows, 2, &buffer, &count, &done, &error));
     quorate_rows_free(rows);
 }

@@ -43,9 +43,9 @@ static void rows_in_memory(quorate_pool *pool, const quorate_connection *connect
     OK(quorate_rows_poll(rows, QUORATE_TIMEOUT_NONE, &ready, &error));
     CHECK(ready > 0 && current(rows) == 900);
     read_numbers(rows, 901, 1000);
-    OK(quorate_rows_keep(rows, DEFAULT, &error));
+    OK(quorate_rows_set_aside(rows, DEFAULT, &error));
     OK(quorate_connection_ping(connection, DEFAULT, &error));
-    OK(quorate_rows_keep(rows, DEFAULT, &error));
+    OK(quorate_rows_set_aside(rows, DEFAULT, &error));
     OK(quorate_rows_read_ahead(rows, 0, DEFAULT, &ended, &error));
     CHECK(ended && current(rows) == 1000);
     read_numbers(rows, 1001, 3000);
@@ -77,7 +77,9 @@ static void rows_set_aside(const quorate_connection *connection)
         CHECK(current(rows[i]) == 10 && !quorate_rows_needs_connection(rows[i]));
     }
     OK(quorate_connection_ping(connection, DEFAULT, &error));
-    OK(quorate_rows_keep(rows[1], DEFAULT, &error));
+    bool ended = false;
+    OK(quorate_rows_read_ahead(rows[1], SIZE_MAX, DEFAULT, &ended, &error));
+    CHECK(ended);
     for (int i = 0; i < 2; i++) {
         read_numbers(rows[i], 11, 60000);
         OK(quorate_rows_next(rows[i], &more, &error));
@@ -97,14 +99,6 @@ static void rows_of_a_write(quorate_pool *pool, const quorate_connection *connec
     EXPECT(CONSTRAINT, quorate_rows_read_ahead(rows, SIZE_MAX, DEFAULT, &ended, &error));
     EXPECT(CONSTRAINT, quorate_rows_close(rows, &error));
     quorate_rows_free(rows);
-
-    for (int is_freed = 0; is_freed < 2; is_freed++) {
-        OK(quorate_connection_query(connection, TEXT("INSERT INTO c_once VALUES (1), (1) RETURNING n"), NULL, 0, DEFAULT, &rows, &error));
-        if (is_freed) quorate_rows_free(rows);
-        EXPECT(CONSTRAINT, quorate_connection_finish_query(connection, &error));
-        OK(quorate_connection_finish_query(connection, &error));
-        if (!is_freed) quorate_rows_free(rows);
-    }
 
     OK(quorate_connection_query(connection, TEXT("INSERT INTO c_once VALUES (1) RETURNING 'text'"), NULL, 0, DEFAULT, &rows, &error));
     OK(quorate_rows_next(rows, &ended, &error));

@@ -1728,6 +1728,44 @@ typedef struct quorate_command_tag {
 } quorate_command_tag;
 
 /**
+ * The state of a session.
+ */
+typedef struct quorate_session_state {
+    /**
+     * The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
+     */
+    uint64_t transaction;
+    /**
+     * The part of `total_changes()` that is of writes which were tried and undone.
+     */
+    int64_t undone_changes;
+    /**
+     * As `quorate_connection_in_transaction`.
+     */
+    bool in_transaction;
+    /**
+     * Whether the transaction was begun for a statement.
+     */
+    bool is_implicit;
+    /**
+     * Whether a call has begun it without the write lock.
+     */
+    bool is_deferred;
+    /**
+     * Whether it may have written, as far as the texts of its statements tell.
+     */
+    bool may_write;
+    /**
+     * Whether rows are on the connection.
+     */
+    bool is_reading;
+    /**
+     * Whether their statement has yet to reach its commit.
+     */
+    bool awaits_commit;
+} quorate_session_state;
+
+/**
  * A statement, and the buffer that receives its rows as a pickle. Reuse it for many calls, and change only the members
  * that differ: for a query that returns at once, passing the arguments costs a binding more than the rest of the call.
  */
@@ -1802,49 +1840,11 @@ typedef struct quorate_many {
      */
     bool rolls_back;
     /**
-     * Input of `quorate_connection_exec_many_pickle`: whether each parameter set runs as an independent statement, as
+     * Input of `quorate_session_write` for a pickle: whether each parameter set runs as an independent statement, as
      * in a batch. If not, an error on PostgreSQL undoes all sets of the call.
      */
     bool separately;
 } quorate_many;
-
-/**
- * The state of a session.
- */
-typedef struct quorate_session_state {
-    /**
-     * The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
-     */
-    uint64_t transaction;
-    /**
-     * The part of `total_changes()` that is of writes which were tried and undone.
-     */
-    int64_t undone_changes;
-    /**
-     * As `quorate_connection_in_transaction`.
-     */
-    bool in_transaction;
-    /**
-     * Whether the transaction was begun for a statement.
-     */
-    bool is_implicit;
-    /**
-     * Whether a call has begun it without the write lock.
-     */
-    bool is_deferred;
-    /**
-     * Whether it may have written, as far as the texts of its statements tell.
-     */
-    bool may_write;
-    /**
-     * Whether rows are on the connection.
-     */
-    bool is_reading;
-    /**
-     * Whether their statement has yet to reach its commit.
-     */
-    bool awaits_commit;
-} quorate_session_state;
 
 /**
  * Receives a notice and its `quorate_log_level`: `WARN` for a warning, `DEBUG` for the severities LOG and DEBUG, and
@@ -2373,7 +2373,6 @@ quorate_status quorate_config_new(const char *url,
  * - `keepalives` (default on): whether the server of an idle connection is probed, which also keeps firewalls from dropping the connection
  * - `keepalives_idle`, `keepalives_interval`, `keepalives_count` (default 60s, 10s, 3): the idle time before the first probe, the time between probes, and the number of probes without a response after which the connection is closed; 0 is the system's default
  * - `tcp_user_timeout` (default 0): how long sent data may remain unacknowledged; a number alone is in milliseconds; 0 is the system's default. A server does not read while it runs a statement, so this must be longer than any statement
- * - `compatibility` (default current): `0.4` or `0.3` gives the behaviour of that release where later ones differ. See docs/upgrading.md
  * - `on_connect`: the statements that run on each new connection, separated by `;`: `PRAGMA …`, `SET …`
  * - `session_reset` (default auto): when a session is reset for its next user: `auto` after statements that may have changed it, calls of unknown functions included; `always` after any; `explicit` only after SET and the like
  * - `exactly_once` (default off): whether each commit leaves a receipt in the table `quorate_receipts`, which shows whether it was applied if its response is lost. See docs/exactly-once.md
@@ -3695,8 +3694,7 @@ void quorate_params_free(struct quorate_params *params);
  * `QUORATE_STATUS_CONVERSION`, and the row stays current.
  *
  * Rows use their connection, so only one thread at a time may use them. When the connection is used for something else
- * they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` or
- * `quorate_rows_set_aside` was called.
+ * they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_set_aside` was called.
  *
  * Freeing rows early tells the server to stop. dqlite sends all rows
  * anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a
@@ -3832,8 +3830,8 @@ quorate_status quorate_rows_is_null(const struct quorate_rows *rows,
                                     struct quorate_error **out_error);
 
 /**
- * Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true, and NULL is
- * false unless the database is embedded; see `quorate_rows_is_null`. A count above 1 is true, unless AS has renamed it.
+ * Gets a boolean, or an integer that is 0 or 1. In a dqlite column declared BOOLEAN, any other integer is true. So is a
+ * count above 1, unless AS has renamed it.
  */
 quorate_status quorate_rows_get_bool(const struct quorate_rows *rows,
                                      size_t column,
@@ -3949,7 +3947,7 @@ void quorate_rows_free(struct quorate_rows *rows);
 quorate_outcome quorate_rows_outcome(const struct quorate_rows *rows);
 
 /**
- * Like `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+ * Like `quorate_rows_outcome`, for the last `quorate_session_query`, which may return no handle.
  *
  * Since 0.2.0.
  */
@@ -3985,22 +3983,8 @@ quorate_status quorate_rows_poll(const struct quorate_rows *rows,
                                  struct quorate_error **out_error);
 
 /**
- * Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
- * with it. The current row stays current.
- *
- * If the query fails, its error is returned by the call that reads past the last buffered row, or by
- * `quorate_rows_close`. The timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel
- * handle applies.
- *
- * Since 0.2.0.
- */
-quorate_status quorate_rows_keep(const struct quorate_rows *rows,
-                                 int64_t timeout_ms,
-                                 const struct quorate_cancel *cancel,
-                                 struct quorate_error **out_error);
-
-/**
- * Frees the connection for other statements, like `quorate_rows_keep`, but with little memory. With this release's
+ * Frees the connection for other statements. The rows stay readable, and the current row stays current. If the query
+ * fails, its error is returned by the call that reads past the last row, or by `quorate_rows_close`. With the
  * engine, a large rest waits on the node until it is read, or the rows or their connection are closed. It is lost with
  * the session. With other servers, what exceeds 16 MiB goes to a file without a name in `TMPDIR`.
  *
@@ -4008,8 +3992,8 @@ quorate_status quorate_rows_keep(const struct quorate_rows *rows,
  * connection. They can be read on, or set aside by another call.
  *
  * The call that reaches a rest on the node uses the connection, within the default timeout, and invalidates other
- * rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
- * `cancel` may be NULL, as for `quorate_rows_keep`.
+ * rows that were not set aside. `quorate_rows_read_ahead` does that within bounds of your own.
+ * The timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel handle applies.
  *
  * Since 0.4.0.
  */
@@ -4024,17 +4008,6 @@ quorate_status quorate_rows_set_aside(const struct quorate_rows *rows,
  * Since 0.4.0.
  */
 bool quorate_rows_needs_connection(const struct quorate_rows *rows);
-
-/**
- * Waits for the last query of the connection to complete, within that query's own timeout. This is for a caller that
- * has handed the rows over, for example to an Arrow stream, and needs the server's acknowledgement. Returns any error
- * that the rows have not returned yet, even if they were freed. Rows that have not been received completely are
- * invalidated. Call it before the next statement.
- *
- * Since 0.2.0.
- */
-quorate_status quorate_connection_finish_query(const struct quorate_connection *connection,
-                                               struct quorate_error **out_error);
 
 /**
  * Like `quorate_pool_query_row`, but `out_rows` gets a `quorate_rows` with the first row buffered in memory, or NULL
@@ -4240,40 +4213,8 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  */
 
 /**
- * Runs one statement on the connection, and writes its first rows to `query->buffer` as a pickle: those that
- * arrived with the reply, up to `query->max_rows`, as many as fit. Does not wait for more rows.
- *
- * `out_rows` gets the remaining rows, which `quorate_rows_fetch_pickle` continues to read, or NULL if there are none.
- * Invalidates rows and results that are being read on the connection.
- *
- * Returns `QUORATE_STATUS_MISUSE` also if the buffer is too small for any result. In that case nothing was run.
- *
- * Since 0.2.0.
- */
-quorate_status quorate_connection_query_pickle(const struct quorate_connection *connection,
-                                               const struct quorate_pickled_query *query,
-                                               struct quorate_rows **out_rows,
-                                               struct quorate_error **out_error);
-
-/**
- * Like `quorate_connection_query_pickle`, but the SQL string and the parameters in `query` are ignored. They are in
- * `statement` instead, which has `statement_len` bytes, and is what Python's `marshal.dumps((sql, parameters), 2)`
- * returns. The parameters are a tuple of None, bool, int of up to 64 bits, float, str or bytes.
- *
- * Returns `QUORATE_STATUS_MISUSE` for any other bytes. In that case nothing was run.
- *
- * Since 0.4.0.
- */
-quorate_status quorate_connection_query_marshal(const struct quorate_connection *connection,
-                                                const struct quorate_pickled_query *query,
-                                                const uint8_t *statement,
-                                                uint32_t statement_len,
-                                                struct quorate_rows **out_rows,
-                                                struct quorate_error **out_error);
-
-/**
- * Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
- * The rows handle that it returned is invalidated.
+ * Gets the rows of the last `quorate_session_query` again, from the first one, to read them in another way.
+ * The cursor that it returned is invalidated.
  *
  * Returns `QUORATE_STATUS_MISUSE` if the connection has been used for something else since, or if more rows
  * were read.
@@ -4299,46 +4240,8 @@ quorate_status quorate_rows_fetch_pickle(const struct quorate_rows *rows,
                                          struct quorate_error **out_error);
 
 /**
- * Runs one statement once for each parameter set, in one round trip, and discards any rows that it returns. `sets` is
- * the pickle of a list of tuples, and has `sets_len` bytes. The values in it are None, bool, int, float, str or bytes.
- *
- * `out_result` gets the total number of rows inserted, changed or deleted, and the row id of the last one. The call
- * stops at the first error, so call it in a transaction: outside of one, dqlite and Picodata have applied everything
- * before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
- *
- * Returns `QUORATE_STATUS_CONVERSION` if a value cannot be sent. In that case nothing was run.
- *
- * Since 0.2.0.
- */
-quorate_status quorate_connection_exec_pickle(const struct quorate_connection *connection,
-                                              const char *sql,
-                                              size_t sql_len,
-                                              const uint8_t *sets,
-                                              size_t sets_len,
-                                              int64_t timeout_ms,
-                                              const struct quorate_cancel *cancel,
-                                              struct quorate_result *out_result,
-                                              struct quorate_error **out_error);
-
-/**
- * Like `quorate_connection_exec_pickle`, for the next parameter sets of a bulk write. Adds their results to `many`,
- * and returns an error as `quorate_connection_exec_many` does. `cancel` may be NULL.
- *
- * Since 0.2.0.
- */
-quorate_status quorate_connection_exec_many_pickle(const struct quorate_connection *connection,
-                                                   const char *sql,
-                                                   size_t sql_len,
-                                                   const uint8_t *sets,
-                                                   size_t sets_len,
-                                                   struct quorate_many *many,
-                                                   int64_t timeout_ms,
-                                                   const struct quorate_cancel *cancel,
-                                                   struct quorate_error **out_error);
-
-/**
  * Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle has the same format
- * as for `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
+ * as for `quorate_session_write`. `cancel` may be NULL.
  *
  * `out_written` is false if the pickle contains something that the library cannot decode. In that case nothing was
  * written, and the COPY continues.
@@ -4388,8 +4291,12 @@ quorate_status quorate_session_step(const struct quorate_connection *connection,
                                     struct quorate_error **out_error);
 
 /**
- * Runs a statement, like `quorate_connection_query_pickle`. If `query->sql` is NULL, the buffer begins with the statement, as
- * `quorate_connection_query_marshal` takes it. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
+ * Runs one statement, and writes its first rows to `query->buffer` as a pickle: those that arrived with the reply, up to
+ * `query->max_rows`, as many as fit. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
+ *
+ * If `query->sql` is NULL, the buffer begins with what Python's `marshal.dumps((sql, parameters), 2)` returns. The parameters
+ * are a tuple of None, bool, int of up to 64 bits, float, str or bytes. Returns `QUORATE_STATUS_MISUSE` for any other bytes, and
+ * if the buffer is too small for any result. In that case nothing was run.
  *
  * If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
  * instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_session_query_local` is worth
@@ -4418,8 +4325,9 @@ quorate_status quorate_session_query_local(const struct quorate_connection *conn
                                            struct quorate_error **out_error);
 
 /**
- * Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
- * `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `batch` and `cancel` may be NULL.
+ * Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` does. If `batch` is NULL, `sets` is the pickle
+ * of a list of tuples, whose values are None, bool, int, float, str or bytes. `begin` is a `quorate_begin`. `batch` and `cancel`
+ * may be NULL.
  *
  * With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
  * `out_applied` is false and there is no error: run them one by one.
@@ -5072,9 +4980,6 @@ quorate_status quorate_connection_listen(const struct quorate_connection *connec
 /**
  * Makes the connection reject LISTEN statements, as a pool does. This is for a connection pool of your own that may
  * run each statement on a different connection. `quorate_connection_listen` still works. Never blocks.
- *
- * On dqlite over TCP, `quorate_rows_fetch_values` then returns values as with `compatibility=0.3`, until you call
- * `quorate_rows_column_declared_type`. Go programs that were built against that release need this.
  *
  * Since 0.2.0.
  */

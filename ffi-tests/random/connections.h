@@ -147,81 +147,6 @@ static void query_row(struct connection *connection)
     look_at_first(&row, status);
 }
 
-/* Reads the first rows as a pickle, and then all rows again. */
-static void query_pickle(struct connection *connection)
-{
-    uint8_t buffer[600];
-    struct rows *rows = room_for_rows();
-    quorate_rows *rest = NULL, *made = NULL;
-    struct line *line = connection->line;
-    struct sql sql;
-    some_read(&sql);
-    use(line);
-    quorate_pickled_query asked = {.size = sizeof asked,
-                                   .sql = sql.text,
-                                   .sql_len = sql.text_len,
-                                   .params = sql.params,
-                                   .params_len = sql.params_len,
-                                   .timeout_ms = timeout(),
-                                   .cancel = cancel(),
-                                   .max_rows = below(10),
-                                   .buffer = buffer,
-                                   .buffer_len = sizeof buffer};
-    quorate_status status = TRY(quorate_connection_query_pickle, connection->handle, &asked, &rest);
-    used(line, status, true);
-    if (status != QUORATE_STATUS_OK) return;
-    DEMAND(buffer[0] == 0x80 && buffer[1] == 4, "this is no pickle");
-    DEMAND(rest || (size_t)sql.length <= asked.max_rows, "the rows that are left are missing");
-    status = TRY(quorate_connection_rows_again, connection->handle, &made);
-    if (rest) FREE(quorate_rows_free, rest);
-    line->handles++;
-    start_rows(rows, made, line, sql.length);
-}
-
-/* Runs ("SELECT 1", ()), as Python's marshal writes it. */
-static void query_marshal(struct connection *connection)
-{
-    static const uint8_t statement[] = "(\2\0\0\0u\10\0\0\0SELECT 1(\0\0\0\0";
-    uint8_t buffer[600];
-    quorate_rows *rest = NULL;
-    use(connection->line);
-    quorate_pickled_query asked = {.size = sizeof asked, .max_rows = 2, .buffer = buffer, .buffer_len = sizeof buffer};
-    asked.timeout_ms = timeout(), asked.cancel = cancel();
-    quorate_status status =
-        TRY(quorate_connection_query_marshal, connection->handle, &asked, statement, sizeof statement - 1, &rest);
-    used(connection->line, status, true);
-    DEMAND(status != QUORATE_STATUS_OK || (buffer[0] == 0x80 && buffer[1] == 4), "this is no pickle");
-    if (rest) FREE(quorate_rows_free, rest);
-}
-
-/* Writes up to three rows with one call: [(id,), …] as a pickle. */
-static void exec_pickle(struct connection *connection)
-{
-    uint8_t sets[40] = {0x80, 4, ']', '('}, *end = sets + 4;
-    size_t count = below(4);
-    int64_t first = first_id() + all.next;
-    quorate_result result = {7, 7};
-    for (size_t i = 0; i < count; i++) {
-        int32_t id = (int32_t)(first + (int64_t)i);
-        *end++ = 'J';
-        for (int byte = 0; byte < 4; byte++) *end++ = (uint8_t)(id >> byte * 8);
-        *end++ = 0x85;
-    }
-    *end++ = 'e', *end++ = '.';
-    DEMAND((all.next += (int64_t)count) < IDS, "there are no more numbers");
-    use(connection->line);
-    if (is_dqlite()) may(S(BUSY));
-    quorate_status status =
-        TRY(quorate_connection_exec_pickle, connection->handle, TEXT("INSERT INTO c_random VALUES (?, 'pickled')"), sets,
-            (size_t)(end - sets), BOUNDS, &result);
-    /* Some rows may have been written before an error. */
-    if (status != QUORATE_STATUS_OK) my.outcome = QUORATE_OUTCOME_UNKNOWN;
-    for (size_t i = 0; i < count; i++) wrote(connection->line, first + (int64_t)i, status);
-    used(connection->line, status, count > 0);
-    DEMAND(result.rows_affected == (status == QUORATE_STATUS_OK ? count : 0), "%d rows, not %zu", (int)result.rows_affected,
-           count);
-}
-
 /* Sends a statement ahead of the call that runs it. */
 static void submit(struct connection *connection)
 {
@@ -393,10 +318,8 @@ static void prepare(struct connection *connection)
 static void use_connection(void)
 {
     static void (*const actions[])(struct connection *) = {
-        exec,           exec,         exec,        query,   query,           query,
-        query_row,      query_pickle, exec_pickle, submit,  submit,          look_at_connection,
-        cancel_reading, ping,         prepare,     prepare, free_connection, free_connection,
-        query_marshal,
+        exec, exec, exec, query, query, query, query_row, submit, submit, look_at_connection,
+        cancel_reading, ping, prepare, prepare, free_connection, free_connection,
     };
     struct connection *connection = &connections[below(CONNECTIONS)];
     if (!connection->handle) open_connection(connection);

@@ -26,12 +26,10 @@
 //! `quorate`, which preserves the stored form.
 
 use std::ffi::c_char;
-use std::ptr::null_mut;
 
-use crate::connection::many::Many;
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::cancel::{bounds, quorate_cancel};
-use crate::ffi::connection::{quorate_connection, quorate_result};
+use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::pickle::answer::Pickle;
 use crate::ffi::pickle::marshal::with_statement;
@@ -40,7 +38,6 @@ use crate::ffi::pickle::sets::Sets;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::{HandleId, Inside};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};
-use crate::ffi::steps::quorate_many;
 use crate::ffi::value::{quorate_value, with_params};
 use crate::ffi::view::{slice, slice_mut, text};
 use crate::pool::driver::ExecResult;
@@ -76,63 +73,6 @@ pub struct quorate_pickled_query {
     pub buffer_len: usize,
 }
 
-/// Runs one statement on the connection, and writes its first rows to `query->buffer` as a pickle: those that
-/// arrived with the reply, up to `query->max_rows`, as many as fit. Does not wait for more rows.
-///
-/// `out_rows` gets the remaining rows, which `quorate_rows_fetch_pickle` continues to read, or NULL if there are none.
-/// Invalidates rows and results that are being read on the connection.
-///
-/// Returns `QUORATE_STATUS_MISUSE` also if the buffer is too small for any result. In that case nothing was run.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_query_pickle(
-    connection: *const quorate_connection,
-    query: *const quorate_pickled_query,
-    out_rows: *mut *mut quorate_rows,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, Out(out_rows, "out_rows"), || {
-        let mut inside = borrow(connection, "connection")?.enter()?;
-        let query = whole(query)?;
-        let sql = text(query.sql, query.sql_len, "sql")?;
-        let buffer = slice_mut(query.buffer, query.buffer_len, "buffer")?;
-        Pickle::new(buffer)?;
-        let bounds = bounds(query.timeout_ms, query.cancel)?;
-        with_params(query.params, query.params_len, |params| {
-            inside.begin(&bounds)?.start_query(sql, params)?;
-            first_rows(&mut inside, query.max_rows, buffer)
-        })
-    })
-}
-
-/// Like `quorate_connection_query_pickle`, but the SQL string and the parameters in `query` are ignored. They are in
-/// `statement` instead, which has `statement_len` bytes, and is what Python's `marshal.dumps((sql, parameters), 2)`
-/// returns. The parameters are a tuple of None, bool, int of up to 64 bits, float, str or bytes.
-///
-/// Returns `QUORATE_STATUS_MISUSE` for any other bytes. In that case nothing was run.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_query_marshal(
-    connection: *const quorate_connection,
-    query: *const quorate_pickled_query,
-    statement: *const u8,
-    statement_len: u32,
-    out_rows: *mut *mut quorate_rows,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, Out(out_rows, "out_rows"), || {
-        let mut inside = borrow(connection, "connection")?.enter()?;
-        let query = whole(query)?;
-        let statement = slice(statement, statement_len as usize, "statement")?;
-        let buffer = slice_mut(query.buffer, query.buffer_len, "buffer")?;
-        Pickle::new(buffer)?;
-        let bounds = bounds(query.timeout_ms, query.cancel)?;
-        with_statement(statement, false, |sql, params| {
-            let params = ParamsRef::Positional(params);
-            inside.begin(&bounds)?.start_query(sql, params)?;
-            first_rows(&mut inside, query.max_rows, buffer)
-        })
-    })
-}
-
 /// Calls `run` with the statement of a query, which is in its buffer if it has no SQL string.
 ///
 /// # Safety
@@ -146,7 +86,7 @@ pub(super) unsafe fn with_query<R>(
     unsafe {
         if query.sql.is_null() {
             let buffer = slice(query.buffer.cast_const(), query.buffer_len, "buffer")?;
-            return with_statement(buffer, true, |sql, params| {
+            return with_statement(buffer, |sql, params| {
                 run(sql, ParamsRef::Positional(params))
             });
         }
@@ -173,30 +113,17 @@ pub(super) unsafe fn whole<'a>(
     Ok(query)
 }
 
-/// Writes the rows that have arrived to the buffer, and returns the remaining ones.
-fn first_rows(
-    inside: &mut Inside<'_>,
-    max_rows: usize,
-    buffer: &mut [u8],
-) -> FfiResult<*mut quorate_rows> {
-    let rest = write_first_rows(inside, max_rows, buffer, false)?;
-    Ok(rest.map_or(null_mut(), |(handle_id, columns, result)| {
-        quorate_rows::resume(inside, handle_id, columns, result)
-    }))
-}
-
 /// Writes the rows that have arrived to the buffer. Returns what a handle for the others needs, unless there are none.
 pub(super) fn write_first_rows(
     inside: &mut Inside<'_>,
     max_rows: usize,
     buffer: &mut [u8],
-    may_be_plain: bool,
 ) -> FfiResult<Option<(HandleId, Columns, ExecResult)>> {
     let handle_id = inside.start_rows();
     let connection = inside.connection()?;
     let (columns, result) = (connection.columns().clone(), connection.written());
-    let plain = may_be_plain.then(|| Plain::begin(buffer, &columns));
-    let (mut plain, mut has_refused) = (plain.filter(Plain::fits), false);
+    let mut plain = Some(Plain::begin(buffer, &columns)).filter(Plain::fits);
+    let mut has_refused = false;
     if let Some(plain) = &mut plain {
         inside.take_received(&columns, |row| {
             let is_wanted = plain.rows() < max_rows;
@@ -222,8 +149,8 @@ pub(super) fn write_first_rows(
     Ok((!inside.is_done()).then_some((handle_id, columns, result)))
 }
 
-/// Gets the rows of the last `quorate_connection_query_pickle` again, from the first one, to read them in another way.
-/// The rows handle that it returned is invalidated.
+/// Gets the rows of the last `quorate_session_query` again, from the first one, to read them in another way.
+/// The cursor that it returned is invalidated.
 ///
 /// Returns `QUORATE_STATUS_MISUSE` if the connection has been used for something else since, or if more rows
 /// were read.
@@ -274,70 +201,8 @@ pub unsafe extern "C" fn quorate_rows_fetch_pickle(
     })
 }
 
-/// Runs one statement once for each parameter set, in one round trip, and discards any rows that it returns. `sets` is
-/// the pickle of a list of tuples, and has `sets_len` bytes. The values in it are None, bool, int, float, str or bytes.
-///
-/// `out_result` gets the total number of rows inserted, changed or deleted, and the row id of the last one. The call
-/// stops at the first error, so call it in a transaction: outside of one, dqlite and Picodata have applied everything
-/// before the error, and PostgreSQL has applied nothing. `cancel` may be NULL.
-///
-/// Returns `QUORATE_STATUS_CONVERSION` if a value cannot be sent. In that case nothing was run.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_exec_pickle(
-    connection: *const quorate_connection,
-    sql: *const c_char,
-    sql_len: usize,
-    sets: *const u8,
-    sets_len: usize,
-    timeout_ms: i64,
-    cancel: *const quorate_cancel,
-    out_result: *mut quorate_result,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, Out(out_result, "out_result"), || {
-        let mut inside = borrow(connection, "connection")?.enter()?;
-        let sql = text(sql, sql_len, "sql")?;
-        let sets = Sets::read(slice(sets, sets_len, "sets")?)?;
-        let bounds = bounds(timeout_ms, cancel)?;
-        let mut many = Many::default();
-        let sent = many.send_each(inside.begin(&bounds)?, sql, &sets.all());
-        sent.map_err(|error| {
-            many.with_written(match error.item() {
-                Some(index) => error.context(format_args!("statement {} of the batch", index + 1)),
-                None => error,
-            })
-        })?;
-        Ok(many.result.into())
-    })
-}
-
-/// Like `quorate_connection_exec_pickle`, for the next parameter sets of a bulk write. Adds their results to `many`,
-/// and returns an error as `quorate_connection_exec_many` does. `cancel` may be NULL.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_exec_many_pickle(
-    connection: *const quorate_connection,
-    sql: *const c_char,
-    sql_len: usize,
-    sets: *const u8,
-    sets_len: usize,
-    many: *mut quorate_many,
-    timeout_ms: i64,
-    cancel: *const quorate_cancel,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        let mut inside = borrow(connection, "connection")?.enter()?;
-        let sql = text(sql, sql_len, "sql")?;
-        let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
-        let sets = Sets::read(slice(sets, sets_len, "sets")?)?;
-        let bounds = bounds(timeout_ms, cancel)?;
-        let connection = inside.begin(&bounds)?;
-        Ok(many.add(|all| all.send_each(connection, sql, &sets.all()))?)
-    })
-}
-
 /// Writes the rows of a pickle to a COPY FROM; see `quorate_connection_copy_write_rows`. The pickle has the same format
-/// as for `quorate_connection_exec_many_pickle`. `cancel` may be NULL.
+/// as for `quorate_session_write`. `cancel` may be NULL.
 ///
 /// `out_written` is false if the pickle contains something that the library cannot decode. In that case nothing was
 /// written, and the COPY continues.
@@ -371,5 +236,5 @@ pub(crate) fn count_sets(pickle: &[u8]) -> usize {
 /// Returns the number of parameters of a marshalled statement.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn count_params(statement: &[u8]) -> usize {
-    with_statement(statement, false, |_, params| Ok(params.len())).unwrap_or(0)
+    with_statement(statement, |_, params| Ok(params.len())).unwrap_or(0)
 }

@@ -29,7 +29,7 @@ pub unsafe extern "C" fn quorate_rows_outcome(rows: *const quorate_rows) -> quor
     })
 }
 
-/// Like `quorate_rows_outcome`, for the last `quorate_connection_query_pickle`, which may return no handle.
+/// Like `quorate_rows_outcome`, for the last `quorate_session_query`, which may return no handle.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_rows_outcome(
     connection: *const quorate_connection,
@@ -82,25 +82,8 @@ pub unsafe extern "C" fn quorate_rows_poll(
     })
 }
 
-/// Buffers all remaining rows in memory, and detaches them from their connection: they stay readable whatever is done
-/// with it. The current row stays current.
-///
-/// If the query fails, its error is returned by the call that reads past the last buffered row, or by
-/// `quorate_rows_close`. The timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel
-/// handle applies.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_rows_keep(
-    rows: *const quorate_rows,
-    timeout_ms: i64,
-    cancel: *const quorate_cancel,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        borrow(rows, "rows")?.detach(&bounds(timeout_ms, cancel)?)
-    })
-}
-
-/// Frees the connection for other statements, like `quorate_rows_keep`, but with little memory. With this release's
+/// Frees the connection for other statements. The rows stay readable, and the current row stays current. If the query
+/// fails, its error is returned by the call that reads past the last row, or by `quorate_rows_close`. With the
 /// engine, a large rest waits on the node until it is read, or the rows or their connection are closed. It is lost with
 /// the session. With other servers, what exceeds 16 MiB goes to a file without a name in `TMPDIR`.
 ///
@@ -108,8 +91,8 @@ pub unsafe extern "C" fn quorate_rows_keep(
 /// connection. They can be read on, or set aside by another call.
 ///
 /// The call that reaches a rest on the node uses the connection, within the default timeout, and invalidates other
-/// rows that were neither kept nor set aside. `quorate_rows_read_ahead` does that within bounds of your own.
-/// `cancel` may be NULL, as for `quorate_rows_keep`.
+/// rows that were not set aside. `quorate_rows_read_ahead` does that within bounds of your own.
+/// The timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel handle applies.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_rows_set_aside(
     rows: *const quorate_rows,
@@ -127,20 +110,6 @@ pub unsafe extern "C" fn quorate_rows_set_aside(
 pub unsafe extern "C" fn quorate_rows_needs_connection(rows: *const quorate_rows) -> bool {
     answer(false, || {
         Some(rows.as_ref()?.enter().ok()?.needs_connection())
-    })
-}
-
-/// Waits for the last query of the connection to complete, within that query's own timeout. This is for a caller that
-/// has handed the rows over, for example to an Arrow stream, and needs the server's acknowledgement. Returns any error
-/// that the rows have not returned yet, even if they were freed. Rows that have not been received completely are
-/// invalidated. Call it before the next statement.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_finish_query(
-    connection: *const quorate_connection,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        borrow(connection, "connection")?.enter()?.finish_query()
     })
 }
 

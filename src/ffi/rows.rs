@@ -10,8 +10,7 @@
 //! `QUORATE_STATUS_CONVERSION`, and the row stays current.
 //!
 //! Rows use their connection, so only one thread at a time may use them. When the connection is used for something else
-//! they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_keep` or
-//! `quorate_rows_set_aside` was called.
+//! they are invalidated, and calls on them return `QUORATE_STATUS_MISUSE`, unless `quorate_rows_set_aside` was called.
 //!
 //! Freeing rows early tells the server to stop. dqlite sends all rows
 //! anyway, so the library skips the rest, for up to a second. If that is not enough, it closes the connection, and a

@@ -75,8 +75,12 @@ pub unsafe extern "C" fn quorate_session_step(
     )
 }
 
-/// Runs a statement, like `quorate_connection_query_pickle`. If `query->sql` is NULL, the buffer begins with the statement, as
-/// `quorate_connection_query_marshal` takes it. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
+/// Runs one statement, and writes its first rows to `query->buffer` as a pickle: those that arrived with the reply, up to
+/// `query->max_rows`, as many as fit. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
+///
+/// If `query->sql` is NULL, the buffer begins with what Python's `marshal.dumps((sql, parameters), 2)` returns. The parameters
+/// are a tuple of None, bool, int of up to 64 bits, float, str or bytes. Returns `QUORATE_STATUS_MISUSE` for any other bytes, and
+/// if the buffer is too small for any result. In that case nothing was run.
 ///
 /// If the first rows have only None, bool, int, float, str and bytes, the result may be in the format of `marshal.loads`
 /// instead. Its first byte is `)`. It has the same items, but the fourth is whether `quorate_session_query_local` is worth
@@ -108,7 +112,7 @@ pub unsafe extern "C" fn quorate_session_query(
                     return Ok(null_mut());
                 };
                 let max_rows = turn.first_rows(query.max_rows);
-                if write_first_rows(turn.inside(), max_rows, buffer()?, true)?.is_none() {
+                if write_first_rows(turn.inside(), max_rows, buffer()?)?.is_none() {
                     return Ok(null_mut());
                 }
                 let unread = turn.open_rows(started)?;
@@ -150,7 +154,7 @@ pub unsafe extern "C" fn quorate_session_query_local(
                 false => Err(not_local().into()),
             }
         })?;
-        if write_first_rows(&mut inside, query.max_rows, buffer()?, true)?.is_none() {
+        if write_first_rows(&mut inside, query.max_rows, buffer()?)?.is_none() {
             return Ok(null_mut());
         }
         let unread = inside.turn(&bounds, |turn| turn.open_local_rows())?;
@@ -158,8 +162,9 @@ pub unsafe extern "C" fn quorate_session_query_local(
     })
 }
 
-/// Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` if `batch` is not NULL, and otherwise as
-/// `quorate_connection_exec_many_pickle`. `begin` is a `quorate_begin`. `batch` and `cancel` may be NULL.
+/// Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` does. If `batch` is NULL, `sets` is the pickle
+/// of a list of tuples, whose values are None, bool, int, float, str or bytes. `begin` is a `quorate_begin`. `batch` and `cancel`
+/// may be NULL.
 ///
 /// With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
 /// `out_applied` is false and there is no error: run them one by one.

@@ -558,10 +558,6 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "needs Python's interpreter: bindings/python/tests",
     ),
     (
-        "quorate_connection_finish_query",
-        "depends on the statement: steps.c",
-    ),
-    (
         "quorate_error_row_range",
         "needs Picodata: the conformance suite",
     ),
@@ -606,15 +602,15 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "the model has no implicit transactions: pickle.c, and Python's tests",
     ),
     (
+        "quorate_connection_rows_again",
+        "it follows a query of a session: pickle.c",
+    ),
+    (
         "quorate_cursor_",
         "the model has no rows in memory: pickle.c, and Python's tests",
     ),
     (
         "quorate_rows_poll",
-        "the model has no rows in memory: steps.c",
-    ),
-    (
-        "quorate_rows_keep",
         "the model has no rows in memory: steps.c",
     ),
     (

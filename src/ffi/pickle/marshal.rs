@@ -11,10 +11,9 @@ use crate::value::params::with_places;
 const DIGIT_BITS: u32 = 15;
 const MOST_DIGITS: u32 = 5;
 
-/// Passes the statement in `bytes` to `run`. With `is_padded`, other bytes may follow it.
+/// Passes the statement in `bytes` to `run`. Other bytes may follow it.
 pub(super) fn with_statement<R>(
     bytes: &[u8],
-    is_padded: bool,
     run: impl FnOnce(&str, &[ValueRef<'_>]) -> FfiResult<R>,
 ) -> FfiResult<R> {
     let mut reader = Reader(bytes);
@@ -26,9 +25,6 @@ pub(super) fn with_statement<R>(
     with_places(count, |params| {
         for param in &mut *params {
             *param = reader.value().ok_or_else(unexpected)?;
-        }
-        if !is_padded && !reader.0.is_empty() {
-            return Err(unexpected());
         }
         run(sql, params)
     })

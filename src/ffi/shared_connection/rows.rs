@@ -432,16 +432,6 @@ impl State {
 }
 
 impl Inside<'_> {
-    /// Receives all remaining rows, and takes them away from the connection.
-    pub(in crate::ffi) fn keep_rows(
-        &mut self,
-        columns: &Columns,
-        bounds: &Bounds<'_>,
-    ) -> FfiResult<Option<Arc<SharedConnection>>> {
-        self.read_ahead(columns, usize::MAX, bounds)?;
-        Ok(self.connection.is_some().then(|| self.detach_rows(None)))
-    }
-
     /// Keeps the transaction from going on if a write has failed behind rows that have just left this connection.
     pub(in crate::ffi) fn follow_detached(
         &mut self,

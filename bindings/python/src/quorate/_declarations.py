@@ -279,6 +279,19 @@ class Span(ctypes.Structure):
     ]
 
 
+class SessionState(ctypes.Structure):
+    _fields_ = [
+        ("transaction", c_uint64),
+        ("undone_changes", c_int64),
+        ("in_transaction", c_bool),
+        ("is_implicit", c_bool),
+        ("is_deferred", c_bool),
+        ("may_write", c_bool),
+        ("is_reading", c_bool),
+        ("awaits_commit", c_bool),
+    ]
+
+
 class PickledQuery(ctypes.Structure):
     _fields_ = [
         ("size", c_size_t),
@@ -304,19 +317,6 @@ class Many(ctypes.Structure):
         ("pending", c_bool),
         ("rolls_back", c_bool),
         ("separately", c_bool),
-    ]
-
-
-class SessionState(ctypes.Structure):
-    _fields_ = [
-        ("transaction", c_uint64),
-        ("undone_changes", c_int64),
-        ("in_transaction", c_bool),
-        ("is_implicit", c_bool),
-        ("is_deferred", c_bool),
-        ("may_write", c_bool),
-        ("is_reading", c_bool),
-        ("awaits_commit", c_bool),
     ]
 
 
