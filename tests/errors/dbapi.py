@@ -37,9 +37,8 @@ class Runner(logging.Handler):
             return quorate.sqlite3.connect(self.url, isolation_level=None if autocommit else "DEFERRED")
         level = {"isolation_level": "AUTOCOMMIT"} if autocommit else {}
         arguments = {"log": self.log}
-        return sqlalchemy.create_engine(
-            f"quorate+{self.url}", poolclass=sqlalchemy.NullPool, connect_args=arguments, **level
-        ).connect()
+        url = f"quorate+{self.url}".replace("quorate+postgres:", "postgresql+quorate:")
+        return sqlalchemy.create_engine(url, poolclass=sqlalchemy.NullPool, connect_args=arguments, **level).connect()
 
     def execute(self, sql: str) -> Any:
         return self.connection.exec_driver_sql(sql) if self.interface == "sqlalchemy" else self.connection.execute(sql)
@@ -100,5 +99,5 @@ if __name__ == "__main__":
     warnings.simplefilter("ignore", quorate.UncommittedWarning)
     # The package is not installed, so its entry points are missing.
     registry.register("quorate.dqlite", "quorate.sqlalchemy.dqlite", "DqliteDialect")
-    registry.register("quorate.postgres", "quorate.sqlalchemy.postgres", "PostgresDialect")
+    registry.register("postgresql.quorate", "quorate.sqlalchemy.postgresql", "PostgresqlDialect")
     Runner(sys.argv[1]).serve()

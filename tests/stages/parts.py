@@ -138,7 +138,7 @@ PARTS = {
     "go-suites": targets("suite-xorm", "matrix-go"),
     "sqlite3-suites": targets("suites-sqlite3", "suite-cpython"),
     "values": targets("suite-psycopg", "suite-orm-values"),
-    "sqlalchemy-postgresql": targets("suite-sqlalchemy DIALECTS='postgresql+quorate quorate+postgres'"),
+    "sqlalchemy-postgresql": targets("suite-sqlalchemy DIALECTS=postgresql+quorate"),
     "sqlalchemy-sqlite": targets("suite-sqlalchemy DIALECTS='sqlite+quorate quorate+dqlite'"),
     **{f"django-{name}": targets(f"suite-django DJANGO_RELEASE={name}") for name in ("long-term", "newest")},
 }

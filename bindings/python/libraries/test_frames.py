@@ -31,10 +31,14 @@ def connection(url: str) -> Any:
         yield connection
 
 
+def for_sqlalchemy(url: str) -> str:
+    return f"quorate+{url}".replace("quorate+postgres:", "postgresql+quorate:")
+
+
 def test_pandas(connection: quorate.Connection, url: str) -> None:
     import pandas as pd
 
-    engine = sa.create_engine(f"quorate+{url}")
+    engine = sa.create_engine(for_sqlalchemy(url))
     frame = pd.read_sql("SELECT * FROM sale ORDER BY id", engine)
     assert list(frame.price.astype(float).fillna(0)) == [2, 2.5, 0]
     assert frame.weight.sum() == 1.75
@@ -59,7 +63,7 @@ def test_polars(connection: quorate.Connection, url: str) -> None:
     import polars as pl
 
     query = "SELECT * FROM sale ORDER BY id"
-    engine = sa.create_engine(f"quorate+{url}")
+    engine = sa.create_engine(for_sqlalchemy(url))
     for frame in (
         pl.read_database(query, connection),
         pl.DataFrame(connection.execute(query)),

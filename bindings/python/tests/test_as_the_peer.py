@@ -42,7 +42,8 @@ def test_a_timeout_ends_one_endless_fetch(dqlite):
 
 
 def test_a_deserializer_gets_the_text_of_the_server(picodata):
-    engine = sa.create_engine(f"quorate+{picodata}", json_deserializer=lambda text: f"<{text}>")
+    url = picodata.replace("postgres:", "postgresql+quorate:", 1)
+    engine = sa.create_engine(url, json_deserializer=lambda text: f"<{text}>")
     typed = sa.literal_column("'[1.123456789012345678, 19.90]'::jsonb", sa.JSON)
     others = sa.text("'null'::json, NULL::json, ARRAY['1.10'::jsonb, NULL], ARRAY[1, 2], ARRAY['inf'::float8]")
     query = sa.select(typed, others).select_from(sa.text("generate_series(1, 200)"))

@@ -43,7 +43,7 @@ def count(url: str, table: str) -> int:
 )
 def test_the_call_that_runs_a_statement_raises_the_error_of_its_commit(picodata: str, child: str, text: str) -> None:
     text = text.format(t=child)
-    engine = sa.create_engine(f"quorate+{picodata}", isolation_level="AUTOCOMMIT")
+    engine = sa.create_engine(picodata.replace("postgres:", "postgresql+quorate:", 1), isolation_level="AUTOCOMMIT")
     with quorate.connect(picodata, autocommit=True) as connection, quorate.Pool(picodata) as pool, engine.connect() as over:
         for run in (connection.execute, pool.query, pool.query_row):
             with pytest.raises(quorate.IntegrityError):

@@ -411,7 +411,7 @@ def test_a_path_that_lacks_a_slash_is_refused(tmp_path: Path, monkeypatch: pytes
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("dialect", ["quorate", "quorate+picodata", "quorate+postgres"])
+@pytest.mark.parametrize("dialect", ["quorate", "quorate+picodata", "postgresql+quorate"])
 def test_a_path_of_a_database_on_servers_names_the_dialect_for_it(dialect: str) -> None:
     # Calls create_connect_args, since an accepted URL would be tried on the default host.
     url = sa.make_url(f"{dialect}:///data/app")

@@ -21,7 +21,7 @@ ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELEC
 
 @pytest.mark.parametrize("wait", ["NOWAIT", ""])
 def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str, wait: str) -> None:
-    engine = sa.create_engine(f"quorate+{picodata}", poolclass=sa.NullPool)
+    engine = sa.create_engine(picodata.replace("postgres:", "postgresql+quorate:", 1), poolclass=sa.NullPool)
     with quorate.connect(picodata) as holder, engine.connect() as other:
         holder.execute(f"CREATE TABLE {table} AS SELECT generate_series(1, 3) AS id, repeat('x', 9000)")
         holder.commit()
@@ -32,7 +32,7 @@ def test_a_refused_lock_does_not_seem_to_hold(picodata: str, table: str, wait: s
 
 
 def test_an_unseen_error_undoes_only_a_savepoint_of_sqlalchemy(picodata: str, table: str) -> None:
-    with sa.create_engine(f"quorate+{picodata}", poolclass=sa.NullPool).connect() as db:
+    with sa.create_engine(picodata.replace("postgres:", "postgresql+quorate:", 1), poolclass=sa.NullPool).connect() as db:
         db.exec_driver_sql(f"CREATE TABLE {table} (id int)")
         with pytest.raises(sa.exc.DataError), db.begin_nested():
             db.exec_driver_sql(SMALL).first()

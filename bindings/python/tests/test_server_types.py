@@ -59,7 +59,7 @@ def test_another_style_of_intervals_stays_text(picodata: str) -> None:
 
 
 def test_sqlalchemy_has_times_and_intervals(picodata: str) -> None:
-    engine = sa.create_engine(f"quorate+{picodata}")
+    engine = sa.create_engine(picodata.replace("postgres:", "postgresql+quorate:", 1))
     table = sa.Table("spans", sa.MetaData(), sa.Column("span", sa.Interval), sa.Column("at", sa.Time))
     row = (datetime.timedelta(days=2, microseconds=5), datetime.time(1, 2, 3, 4))
     with engine.connect() as connection:

@@ -23,25 +23,6 @@ from clusters import Cluster
 from sqlalchemy_subjects import BOTH, EAST, POSTGRES, SHORT, UTC, WEST, Subject
 from verdicts import IS_WHOLE, judge
 
-ON_POSTGRES = {
-    "a released default: a `timestamp` has the clock of the value's own offset": r"different .*clock, (utc|east|west): s",
-    "a released default: a naive time is in UTC for a `timestamptz`": r"different .*instant, naive: s",
-    "a released default: 0.1 finds its row in a `real`": r"different (float\(24\): find (?!.*as read)|real: find in rows$)",
-    "a released default: a `real` is read with all its digits": r"different (array of )?(real|float\(24\)): select",
-    "a released default: the value is read as a text": r"different (.*inet|array of custom bytes|custom list): select",
-    "without a column or a cast, the value is a text": r"refused (inet|custom bytes): .*(subquery|alone|case|from values)",
-    "a time of day is not dropped": r"refused date: find in rows$",
-    "a released default: an integer of the type Numeric is returned as a Decimal": r"different numeric, integer: select",
-    "a fraction is not rounded to an integer": r"refused (array of )?(bigint, float|integer, decimal):",
-    "on psycopg, the cast of an array rounds or cuts its elements": (
-        r"different array of (.*numeric.*|variant|.*char|interval.*|time.*\(0\)): (?!.*as read)(find|select|store sum)"
-        r"|refused array of (var)?char: store"
-    ),
-    "on psycopg, a CITEXT in a subquery becomes a text": r"different (decorated )?citext: find subquery",
-    "on psycopg, an array of an unknown type is read as its characters": (
-        r"different array of (.*citext|domain|cube|money): (select|.*as read)"
-    ),
-}
 AS_PSYCOPG = {
     "a `real` is read with all its digits": r"different (array of )?(real|float\(24\)): select",
     "the elements of an array of an unknown type are read as texts": r"different array of custom bytes: select",
@@ -215,11 +196,10 @@ def on_psycopg(picodata_cluster: Cluster) -> tuple[str, dict[str, object]]:
 
 
 @pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")
-@pytest.mark.parametrize("dialect", ["postgresql+quorate", "quorate+postgres"])
-def test_beside_psycopg(on_psycopg: tuple[str, dict[str, object]], dialect: str, table: str) -> None:
+def test_beside_psycopg(on_psycopg: tuple[str, dict[str, object]], table: str) -> None:
     place, theirs = on_psycopg
-    ours = answers(f"{dialect}://{place}", POSTGRES, SETUP.format(table))
-    judge(dialect, theirs, ours, ON_POSTGRES if dialect == "quorate+postgres" else AS_PSYCOPG)
+    ours = answers(f"postgresql+quorate://{place}", POSTGRES, SETUP.format(table))
+    judge("postgresql+quorate", theirs, ours, AS_PSYCOPG)
 
 
 @pytest.mark.filterwarnings("ignore::sqlalchemy.exc.SADeprecationWarning")

@@ -9,7 +9,6 @@ from sqlalchemy import event
 from sqlalchemy.dialects import registry
 
 from quorate.sqlalchemy.dqlite import DqliteDialect
-from quorate.sqlalchemy.postgres import PostgresDialect
 from quorate.sqlalchemy.postgresql import PostgresqlDialect
 from quorate.sqlalchemy.sqlite import SqliteDialect
 
@@ -33,18 +32,6 @@ class Sqlite(SqliteDialect):
         _provide("ATTACH ':memory:' AS test_schema")
 
 
-class Postgres(PostgresDialect):
-    supports_statement_cache = True
-
-    @classmethod
-    def load_provisioning(cls) -> None:
-        importlib.import_module("sqlalchemy.dialects.postgresql.provision")
-        # The tests grant these only to drivers that they know by name.
-        granted = property(lambda _: importlib.import_module("sqlalchemy.testing.exclusions").open())
-        for name in ("range_types", "multirange_types", "any_psycopg_compatibility"):
-            setattr(importlib.import_module("test.requirements").DefaultRequirements, name, granted)
-
-
 class Dqlite(DqliteDialect):
     supports_statement_cache = True
 
@@ -66,5 +53,4 @@ def _provide(statement: str) -> None:
 
 registry.register("postgresql.quorate", __name__, "Postgresql")
 registry.register("sqlite.quorate", __name__, "Sqlite")
-registry.register("postgresql.postgres", __name__, "Postgres")
 registry.register("sqlite.dqlite", __name__, "Dqlite")

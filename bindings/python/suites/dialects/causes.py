@@ -18,16 +18,6 @@ CAUSES = {
             r"IsolationLevelTest::test_(all_levels|non_default_isolation_level)$"
         ),
     },
-    "quorate+postgres": {
-        "it uses what only psycopg or psycopg2 has": (
-            r"Psycopg3Test|test_(psycopg_\w+|client_encoding|initial_transaction_state_psycopg|notice_logging|error_code)$"
-            r"|test_(expression_pyformat|numeric_raise)$|HStoreRoundTripTest::\w+_python$"
-        ),
-        "plain SQL returns a range as a string": r"test_textual_round_trip_w_dialect_type",
-        "it parses the text of an array of enums, and the driver returns a list": r"_ArrayOfEnum",
-        "rows are streamed, so a SELECT has no rowcount": r"test_select_rowcount$",
-        "it expects a failure, and the statement works": r"test_render_derived_quoting_straight_json\[None",
-    },
     "quorate+dqlite": {
         "ATTACH of another database": r"AttachedDBTest",
         "a wrong statement is a ProgrammingError": r"test_on_conflict_do_update_exotic_targets_five$",

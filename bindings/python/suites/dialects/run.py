@@ -2,7 +2,7 @@
 
     python bindings/python/suites/dialects/run.py [sqlalchemy] [alembic] [DIALECT...]
 
-A DIALECT is postgresql+quorate, sqlite+quorate, quorate+postgres or quorate+dqlite. Without a choice, all run. It fails if a
+A DIALECT is postgresql+quorate, sqlite+quorate or quorate+dqlite. Without a choice, all run. It fails if a
 test that passes on the peer fails here without a cause in causes.py. The sources, the logs and the results of the peers stay in
 target/suites.
 """
@@ -31,7 +31,6 @@ PEERS = {"postgresql": "postgresql+psycopg", "sqlite": "sqlite+pysqlite"}
 SCHEMES = {
     "postgresql+quorate": "postgresql+quorate",
     "sqlite+quorate": "sqlite+quorate",
-    "quorate+postgres": "postgresql+postgres",
     "quorate+dqlite": "sqlite+dqlite",
 }
 # The other files use no database, or an asynchronous driver.
@@ -81,7 +80,7 @@ def run_tests(project: str, scheme: str, report: Path) -> None:
     chosen = ["--backend-only", "tests"]
     if project == "sqlalchemy":
         chosen = [str(path) for name in FILES if (path := source / "test/dialect" / database / name).exists()]
-        chosen += [COMMON] * (driver not in ("postgres", "dqlite")) + ["-k", f"not ({' or '.join(LEFT_OUT)})"]
+        chosen += [COMMON] * (driver != "dqlite") + ["-k", f"not ({' or '.join(LEFT_OUT)})"]
     paths = os.pathsep.join([str(source / "lib"), str(source), str(HERE), os.environ["PYTHONPATH"]])
     with server(scheme) as url, report.with_suffix(".log").open("w") as log:
         options = ["-q", "-p", "as_builtin", "--maxfail=0", "--dburi", url, f"--junitxml={report}", "--tb=short"]
@@ -133,7 +132,7 @@ def main() -> int:
     if not {*VERSIONS, *SCHEMES} >= set(sys.argv[1:]):
         sys.exit(__doc__)
     projects, dialects = ([name for name in known if name in sys.argv] or list(known) for known in (VERSIONS, SCHEMES))
-    # The other two dialects have tests of their own for Alembic.
+    # quorate+dqlite has tests of its own for Alembic.
     pairs = [(one, name) for one in projects for name in dialects if one == "sqlalchemy" or SCHEMES[name] == name]
     return [compare(*pair) for pair in pairs].count(False) if pairs else 1
 

@@ -6,6 +6,6 @@
     quorate+picodata://user:password@host/database
 
 Further hosts are passed as `?host=host:port`, because SQLAlchemy accepts one address before the path. One is enough,
-because the driver discovers the others. docs/python-reference.md has the options, and the dialects `quorate+dqlite` and
-`quorate+postgres`, which have the driver's own defaults.
+because the driver discovers the others. docs/python-reference.md has the options, and the dialect `quorate+dqlite`,
+which has the driver's own defaults.
 """

@@ -5,51 +5,180 @@ A parameter has the type of its value, and a cast only where it has one there.
 
 from __future__ import annotations
 
+import decimal
 import re
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, Optional
 from urllib.parse import quote
+from weakref import WeakSet
 
 from sqlalchemy import types as sqltypes
-from sqlalchemy.dialects.postgresql import HSTORE, base, ranges
+from sqlalchemy.dialects.postgresql import HSTORE, base, json, ranges
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
-from sqlalchemy.engine import URL
+from sqlalchemy.engine import URL, Connection, Dialect
+from sqlalchemy.exc import DBAPIError
 
-from quorate._errors import ProgrammingError
+from quorate._errors import Error, ProgrammingError
 from quorate._statements import names
 from quorate._statements import parameters as places_of
 from quorate.sqlalchemy import postgres_scripts
 from quorate.sqlalchemy.addresses import ADDRESSES
-from quorate.sqlalchemy.common import connection_string
-from quorate.sqlalchemy.containers import RANGES
-from quorate.sqlalchemy.postgres import PostgresDialect, with_cast
+from quorate.sqlalchemy.common import OverQuorate, connection_string
+from quorate.sqlalchemy.containers import RANGES, Array
+from quorate.sqlalchemy.postgres_plans import SchemaChanges
 
-_OURS: dict[Any, Any] = PostgresDialect.colspecs
 _THEIRS: dict[Any, Any] = PGDialect_psycopg.colspecs
 # That dialect converts their values with classes of psycopg.
 _NEED_MODULE = (sqltypes.JSON, ranges.AbstractRange)
 _COMMENT = re.compile(r"--.*|/\*[\s\S]*?\*/")
 
+Processor = Optional[Callable[[Any], Any]]
 
-class PostgresqlDialect(PostgresDialect):
+
+def _with_cast(kind: Any) -> Any:
+    """Return a type whose parameters have a cast in the statement. The server uses the type in the cast, and the
+    driver that of the server."""
+    return type(kind.__name__, (kind,), {"render_bind_cast": True, "__visit_name__": kind.__visit_name__})
+
+
+class _Number:
+    """The driver returns a Decimal for a decimal number, and a float for a floating-point one."""
+
+    render_bind_cast = False
+    asdecimal: bool
+    _effective_decimal_return_scale: int
+
+    def bind_processor(self, dialect: Dialect) -> Processor:
+        return None
+
+    def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
+        if not self.asdecimal:
+            return lambda value: None if value is None else float(value)
+        places = self._effective_decimal_return_scale
+        return lambda value: decimal.Decimal(f"{value:.{places}f}") if isinstance(value, float) else value
+
+
+class _Numeric(_Number, sqltypes.Numeric[Any]):
+    pass
+
+
+class _Float(_Number, sqltypes.Float[Any]):
+    pass
+
+
+class _Json(json.JSON):
+    render_bind_cast = True
+
+    def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
+        # The driver has parsed it.
+        return None
+
+
+class _Jsonb(json.JSONB):
+    render_bind_cast = True
+
+    def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
+        # The driver has parsed it.
+        return None
+
+
+class PostgresqlDialect(OverQuorate, base.PGDialect):
     """The SQLAlchemy dialect for PostgreSQL, in the place of psycopg."""
 
     driver = "quorate"
     default_paramstyle = "pyformat"
     supports_statement_cache = True
-    statement_compiler = base.PGCompiler  # type: ignore[assignment]
+    supports_sane_multi_rowcount = True
     colspecs = {
         **base.PGDialect.colspecs,
         **{kind: made for kind, made in _THEIRS.items() if made.render_bind_cast and not issubclass(kind, _NEED_MODULE)},
         # Such as CITEXT, which must not get the cast of a string.
         **{kind: made for kind, made in _THEIRS.items() if made is kind},
-        **{kind: made for kind, made in _OURS.items() if issubclass(kind, sqltypes.JSON)},
-        **{kind: with_cast(_OURS[kind], False) for kind in (sqltypes.Numeric, sqltypes.Float)},
+        sqltypes.JSON: _Json,
+        json.JSONB: _Jsonb,
+        sqltypes.Numeric: _Numeric,
+        sqltypes.Float: _Float,
         **RANGES,
-        sqltypes.ARRAY: with_cast(_OURS[sqltypes.ARRAY]),
-        HSTORE: with_cast(HSTORE),
+        sqltypes.ARRAY: _with_cast(Array),
+        HSTORE: _with_cast(HSTORE),
         **ADDRESSES,
     }
+
+    def __init__(self, **kwargs: Any) -> None:
+        # The module has another parameter style.
+        parent: Any = super()
+        parent.__init__(**{"paramstyle": self.default_paramstyle, **kwargs})
+        self._changes = SchemaChanges()
+        self._with_level: WeakSet[Any] = WeakSet()
+
+    def on_connect(self) -> Callable[[Any], None] | None:
+        parse = self._json_deserializer
+        return None if parse is None else lambda connection: self.own(connection)._parse_json_with(parse)
+
+    def do_begin(self, dbapi_connection: Any) -> None:
+        self._changes.before_transaction(self.own(dbapi_connection))
+
+    def _execute(self, cursor: Any, statement: str, parameters: Any = ()) -> None:
+        cursor.execute(statement, parameters)
+        self._changes.after_statement(cursor.connection, statement)
+
+    def do_release_savepoint(self, connection: Connection, name: str) -> None:
+        try:
+            super().do_release_savepoint(connection, name)  # type: ignore[no-untyped-call]
+        except DBAPIError as error:
+            # A query of the block has failed behind the rows that were read. SQLAlchemy would not roll back to the savepoint.
+            unseen = error.orig and error.orig.__cause__
+            if getattr(error.orig, "sqlstate", None) != "25P02" or not isinstance(unseen, Error):
+                raise
+            self.do_rollback_to_savepoint(connection, name)  # type: ignore[no-untyped-call]
+            raise DBAPIError.instance(None, None, unseen, Error) from unseen
+
+    def do_commit(self, dbapi_connection: Any) -> None:
+        dbapi_connection.commit()
+        self._changes.after_commit(self.own(dbapi_connection))
+
+    def get_isolation_level_values(self, dbapi_connection: Any) -> Any:
+        return ["AUTOCOMMIT", "READ COMMITTED", "READ UNCOMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
+
+    def set_isolation_level(self, dbapi_connection: Any, level: Any) -> None:
+        dbapi_connection.autocommit = level == "AUTOCOMMIT"
+        if level != "AUTOCOMMIT":
+            dbapi_connection.execute(f"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}")
+            dbapi_connection.commit()
+            self._with_level.add(self.own(dbapi_connection))
+
+    def reset_isolation_level(self, dbapi_conn: Any) -> None:
+        # AUTOCOMMIT names no level of the server, so it would leave that of the last checkout in the session.
+        if self._on_connect_isolation_level == "AUTOCOMMIT" and self.own(dbapi_conn) in self._with_level:
+            self.set_isolation_level(dbapi_conn, self.default_isolation_level)
+            self._with_level.discard(self.own(dbapi_conn))
+        parent: Any = super()
+        parent.reset_isolation_level(dbapi_conn)
+
+    def set_readonly(self, connection: Any, value: bool) -> None:
+        # SQLAlchemy resets it to False, which must not override a read-only default of the server.
+        self.own(connection).read_only = value or None
+
+    def get_readonly(self, connection: Any) -> bool:
+        return bool(connection.read_only)
+
+    def set_deferrable(self, connection: Any, value: bool) -> None:
+        self.own(connection).deferrable = value or None
+
+    def get_deferrable(self, connection: Any) -> bool:
+        return bool(connection.deferrable)
+
+    def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
+        autocommit: bool = dbapi_conn.autocommit
+        return autocommit
+
+    def do_ping(self, dbapi_connection: Any) -> bool:
+        dbapi_connection.ping()
+        return True
+
+    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
+        kind: str = getattr(e, "kind", "")
+        return kind in ("disconnected", "closed", "forked", "protocol")
 
     def create_connect_args(self, url: URL) -> Any:
         # The folder of a socket takes the place of a host.
@@ -62,7 +191,7 @@ class PostgresqlDialect(PostgresDialect):
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         if parameters:
             _check_used(statement, parameters)
-            super().do_execute(cursor, _without_escapes(statement), parameters)
+            self._execute(cursor, _without_escapes(statement), parameters)
         else:
             self.do_execute_no_params(cursor, _without_escapes(statement))
 
@@ -71,8 +200,7 @@ class PostgresqlDialect(PostgresDialect):
         cursor.executemany(_without_escapes(statement), parameters)
 
     def do_execute_no_params(self, cursor: Any, statement: str, context: Any = None) -> None:
-        execute = super().do_execute
-        postgres_scripts.run(cursor, statement, lambda cursor, sql: execute(cursor, sql, ()), self.do_commit)
+        postgres_scripts.run(cursor, statement, self._execute, self.do_commit)
 
 
 def _check_used(statement: str, parameters: Any) -> None:
