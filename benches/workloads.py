@@ -63,7 +63,7 @@ def transaction(db: Connection, mode: str = "IMMEDIATE") -> Iterator[None]:
 def create_shop(db: Connection) -> None:
     for statement in SCHEMA:
         db.execute(statement)
-    db.executemany("INSERT INTO customer VALUES (?, ?, 0)", ((n, f"customer {n}") for n in range(CUSTOMERS)))
+    db.executemany("INSERT INTO customer VALUES (?, ?, 0)", [(n, f"customer {n}") for n in range(CUSTOMERS)])
 
 
 @dataclass

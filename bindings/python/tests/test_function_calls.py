@@ -78,11 +78,11 @@ def test_a_write_that_is_interrupted_in_its_last_call_is_not_committed(db, size)
 
 
 def test_endless_calls_end_at_the_deadline(db):
-    db._native.timeout = 0.3
+    db._quorate._native.timeout = 0.3
     with pytest.raises(sqlite3.OperationalError) as caught:
         db.execute(f"{ENDLESS} SELECT sum(same(i)) FROM n").fetchall()
     assert caught.value.kind == "timeout"
-    db._native.timeout = None
+    db._quorate._native.timeout = None
     assert db.execute("SELECT same(7)").fetchall() == [(7,)]
 
 

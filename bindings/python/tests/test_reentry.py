@@ -287,10 +287,10 @@ def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch)
         return True
 
     def handle():
-        if not db._native._is_interrupted() or handled:
+        if not db._quorate._native._is_interrupted() or handled:
             return
         if not workers.submit(is_locked).result():
-            db._native._turn.ask_after(0)
+            db._quorate._native._turn.ask_after(0)
             return
         handled.append(True)
         with other:
@@ -301,7 +301,7 @@ def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch)
     with closing(db), closing(other), quorate.Pool(url) as probe, ThreadPoolExecutor(1) as workers:
         db.execute("CREATE TABLE t (n)")
         monkeypatch.setattr("quorate._interrupt._run_errands", handle)
-        db._native._turn.ask_after(0)
+        db._quorate._native._turn.ask_after(0)
         db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,)])
         assert db.execute("SELECT n FROM t").fetchall() == [(1,), (2,), (0,)]
 
@@ -319,7 +319,7 @@ def test_a_handler_writes_after_the_statement_that_ends_their_transaction(is_int
     with closing(ours.connect(":memory:")) as db, db:
         db.execute("CREATE TABLE t (n UNIQUE)").execute(slow, (1,))
         monkeypatch.setattr("quorate._interrupt._run_errands", handle)
-        db._native._turn.ask_after(0.01)
+        db._quorate._native._turn.ask_after(0.01)
         with pytest.raises(ours.OperationalError if is_interrupted else ours.IntegrityError):
             db.execute(slow, (-1 if is_interrupted else 1_000_000,))
         assert db.execute("SELECT n FROM t").fetchall() == [(7,)]
@@ -381,7 +381,7 @@ def test_the_commit_of_a_handler_includes_the_write_that_waits_for_the_lock(tmp_
         other.execute("CREATE TABLE t (n)").execute("BEGIN IMMEDIATE")
         db.execute("SELECT 1")
         monkeypatch.setattr("quorate._interrupt._run_errands", lambda: (monkeypatch.undo(), other.commit(), db.commit()))
-        db._native._turn.ask_after(0)
+        db._quorate._native._turn.ask_after(0)
         db.execute("INSERT INTO t VALUES (?)", (1,))
         assert other.execute("SELECT n FROM t").fetchall() == [(1,)]
 

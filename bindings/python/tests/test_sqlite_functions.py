@@ -350,10 +350,10 @@ def test_iterdump_has_the_collations_of_its_connection(db: ours.Connection) -> N
 
 def reads_locally(db: ours.Connection, sql: str, expected: list[Any]) -> bool:
     """Repeat a query, which must give the same rows wherever it runs."""
-    before = db._native.pool.stats()["local_reads"]
+    before = db._quorate._native.pool.stats()["local_reads"]
     for _ in range(40):
         assert db.execute(sql).fetchall() == expected
-    return db._native.pool.stats()["local_reads"] > before
+    return db._quorate._native.pool.stats()["local_reads"] > before
 
 
 def test_only_the_queries_that_call_a_function_need_the_node(db: ours.Connection) -> None:

@@ -106,7 +106,7 @@ def test_a_converter_gets_a_real_as_sqlite_spells_it() -> None:
 def test_a_transaction_that_a_deadline_has_ended_is_not_lost_in_silence(dqlite: str) -> None:
     with closing(ours.connect(dqlite)) as db:
         db.executescript(SETUP).execute("INSERT INTO t VALUES (1)")
-        native = db._open()
+        native = db._quorate._open()
         native.timeout = 0.5
         with pytest.raises(ours.OperationalError) as caught:
             db.execute(f"INSERT INTO t {ENDLESS} SELECT max(n) FROM c")

@@ -7,8 +7,8 @@ connection are run, and Python runs none twice. The order is Python's: an object
 cycle the garbage collector's list decides.
 
 Python's own turn cannot serve instead, whatever the driver. There the finalizer itself lacks `len` and the other built-ins, the
-names of a module object that was kept are None, and for the module of a daemon thread it never comes. Programs of release 0.4
-write in all three cases. Objects that Python finalizes in time are gone before this looks for any.
+names of a module object that was kept are None, and for the module of a daemon thread it never comes. A commit would be lost
+without a message, where sqlite3 makes it. Objects that Python finalizes in time are gone before this looks for any.
 """
 
 from __future__ import annotations

@@ -7,8 +7,6 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
-from functools import cached_property
-from sys import getrefcount
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 from urllib.parse import unquote
@@ -27,7 +25,6 @@ from quorate.sqlite3._callbacks import Callbacks
 from quorate.sqlite3._cursor import Cursor
 from quorate.sqlite3._exceptions import translated
 from quorate.sqlite3._functions import Functions
-from quorate.sqlite3._lookahead import ALONE
 from quorate.sqlite3._place import Database, place_of
 from quorate.sqlite3._progress import Progress
 from quorate.sqlite3._session import LEGACY_TRANSACTION_CONTROL as LEGACY_TRANSACTION_CONTROL
@@ -175,7 +172,7 @@ class Connection(Functions, errors.HasExceptions):
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run one statement with each set of parameters on a new cursor, and return the cursor."""
-        return Connection.cursor(self)._quorate_many(getrefcount(seq_of_parameters) == ALONE, sql, seq_of_parameters)
+        return Connection.cursor(self).executemany(sql, seq_of_parameters)
 
     def executescript(self, sql_script: str, /) -> Cursor:
         """Run several statements on a new cursor, and return the cursor."""
@@ -188,12 +185,6 @@ class Connection(Functions, errors.HasExceptions):
     def rollback(self) -> None:
         """Roll back the open transaction, unless `autocommit` is True."""
         self._quorate._finish("ROLLBACK")
-
-    # Programs of release 0.4 reach the driver's connection by these two names, which a subclass may use for itself.
-    def _open(self) -> quorate.Connection:
-        return self._quorate._open()
-
-    _native = cached_property(lambda self: self._quorate._native)
 
     def _quorate_callbacks(self) -> tuple[quorate.Connection, Callbacks]:
         return self._quorate._open(), self._quorate._callbacks
@@ -277,8 +268,8 @@ class Connection(Functions, errors.HasExceptions):
 
 
 def _finish(connection: Connection, method: str) -> None:
-    """Call `commit` or `rollback`. Unlike in sqlite3 that may be a subclass's, on which programs of release 0.4 rely. It is not
-    called again if it has a `with` block itself."""
+    """Call `commit` or `rollback`. Unlike in sqlite3 that may be a subclass's. It is not called again
+    if it has a `with` block itself."""
     finishing, thread = connection._quorate._finishing, threading.get_ident()
     if thread in finishing:
         connection._quorate._finish(method.upper())

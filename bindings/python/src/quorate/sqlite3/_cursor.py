@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 from functools import partial
-from sys import getrefcount
 from typing import TYPE_CHECKING, Any
 
 import quorate
@@ -23,7 +22,6 @@ from quorate.rows import RowMaker, maker_of
 from quorate.sqlite3._bindings import explain, with_prefixes
 from quorate.sqlite3._callbacks import serving
 from quorate.sqlite3._exceptions import ProgrammingError, translated
-from quorate.sqlite3._lookahead import ALONE
 from quorate.sqlite3._many import Many
 from quorate.sqlite3._session import Session
 from quorate.sqlite3._text import checked_text, known_text
@@ -142,19 +140,16 @@ class Cursor(CursorBase):
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters], /) -> Cursor:
         """Run an INSERT, UPDATE, DELETE or REPLACE with each set of parameters, and return the cursor."""
-        return self._quorate_many(getrefcount(seq_of_parameters) == ALONE, sql, seq_of_parameters)
-
-    def _quorate_many(self, is_alone: bool, sql: str, sets: Iterable[Parameters]) -> Cursor:
         native, session = self.__open(), self.__connection._quorate
         text = known_text(sql) if type(sql) is str else checked_text(sql)
-        if sets is self and self.__column_names and native._rows:
+        if seq_of_parameters is self and self.__column_names and native._rows:
             raise ProgrammingError("Recursive use of cursors not allowed.")
         native._trace = session._trace and partial(session._tell, sql)
         self.__column_names, self.__maker = (), _NO_MAKER
         if not text.writes:
             raise ProgrammingError("executemany() can only execute DML statements.")
         with translated:
-            Many(native, session, text, _checked_set).run(sets, is_alone)
+            Many(native, session, text, _checked_set).run(seq_of_parameters)
         if self.__local is not None:
             # The iterator has read on this cursor.
             self.__native, self.__local = native, None

@@ -1,8 +1,7 @@
 """The `executemany` of sqlite3, which keeps the rows before an error and runs none after it.
 
 An iterator is asked for a row only when the one before has run, and while the connection is free. The program can see how far
-it has got, and its code may use the connection. Where `_lookahead` rules out both, or with the option `read_ahead`, it
-counts as a list.
+it has got, and its code may use the connection. With the option `read_ahead`, it counts as a list.
 
 The rows of a list are sent many at once, and the server goes on after one that fails. So such a part is undone, and its rows
 are run one by one. So are all rows that may call a function of the program, which must not be called twice, and all
@@ -15,6 +14,7 @@ interrupted one, so these are run again.
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from operator import length_hint
@@ -30,10 +30,11 @@ from quorate._statements import Statement
 from quorate._values import Parameters, constant_set
 from quorate.cursor import Cursor
 from quorate.sqlite3._bindings import explain, with_prefixes
-from quorate.sqlite3._lookahead import COLLECTIONS, is_unseen
 from quorate.sqlite3._repeats import repeat
 from quorate.sqlite3._session import Session
 
+# Reading these runs no code of the program, and uses nothing up.
+_COLLECTIONS = frozenset({list, tuple, set, frozenset, deque, dict, type({}.keys()), type({}.values()), type({}.items())})
 _PART = 1024
 # Outside of a transaction: the least rows of a part, and the seconds that a larger one should take.
 # An interrupt waits as long again.
@@ -52,17 +53,16 @@ class Many:
         self._is_adapted = False
         self._rest: object = ()
 
-    def run(self, sets: Iterable[Parameters], is_alone: bool) -> None:
-        """Run the statements, and give the cursor the number of all their rows. With `is_alone`, only the call has `sets`."""
+    def run(self, sets: Iterable[Parameters]) -> None:
+        """Run the statements, and give the cursor the number of all their rows."""
         self._cursor._forget()
         self._cursor._mode = BEGIN_NEVER
         if self._session._progress is not None:
             self._session._progress.restart()
         try:
-            if type(sets) not in COLLECTIONS and self._cursor.connection.pool._reads_ahead:
+            if type(sets) not in _COLLECTIONS and self._cursor.connection.pool._reads_ahead:
                 sets, self._is_adapted = self._adapted(sets), True
-            is_list = self._is_adapted or type(sets) in COLLECTIONS
-            if is_list or (is_alone and not self._session._callbacks.are_defined and is_unseen(sets)):
+            if self._is_adapted or type(sets) in _COLLECTIONS:
                 self._run_collection(sets)
                 if not self._has_run:
                     self._session._promise_transaction()
