@@ -160,9 +160,9 @@
 /* A bit for each primary code of SQLite that is the fault of a statement itself: ERROR, READONLY, CONSTRAINT, MISMATCH, AUTH and RANGE.
  * Every other failure is a refusal (requests/gaps.c). */
 #define OWN_FAULTS 0x2980102
-/* A bit of `extra` in the answer to OPEN. The node knows the following values, which earlier releases would take for none. */
+/* Bits of `extra` in the answer to a native OPEN. The node knows FOLLOWS and COMMITS_BATCH, and has COPY_CHANGES and the function
+ * quorate_trees. Without both, the driver connects again and speaks dqlite's protocol. */
 #define KNOWS_BATCHES 512
-/* Another such bit: the node has COPY_CHANGES and the function quorate_trees. */
 #define KNOWS_CHANGES 1024
 /* Without LIMITS_WAIT, this bit in `extra` of a request says that it was sent before the answer to the statement before it. It is not run
  * if a statement of the open transaction was refused since the last one without the bit. Its wait for the lock is as with LIMITS_WAIT, but
@@ -197,11 +197,6 @@
 #define TYPE_SIZED_TEXT 12
 /* A bit in the number of columns of ROWS. Their names are followed by their declared types, of which a missing one is empty. */
 #define HAS_DECLARED_TYPES 0x100000000
-
-/* If a query begins with this comment, the name of each column is followed by the separator and its declared type (rows.c). Other
- * servers ignore it, and so does the native protocol. The client is the backend for Django in release 237977ac. */
-#define WANTS_TYPES "/* with declared types */"
-#define TYPE_SEPARATOR 0x1f
 
 /* The bytes of a call of a program's function, or of its answer, that fit a mailbox (mailbox.c). */
 #define MAILBOX_SIZE 16376

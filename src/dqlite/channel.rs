@@ -93,10 +93,8 @@ pub(crate) struct Channel {
     snapshot: Option<u64>,
     /// The node's id of a native session.
     session_id: Option<u64>,
-    /// Whether the node skips the statements behind one that it has refused, if they are marked.
-    pub(super) knows_batches: bool,
-    /// Whether it tells which tables were written.
-    pub(super) knows_changes: bool,
+    /// Whether the node has opened a native session, but lacks a part of that protocol. The channel must not be used.
+    pub(super) is_outdated: bool,
     broken: bool,
     /// The result that the node has parked last, until the session takes it, and whether the last response has said that.
     pub(super) parked: Option<u64>,
@@ -139,8 +137,7 @@ impl Channel {
             shared_commit: None,
             snapshot: None,
             session_id: None,
-            knows_batches: false,
-            knows_changes: false,
+            is_outdated: false,
             broken: false,
             parked: None,
             is_paused: false,
@@ -460,8 +457,7 @@ impl Channel {
             self.in_transaction = Some(header.extra & IN_TRANSACTION != 0);
             if header.kind == RESPONSE_DB {
                 self.session_id = self.take_word(HAS_SESSION_ID);
-                self.knows_batches = header.extra & KNOWS_BATCHES != 0;
-                self.knows_changes = header.extra & KNOWS_CHANGES != 0;
+                self.is_outdated = !header.extra & (KNOWS_BATCHES | KNOWS_CHANGES) != 0;
             }
             let parked = self.take_word(IS_PARKED);
             (self.parked, self.is_paused) = (parked.or(self.parked), parked.is_some());

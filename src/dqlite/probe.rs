@@ -419,23 +419,41 @@ impl Prober {
             confirmations: self.confirmations.as_deref(),
             local: self.local_reads.as_ref(),
             is_early: self.early_answers,
+            is_stock: false,
         };
-        let mut session = DqliteSession::open(
-            channel,
-            address,
-            name,
-            cache,
-            Arc::clone(&self.texts),
-            reads,
-            call,
-        )?
-        .check_name(&self.name, call)?
-        .with_logger(self.logger.clone())
-        .with_dialer(self.dialer.clone())
-        .with_busy_timeout(self.busy_timeout)
-        .with_shared_commits(Arc::clone(&self.shared_commits))
-        .with_forms(self.placeholders, self.rewrite, self.convert_types)
-        .with_schema_changes(Arc::clone(&self.schema_changes));
+        let open = |channel, reads| {
+            DqliteSession::open(
+                channel,
+                address,
+                name,
+                cache,
+                Arc::clone(&self.texts),
+                reads,
+                call,
+            )
+        };
+        let advertised = channel.advertised.clone();
+        let mut session = open(channel, reads)?;
+        if session.is_outdated() {
+            // A connection stays native until it ends, and that node would ignore the marks that keep a batch whole.
+            drop(session);
+            let mut channel = self.dial(address, call)?;
+            channel.advertised = advertised;
+            let as_stock = Reads {
+                confirmations: reads.confirmations,
+                is_stock: true,
+                ..Reads::default()
+            };
+            session = open(channel, as_stock)?;
+        }
+        let mut session = session
+            .check_name(&self.name, call)?
+            .with_logger(self.logger.clone())
+            .with_dialer(self.dialer.clone())
+            .with_busy_timeout(self.busy_timeout)
+            .with_shared_commits(Arc::clone(&self.shared_commits))
+            .with_forms(self.placeholders, self.rewrite, self.convert_types)
+            .with_schema_changes(Arc::clone(&self.schema_changes));
         // An embedded database without a port meets no other cluster.
         if !(self.is_embedded && address.starts_with('@'))
             && let Some(term) = session.term(call)?

@@ -141,6 +141,8 @@ pub(crate) struct Reads<'a> {
     pub(crate) local: Option<&'a Arc<LocalReads>>,
     /// For `early_answers`.
     pub(crate) is_early: bool,
+    /// Whether they keep to dqlite's own protocol.
+    pub(crate) is_stock: bool,
 }
 
 impl DqliteSession {
@@ -170,7 +172,7 @@ impl DqliteSession {
             vfs: "volatile",
         };
         channel.queue_with(&client, BEGINS_TURN)?;
-        channel.queue_with(&open, OPENS_NATIVE)?;
+        channel.queue_with(&open, if reads.is_stock { 0 } else { OPENS_NATIVE })?;
         // The server sends the second answer only after the first was acknowledged.
         channel.stream.expect(ResponsePattern::Many);
         let mut answers = || {
@@ -224,6 +226,11 @@ impl DqliteSession {
             writes: Writes::Nothing,
             written: ExecResult::default(),
         })
+    }
+
+    /// Reports whether the session is of no use, since its node speaks only a part of the native protocol.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.channel.is_outdated
     }
 
     /// Does what precedes the first request of any call.

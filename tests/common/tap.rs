@@ -26,6 +26,8 @@ pub struct Tap {
     bytes: Arc<Mutex<Vec<u8>>>,
     sendings: Arc<AtomicUsize>,
     hides_native: bool,
+    /// The bits of `extra` that it clears in the answer to OPEN.
+    hidden: u16,
 }
 
 impl Tap {
@@ -33,6 +35,14 @@ impl Tap {
     pub fn without_native() -> Tap {
         Tap {
             hides_native: true,
+            ..Tap::default()
+        }
+    }
+
+    /// Returns a tap through which the answer to OPEN lacks these bits of `extra`.
+    pub fn hiding(hidden: u16) -> Tap {
+        Tap {
+            hidden,
             ..Tap::default()
         }
     }
@@ -59,7 +69,11 @@ impl Tap {
         server.set_nodelay(true)?;
         let (ours, theirs) = UnixStream::pair()?;
         let (mut from_server, mut to_client) = (server.try_clone()?, ours.try_clone()?);
+        let hidden = self.hidden;
         thread::spawn(move || {
+            if hidden != 0 && hide(hidden, &mut from_server, &mut to_client).is_err() {
+                return drop(to_client.shutdown(Shutdown::Both));
+            }
             let _ = io::copy(&mut from_server, &mut to_client);
             let _ = to_client.shutdown(Shutdown::Both);
         });
@@ -98,6 +112,25 @@ impl Tap {
             }
             self.bytes.lock().unwrap().extend(&message);
             server.write_all(&message)?;
+        }
+    }
+}
+
+/// Passes on the answers up to that to OPEN, in which it clears bits of `extra`.
+fn hide(bits: u16, server: &mut TcpStream, client: &mut UnixStream) -> io::Result<()> {
+    const DB: u8 = 4;
+    loop {
+        let mut header = [0; 8];
+        server.read_exact(&mut header)?;
+        let [a, b, c, d, kind, _, low, high] = header;
+        if kind == DB {
+            header[6..].copy_from_slice(&(u16::from_le_bytes([low, high]) & !bits).to_le_bytes());
+        }
+        client.write_all(&header)?;
+        let size = u64::from(u32::from_le_bytes([a, b, c, d])) * 8;
+        io::copy(&mut Read::by_ref(server).take(size), client)?;
+        if kind == DB {
+            return Ok(());
         }
     }
 }

@@ -11,7 +11,9 @@ use quorate::{
 
 use crate::common::TempDir;
 use crate::common::cluster::Cluster;
+use crate::common::database::TestDatabase;
 use crate::common::proxy::Proxy;
+use crate::common::tap::Tap;
 
 const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 
@@ -401,5 +403,21 @@ fn a_statement_whose_rows_were_closed_early_sends_only_the_first_ones() {
         first();
         let numbers = pool.query(&sql, (count,)).unwrap().typed::<(i64,)>();
         assert!(numbers.map(|row| row.unwrap().0).eq(1..=count));
+    }
+}
+
+/// Only the native protocol has declared types. The bits are `KNOWS_BATCHES` and `KNOWS_CHANGES`.
+#[test]
+fn a_node_with_a_part_of_the_protocol_is_used_without_it() {
+    let db = TestDatabase::new("");
+    if !db.has_own_engine() {
+        return quorate_testing::not_run("it needs the engine");
+    }
+    db.exec("CREATE TABLE t (a INT)", ()).unwrap();
+    for (hidden, declared) in [(0, Some("INT")), (512, None), (1024, None)] {
+        let pool = db.pool_through(&Tap::hiding(hidden), "");
+        assert_eq!(pool.execute("INSERT INTO t VALUES (1)", ()).unwrap(), 1);
+        let rows = pool.query("SELECT a FROM t", ()).unwrap();
+        assert_eq!(rows.columns().declared_type(0), declared, "{hidden}");
     }
 }

@@ -80,8 +80,6 @@ struct request {
 	bool parks, cannot_park;
 	/* Whether a value is missing from the message that is being made. */
 	bool has_lost_row;
-	/* For WANTS_TYPES. */
-	char *typed_name;
 	/* The result that it resumes, the bytes that are still wanted of that, and until when. */
 	struct parked *resumed;
 	uint64_t window, window_end;

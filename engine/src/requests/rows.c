@@ -8,7 +8,6 @@
 #include "src/query.h"
 
 WRAPPED(sqlite3_column_decltype);
-WRAPPED(sqlite3_column_name);
 WRAPPED(strcasecmp);
 
 /* dqlite compares declared types with this. In the Turkish locale of a program, DATETIME is not "datetime". */
@@ -45,21 +44,6 @@ const char *__wrap_sqlite3_column_decltype(sqlite3_stmt *statement, int column)
 	return would_change && quorate_running->patches->has_exact_values ? NULL : declared;
 }
 
-/* The result is valid until the next call on this thread. */
-const char *__wrap_sqlite3_column_name(sqlite3_stmt *statement, int column)
-{
-	const char *name = __real_sqlite3_column_name(statement, column);
-	struct client *client = quorate_running;
-	const char *sql = client == NULL || client->is_native ? NULL : sqlite3_sql(statement);
-	if (name == NULL || sql == NULL || strncmp(sql, WANTS_TYPES, strlen(WANTS_TYPES)) != 0) {
-		return name;
-	}
-	sqlite3_free(client->request.typed_name);
-	client->request.typed_name = sqlite3_mprintf("%s%c%s", name, TYPE_SEPARATOR, __real_sqlite3_column_decltype(statement, column));
-	client->request.has_lost_row |= client->request.typed_name == NULL;
-	return client->request.typed_name;
-}
-
 /* dqlite expects that SQLite has the memory to expand or convert each value, and that each row fits a message. */
 int quorate_encode_value(struct tuple_encoder *encoder, struct value *value)
 {
@@ -84,14 +68,7 @@ int quorate_encode_rows(sqlite3_stmt *statement, struct buffer *buffer)
 	if (client == NULL) {
 		return query__batch(statement, buffer);
 	}
-	int code;
-	if (client->is_native) {
-		code = quorate_encode_native_rows(client, statement, buffer);
-	} else {
-		code = query__batch(statement, buffer);
-		sqlite3_free(client->request.typed_name);
-		client->request.typed_name = NULL;
-	}
+	int code = client->is_native ? quorate_encode_native_rows(client, statement, buffer) : query__batch(statement, buffer);
 	if (code == SQLITE_ROW && !client->request.has_lost_row && !quorate_may_send_rows(client, (int64_t)buffer->offset)) {
 		client->request.has_lost_row = true;
 		quorate_fail(client, FAILURE, OVER_LIMIT, "out of memory: " CROWDED);

@@ -30,7 +30,7 @@ impl DqliteSession {
     pub(super) fn serve_watches(mut self: Box<Self>) -> Box<dyn Changes> {
         // Its answers still raise the floor of the pool's local reads.
         self.local = None;
-        match self.channel.knows_changes {
+        match self.channel.is_native() {
             true => Box::new(Asked(self)),
             false => Box::new(Polled {
                 session: self,

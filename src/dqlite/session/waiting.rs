@@ -165,7 +165,7 @@ impl DqliteSession {
                 _ if is_undone => Place::FollowsUndone,
                 _ => Place::Follows,
             };
-            follows |= self.channel.knows_batches && !kind.facts.is_empty() && !is_undone;
+            follows |= self.channel.is_native() && !kind.facts.is_empty() && !is_undone;
             ends_whole = begin.and(span).map(|span| span.commit);
             all.push(Terms {
                 needs_transaction: is_open && kind.is_inner(),
