@@ -45,9 +45,9 @@ def left_out(variant: str) -> list[str]:
 
 
 def rust_programs(engine: Path, parts: list[str]) -> dict[str, str]:
-    """Link the test programs with the shared library of a variant, in place of what build.rs links. Each variant fits the same programs.
+    """Link the test programs with the shared library of a variant, in place of what build.rs links.
 
-    ThreadSanitizer tells instrumented code from Rust's only by the file that has it.
+    Each variant fits the same programs. ThreadSanitizer tells instrumented code from Rust's only by the file that has it.
     """
     host = subprocess.check_output(["rustc", "--print", "host-tuple"], text=True).strip()
     linked = ROOT / "target/instrumented/engine"
