@@ -22,7 +22,7 @@ pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, 
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 pub(crate) use crate::config::extensions::{EXTENSIONS_FORM, locate_extension, parse_extensions};
-pub(crate) use crate::config::node::{ONE_ENGINE, cure_for_removed};
+pub(crate) use crate::config::options::{ONE_ENGINE, removed};
 pub(crate) use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
 pub(crate) use crate::config::storage::{STORAGE_FORM, Storage, cache_of_tests, parse_storage};
 

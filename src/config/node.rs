@@ -46,22 +46,6 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("weight", count::<u64>),
 ];
 
-/// The cure for whoever names another libdqlite.
-pub(crate) const ONE_ENGINE: &str = "every node runs the engine that is linked into quorate, which opens the directory of any dqlite; \
-    remove this, or run another dqlite by its own program and connect to that";
-
-/// Returns what to do in place of an option that nodes no longer have.
-pub(crate) fn cure_for_removed(option: &str) -> Option<&'static str> {
-    match option {
-        "library" => Some(ONE_ENGINE),
-        "disk_mode" => Some("use storage=disk, with which the directory opens as it is"),
-        "role_management" | "target_voters" | "target_standbys" => Some(
-            "an app, an embedded database and `quorate node` assign roles by themselves; set their options voters and standbys",
-        ),
-        _ => None,
-    }
-}
-
 impl OptionText for (u32, u32) {
     fn text(&self) -> String {
         format!("{},{}", self.0, self.1)

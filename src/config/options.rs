@@ -208,11 +208,20 @@ pub(super) const FREE_TEXT_OPTIONS: [&str; 6] = [
     "service_url",
 ];
 
+/// The cure for whoever names another libdqlite.
+pub(crate) const ONE_ENGINE: &str = "every node runs the engine that is linked into quorate, which opens the directory of any dqlite; \
+    remove this, or run another dqlite by its own program and connect to that";
+
 /// Returns the error for an option that was removed, with its cure.
-fn removed(name: &str) -> Option<Error> {
+pub(crate) fn removed(name: &str) -> Option<Error> {
     let cure = match name {
         "compatibility" => {
             "leave it out, after the steps for it under \"Upgrading\" in CHANGELOG.md; without those, a program may miss its rows"
+        }
+        "library" => ONE_ENGINE,
+        "disk_mode" => "use storage=disk, with which the directory opens as it is",
+        "role_management" | "target_voters" | "target_standbys" => {
+            "an app, an embedded database and `quorate node` assign roles by themselves; set their options voters and standbys"
         }
         _ => return None,
     };
@@ -332,9 +341,6 @@ fn unknown(name: &str, config: &Config) -> Error {
         return bad(format!(
             "{name} is not an option: it can only be given in the connection string"
         ));
-    }
-    if let Some(cure) = super::cure_for_removed(name).filter(|_| database == Database::Dqlite) {
-        return bad(format!("there is no option {name:?}: {cure}"));
     }
     let of = match all().any(|entry| entry.name == name) {
         false => String::new(),

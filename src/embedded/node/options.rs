@@ -4,8 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::config::{
-    EXTENSIONS_FORM, ONE_ENGINE, cure_for_removed, parse_duration, parse_extensions, parse_switch,
-    word,
+    EXTENSIONS_FORM, ONE_ENGINE, parse_duration, parse_extensions, parse_switch, removed, word,
 };
 use crate::embedded::node::NodeBuilder;
 use crate::error::{Error, ErrorKind, Result};
@@ -79,10 +78,13 @@ impl NodeBuilder {
                 self.tls(tls)
             }
             _ => {
-                let cure =
-                    cure_for_removed(option).map_or(String::new(), |cure| format!(": {cure}"));
-                let message = format!("a node has no option {option:?}{cure}");
-                return Err(Error::new(ErrorKind::Config, message));
+                let unknown = || {
+                    Error::new(
+                        ErrorKind::Config,
+                        format!("a node has no option {option:?}"),
+                    )
+                };
+                return Err(removed(option).unwrap_or_else(unknown));
             }
         })
     }
