@@ -9,8 +9,12 @@ use std::ffi::{CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::{null, null_mut};
 
+use arrow_data::ffi::FFI_ArrowArray as ArrowArray;
+pub(super) use arrow_schema::ffi::FFI_ArrowSchema as ArrowSchema;
+use arrow_schema::{DataType, Field};
+
 use crate::error::{Error, ErrorKind, Result};
-use crate::ffi::arrow::columns::{Builder, Kind};
+use crate::ffi::arrow::columns::{Builder, Kind, record_batch};
 use crate::ffi::boundary::{borrow, boundary, give};
 use crate::ffi::error::quorate_error;
 use crate::ffi::rows::quorate_rows;
@@ -26,37 +30,9 @@ mod columns;
 /// The greatest number of rows in a batch, unless the caller sets it.
 const BATCH_ROWS: usize = 4096;
 
-// The three structures of the Arrow C data and stream interfaces, member by member.
-
-#[repr(C)]
-pub struct ArrowSchema {
-    format: *const c_char,
-    name: *const c_char,
-    metadata: *const c_char,
-    flags: i64,
-    n_children: i64,
-    children: *mut *mut ArrowSchema,
-    dictionary: *mut ArrowSchema,
-    release: Option<unsafe extern "C" fn(*mut ArrowSchema)>,
-    private_data: *mut c_void,
-}
-
-#[derive(Default)]
-#[repr(C)]
-struct ArrowArray {
-    length: i64,
-    null_count: i64,
-    offset: i64,
-    n_buffers: i64,
-    n_children: i64,
-    buffers: *mut *const c_void,
-    children: *mut *mut ArrowArray,
-    dictionary: *mut ArrowArray,
-    release: Option<unsafe extern "C" fn(*mut ArrowArray)>,
-    private_data: *mut c_void,
-}
-
-/// Without a release function, the default is a released stream.
+/// The structure of the C stream interface. Without a release function, the default is a released stream.
+///
+/// The stream of the crate `arrow-array` cannot fail in `get_schema`, where ours reads the first batch.
 #[derive(Default)]
 #[repr(C)]
 pub struct ArrowArrayStream {
@@ -103,20 +79,6 @@ impl ArrowArrayStream {
         let state = unsafe { Self::state(stream) };
         let state = state.ok_or_else(|| Failure::misuse("the stream was released"))?;
         state.schema()
-    }
-}
-
-impl ArrowSchema {
-    /// # Safety
-    ///
-    /// `schema` is one that the consumer may release, or that has been released.
-    pub(super) unsafe fn release(schema: *mut Self) {
-        // SAFETY: guaranteed by the caller.
-        unsafe {
-            if let Some(release) = (*schema).release {
-                release(schema);
-            }
-        }
     }
 }
 
@@ -220,7 +182,7 @@ struct Stream {
     /// The errors of rows before the first batch, until each is returned.
     before: VecDeque<Error>,
     /// The first batch, which was read to choose the types, until it is requested.
-    first: Option<Vec<Builder>>,
+    first: Option<ArrowArray>,
     /// The error of the row after the last batch, until it is returned.
     error_after: Option<Error>,
     last_error: CString,
@@ -231,12 +193,12 @@ impl Stream {
     fn schema(&mut self) -> FfiResult<ArrowSchema> {
         let kinds = self.kinds()?;
         let names = self.rows.columns().names();
-        let children = kinds
-            .iter()
-            .zip(names)
-            .map(|(kind, name)| schema(&kind.format(), name, Vec::new()))
-            .collect();
-        Ok(schema("+s", "", children))
+        let column = |(kind, name): (&Kind, &str)| {
+            Field::new(name.replace('\0', "\u{fffd}"), kind.data_type(), true)
+        };
+        let columns = kinds.iter().zip(names).map(column).collect();
+        ArrowSchema::try_from(Field::new("", DataType::Struct(columns), true))
+            .map_err(|error| Error::new(ErrorKind::Internal, error.to_string()).into())
     }
 
     /// Returns the types of the columns. Reads the first batch if it is needed to choose them.
@@ -244,21 +206,16 @@ impl Stream {
         if let Some(kinds) = &self.kinds {
             return Ok(kinds.clone());
         }
-        let builders: Vec<Builder> = match self.declared.iter().copied().collect::<Option<Vec<_>>>()
-        {
-            Some(kinds) => kinds.into_iter().map(Builder::new).collect(),
-            None => self.first_batch()?,
+        let kinds = match self.declared.iter().copied().collect() {
+            Some(kinds) => kinds,
+            None => self.read_first_batch()?,
         };
-        let kinds: Vec<_> = builders.iter().map(Builder::kind).collect();
-        if builders.first().is_some_and(|column| column.len() > 0) {
-            self.first = Some(builders);
-        }
         self.kinds = Some(kinds.clone());
         Ok(kinds)
     }
 
-    /// Reads the first batch as values, and chooses the types of the columns by them.
-    fn first_batch(&mut self) -> FfiResult<Vec<Builder>> {
+    /// Reads the first batch as values, and returns the types that they give to the columns.
+    fn read_first_batch(&mut self) -> FfiResult<Vec<Kind>> {
         let mut values: Vec<Vec<Value>> = self.declared.iter().map(|_| Vec::new()).collect();
         let rows = loop {
             let rows = self.read(|row| {
@@ -301,11 +258,13 @@ impl Stream {
             }
             builders.push(builder);
         }
-        Ok(builders)
+        let kinds = builders.iter().map(Builder::kind).collect();
+        self.first = (rows > 0).then(|| ArrowArray::new(&record_batch(builders, rows)));
+        Ok(kinds)
     }
 
     /// Returns the next batch, or `None` after the last.
-    fn batch(&mut self) -> FfiResult<Option<Vec<Builder>>> {
+    fn batch(&mut self) -> FfiResult<Option<ArrowArray>> {
         let kinds = self.kinds()?;
         if let Some(error) = self.before.pop_front() {
             return Err(error.into());
@@ -330,8 +289,7 @@ impl Stream {
                 .take()
                 .map_or(Ok(None), |error| Err(error.into()));
         }
-        builders.iter_mut().for_each(|column| column.truncate(rows));
-        Ok(Some(builders))
+        Ok(Some(ArrowArray::new(&record_batch(builders, rows))))
     }
 
     /// Passes up to the rows of a batch to `put`, and returns their number. If `put` fails, the row is skipped, and
@@ -400,15 +358,8 @@ unsafe extern "C" fn get_schema(stream: *mut ArrowArrayStream, out: *mut ArrowSc
 
 unsafe extern "C" fn get_next(stream: *mut ArrowArrayStream, out: *mut ArrowArray) -> c_int {
     let body = |state: &mut Stream| {
-        let batch = match state.batch()? {
-            Some(columns) => {
-                let length = columns.first().map_or(0, Builder::len);
-                let children = columns.into_iter().map(column).collect();
-                array(length, 0, vec![None], Vec::new(), children)
-            }
-            // An array without a release function ends the stream.
-            None => ArrowArray::default(),
-        };
+        // An array without a release function ends the stream.
+        let batch = state.batch()?.unwrap_or_else(ArrowArray::empty);
         // SAFETY: the consumer provides room for the array.
         unsafe { out.write(batch) };
         Ok(())
@@ -434,115 +385,5 @@ unsafe extern "C" fn release_stream(stream: *mut ArrowArrayStream) {
         stream.release = None;
         let state = std::mem::replace(&mut stream.private_data, null_mut()).cast::<Stream>();
         super::boundary::free(state);
-    }
-}
-
-fn boxed<T>(children: Vec<T>) -> Vec<*mut T> {
-    let children = children.into_iter().map(Box::new);
-    children.map(Box::into_raw).collect()
-}
-
-/// The memory that a schema points to.
-struct SchemaData {
-    _format: CString,
-    _name: CString,
-    children: Vec<*mut ArrowSchema>,
-}
-
-fn schema(format: &str, name: &str, children: Vec<ArrowSchema>) -> ArrowSchema {
-    const NULLABLE: i64 = 2;
-    let text = |text: &str| CString::new(text.replace('\0', "\u{fffd}")).unwrap_or_default();
-    let (format, name) = (text(format), text(name));
-    let mut data = Box::new(SchemaData {
-        children: boxed(children),
-        _format: format,
-        _name: name,
-    });
-    ArrowSchema {
-        format: data._format.as_ptr(),
-        name: data._name.as_ptr(),
-        metadata: null(),
-        flags: NULLABLE,
-        n_children: data.children.len() as i64,
-        children: data.children.as_mut_ptr(),
-        dictionary: null_mut(),
-        release: Some(release_schema),
-        private_data: Box::into_raw(data).cast(),
-    }
-}
-
-unsafe extern "C" fn release_schema(schema: *mut ArrowSchema) {
-    // SAFETY: the consumer calls this function once, with a schema made here. A child that the consumer has moved
-    // away has no release function any more.
-    unsafe {
-        let Some(schema) = schema.as_mut() else {
-            return;
-        };
-        schema.release = None;
-        let data = Box::from_raw(schema.private_data.cast::<SchemaData>());
-        for child in &data.children {
-            let mut child = Box::from_raw(*child);
-            if let Some(release) = child.release {
-                release(&raw mut *child);
-            }
-        }
-    }
-}
-
-/// The memory that an array points to.
-struct ArrayData {
-    _owned: Vec<columns::Buffer>,
-    buffers: Vec<*const c_void>,
-    children: Vec<*mut ArrowArray>,
-}
-
-fn column(builder: Builder) -> ArrowArray {
-    let (length, nulls) = (builder.len(), builder.nulls());
-    let owned = builder.finish();
-    let pointers = owned.iter().map(columns::Buffer::pointer).collect();
-    array(length, nulls, pointers, owned, Vec::new())
-}
-
-fn array(
-    length: usize,
-    nulls: usize,
-    pointers: Vec<Option<*const c_void>>,
-    owned: Vec<columns::Buffer>,
-    children: Vec<ArrowArray>,
-) -> ArrowArray {
-    let mut data = Box::new(ArrayData {
-        _owned: owned,
-        buffers: pointers
-            .into_iter()
-            .map(|pointer| pointer.unwrap_or(null()))
-            .collect(),
-        children: boxed(children),
-    });
-    ArrowArray {
-        length: length as i64,
-        null_count: nulls as i64,
-        offset: 0,
-        n_buffers: data.buffers.len() as i64,
-        n_children: data.children.len() as i64,
-        buffers: data.buffers.as_mut_ptr(),
-        children: data.children.as_mut_ptr(),
-        dictionary: null_mut(),
-        release: Some(release_array),
-        private_data: Box::into_raw(data).cast(),
-    }
-}
-
-unsafe extern "C" fn release_array(array: *mut ArrowArray) {
-    // SAFETY: as for a schema.
-    unsafe {
-        let Some(array) = array.as_mut() else { return };
-        array.release = None;
-        let data = Box::from_raw(array.private_data.cast::<ArrayData>());
-        for child in &data.children {
-            let mut child = Box::from_raw(*child);
-            if let Some(release) = child.release {
-                release(&raw mut *child);
-            }
-        }
     }
 }

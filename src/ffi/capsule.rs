@@ -74,7 +74,8 @@ pub unsafe extern "C" fn quorate_arrow_capsule_free(capsule: *mut c_void) {
             let name = name(capsule);
             let held = pointer(capsule, name);
             if !name.is_null() && CStr::from_ptr(name) == c"arrow_schema" {
-                free_schema(held.cast());
+                // Dropping a schema releases it, unless a consumer has taken it over.
+                free(held.cast::<ArrowSchema>());
                 return Some(());
             }
             // Releasing rows waits for the server, and perhaps for a thread that waits for the interpreter.
@@ -113,20 +114,6 @@ unsafe fn free_stream(stream: *mut ArrowArrayStream) {
     }
 }
 
-/// # Safety
-///
-/// `schema` is NULL or was made by [`quorate_arrow_schema_new`].
-unsafe fn free_schema(schema: *mut ArrowSchema) {
-    if schema.is_null() {
-        return;
-    }
-    // SAFETY: guaranteed by the caller. A consumer that has taken over the schema has set `release` to NULL.
-    unsafe {
-        ArrowSchema::release(schema);
-        free(schema);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::ptr::null_mut;
@@ -135,14 +122,13 @@ mod tests {
 
     /// The tests' allocator checks how the memory is freed.
     #[test]
-    fn a_stream_and_a_schema_are_freed_as_they_were_allocated() {
+    fn a_stream_is_freed_as_it_was_allocated() {
         let mut stream = null_mut();
-        // SAFETY: each is freed once, and a schema of zeros is a released one.
+        // SAFETY: the stream is freed once.
         unsafe {
             let status = quorate_arrow_stream_new(&raw mut stream, null_mut());
             assert_eq!(status, quorate_status::Ok);
             quorate_arrow_stream_free(stream);
-            free_schema(give(std::mem::zeroed::<ArrowSchema>()));
         }
     }
 }

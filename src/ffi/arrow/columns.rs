@@ -3,9 +3,9 @@
 //! dqlite's protocol does not declare the type of a column, so the values of the first batch decide it, unless the
 //! caller declares it. Offsets have 64 bits, so no batch is too large for them.
 
-use std::borrow::Cow;
-use std::ffi::c_void;
-
+use arrow_buffer::{BooleanBufferBuilder, Buffer, MutableBuffer};
+use arrow_data::ArrayData;
+use arrow_schema::{DataType, Field, TimeUnit};
 use chrono::{DateTime, FixedOffset};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -138,21 +138,20 @@ impl Kind {
         })
     }
 
-    /// Returns the format string (Arrow C data interface, "Data type description").
-    pub(super) fn format(self) -> Cow<'static, str> {
-        Cow::Borrowed(match self {
-            Kind::Bool => "b",
-            Kind::Int64 => "l",
-            Kind::Double => "g",
-            Kind::Text => "U",
-            Kind::Binary => "Z",
-            Kind::Timestamp => "tsu:UTC",
-            Kind::LocalTimestamp => "tsu:",
-            Kind::Decimal(precision, scale) => return format!("d:{precision},{scale}").into(),
-            Kind::Date => "tdD",
-            Kind::Time => "ttu",
-            Kind::Uuid => "w:16",
-        })
+    pub(super) fn data_type(self) -> DataType {
+        match self {
+            Kind::Bool => DataType::Boolean,
+            Kind::Int64 => DataType::Int64,
+            Kind::Double => DataType::Float64,
+            Kind::Text => DataType::LargeUtf8,
+            Kind::Binary => DataType::LargeBinary,
+            Kind::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
+            Kind::LocalTimestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
+            Kind::Decimal(precision, scale) => DataType::Decimal128(precision, scale.cast_signed()),
+            Kind::Date => DataType::Date32,
+            Kind::Time => DataType::Time64(TimeUnit::Microsecond),
+            Kind::Uuid => DataType::FixedSizeBinary(16),
+        }
     }
 }
 
@@ -160,53 +159,28 @@ impl Kind {
 pub(super) struct Builder {
     kind: Kind,
     len: usize,
-    nulls: usize,
-    validity: Vec<u8>,
-    /// The bits of integers, doubles, timestamps and times of day; the offsets of texts and blobs.
-    words: Vec<i64>,
-    /// The days of dates.
-    days: Vec<i32>,
-    /// Decimal numbers, in units of their last digit.
-    decimals: Vec<i128>,
-    /// The bits of truth values; the bytes of texts, blobs and uuids.
+    /// The numbers of the rows that are NULL, or true. To set their bits at the end is faster than to append each bit.
+    null_rows: Vec<usize>,
+    true_rows: Vec<usize>,
+    /// The values of a fixed width, or the offsets into `bytes`.
+    values: MutableBuffer,
+    /// The texts or blobs.
     bytes: Vec<u8>,
-}
-
-/// Memory for Arrow. A validity buffer that is not needed has no pointer.
-pub(super) enum Buffer {
-    None,
-    Bytes(Vec<u8>),
-    Words(Vec<i64>),
-    Days(Vec<i32>),
-    Decimals(Vec<i128>),
-}
-
-impl Buffer {
-    pub(super) fn pointer(&self) -> Option<*const c_void> {
-        match self {
-            Buffer::None => None,
-            Buffer::Bytes(bytes) => Some(bytes.as_ptr().cast()),
-            Buffer::Words(words) => Some(words.as_ptr().cast()),
-            Buffer::Days(days) => Some(days.as_ptr().cast()),
-            Buffer::Decimals(decimals) => Some(decimals.as_ptr().cast()),
-        }
-    }
 }
 
 impl Builder {
     pub(super) fn new(kind: Kind) -> Self {
-        let words = match kind {
-            Kind::Text | Kind::Binary => vec![0],
-            _ => Vec::new(),
-        };
+        // The alignment of the widest value lets realloc grow the buffer in place. Arrow's default makes it copy.
+        let mut values = MutableBuffer::from(Vec::<i128>::new());
+        if matches!(kind, Kind::Text | Kind::Binary) {
+            values.push(0_i64);
+        }
         Builder {
             kind,
             len: 0,
-            nulls: 0,
-            validity: Vec::new(),
-            words,
-            days: Vec::new(),
-            decimals: Vec::new(),
+            null_rows: Vec::new(),
+            true_rows: Vec::new(),
+            values,
             bytes: Vec::new(),
         }
     }
@@ -215,120 +189,76 @@ impl Builder {
         self.kind
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.len
-    }
-
-    pub(super) fn nulls(&self) -> usize {
-        self.nulls
-    }
-
     /// Appends a value. If it does not fit the type, fails and leaves the column unchanged.
     pub(super) fn append(&mut self, value: ValueRef<'_>) -> Result<()> {
-        let valid = value != ValueRef::Null;
+        let values = &mut self.values;
         match self.kind {
-            Kind::Bool => {
-                let value = Option::<bool>::from_value(value)?.unwrap_or_default();
-                push_bit(&mut self.bytes, self.len, value);
-            }
-            Kind::Int64 => {
-                let value = Option::<i64>::from_value(value)?;
-                self.words.push(value.unwrap_or_default());
-            }
-            Kind::Double => {
-                let value = Option::<f64>::from_value(value)?.unwrap_or_default();
-                self.words.push(value.to_bits().cast_signed());
-            }
+            Kind::Bool if or_default(value)? => self.true_rows.push(self.len),
+            Kind::Bool => {}
+            Kind::Int64 => values.push(or_default::<i64>(value)?),
+            Kind::Double => values.push(or_default::<f64>(value)?),
             Kind::Timestamp | Kind::LocalTimestamp => {
-                let value = Option::<DateTime<FixedOffset>>::from_value(value)?;
-                self.words
-                    .push(value.map_or(0, |time| time.timestamp_micros()));
+                values.push(or_default::<DateTime<FixedOffset>>(value)?.timestamp_micros());
             }
-            Kind::Decimal(precision, scale) => {
-                let value = match value {
-                    ValueRef::Null => 0,
-                    value => scaled(value, precision, scale)?,
-                };
-                self.decimals.push(value);
-            }
-            Kind::Date => {
-                let value = Option::<chrono::NaiveDate>::from_value(value)?.map_or(0, days);
-                self.days.push(i32::try_from(value).unwrap_or_default());
-            }
-            Kind::Time => {
-                let value = match value {
-                    ValueRef::Null => 0,
-                    value => time_of_day(value)?,
-                };
-                self.words.push(value);
-            }
-            Kind::Uuid => {
-                let value = Option::<uuid::Uuid>::from_value(value)?.unwrap_or_default();
-                self.bytes.extend_from_slice(value.as_bytes());
-            }
+            Kind::Decimal(..) if value.is_null() => values.push(0_i128),
+            Kind::Decimal(precision, scale) => values.push(scaled(value, precision, scale)?),
+            Kind::Date => values.push(i32::try_from(days(or_default(value)?)).unwrap_or_default()),
+            Kind::Time if value.is_null() => values.push(0_i64),
+            Kind::Time => values.push(time_of_day(value)?),
+            Kind::Uuid => values.extend_from_slice(or_default::<uuid::Uuid>(value)?.as_bytes()),
             Kind::Text => {
                 push_text(&mut self.bytes, value)?;
-                self.words.push(self.bytes.len() as i64);
+                values.push(self.bytes.len() as i64);
             }
             Kind::Binary => {
-                let value = Option::<&[u8]>::from_value(value)?;
-                self.bytes.extend_from_slice(value.unwrap_or_default());
-                self.words.push(self.bytes.len() as i64);
+                self.bytes.extend_from_slice(or_default(value)?);
+                values.push(self.bytes.len() as i64);
             }
         }
-        push_bit(&mut self.validity, self.len, valid);
+        if value.is_null() {
+            self.null_rows.push(self.len);
+        }
         self.len += 1;
-        self.nulls += usize::from(!valid);
         Ok(())
     }
 
-    /// Removes the rows after the first `rows`. There is at most one such row.
-    pub(super) fn truncate(&mut self, rows: usize) {
-        if self.len <= rows {
-            return;
-        }
-        let was_null = !last_bit(&self.validity, rows);
-        self.nulls -= usize::from(was_null);
-        self.len = rows;
-        truncate_bits(&mut self.validity, rows);
-        match self.kind {
-            Kind::Bool => truncate_bits(&mut self.bytes, rows),
-            Kind::Int64 | Kind::Double | Kind::Timestamp | Kind::LocalTimestamp | Kind::Time => {
-                self.words.truncate(rows)
-            }
-            Kind::Decimal(..) => self.decimals.truncate(rows),
-            Kind::Date => self.days.truncate(rows),
-            Kind::Uuid => self.bytes.truncate(16 * rows),
-            Kind::Text | Kind::Binary => {
-                self.words.truncate(rows + 1);
-                let end = self.words.last().copied().unwrap_or_default();
-                self.bytes
-                    .truncate(usize::try_from(end).unwrap_or_default());
-            }
-        }
-    }
-
-    /// Returns the buffers in Arrow's order: validity, then offsets if there are any, then the values.
-    pub(super) fn finish(self) -> Vec<Buffer> {
-        let validity = if self.nulls == 0 {
-            Buffer::None
-        } else {
-            Buffer::Bytes(self.validity)
+    /// Returns the first `rows` values. One more may follow them, from a row that a later column has refused.
+    fn finish(self, rows: usize) -> ArrayData {
+        assert!(rows <= self.len, "BUG: a column lacks rows");
+        let bits = |marked: &[usize], mark: bool| {
+            let mut bits = BooleanBufferBuilder::new(self.len);
+            bits.append_n(self.len, !mark);
+            marked.iter().for_each(|row| bits.set_bit(*row, mark));
+            bits.truncate(rows);
+            bits
         };
-        match self.kind {
-            Kind::Bool | Kind::Uuid => vec![validity, Buffer::Bytes(self.bytes)],
-            Kind::Decimal(..) => vec![validity, Buffer::Decimals(self.decimals)],
-            Kind::Int64 | Kind::Double | Kind::Timestamp | Kind::LocalTimestamp | Kind::Time => {
-                vec![validity, Buffer::Words(self.words)]
-            }
-            Kind::Date => vec![validity, Buffer::Days(self.days)],
-            Kind::Text | Kind::Binary => vec![
-                validity,
-                Buffer::Words(self.words),
-                Buffer::Bytes(self.bytes),
-            ],
-        }
+        let validity = (!self.null_rows.is_empty()).then(|| bits(&self.null_rows, false).into());
+        let buffers = match self.kind {
+            Kind::Bool => vec![bits(&self.true_rows, true).into()],
+            Kind::Text | Kind::Binary => vec![self.values.into(), Buffer::from_vec(self.bytes)],
+            _ => vec![self.values.into()],
+        };
+        let column = ArrayData::builder(self.kind.data_type()).len(rows);
+        let column = column.nulls(validity).buffers(buffers);
+        // SAFETY: `append` has written each row in the layout of the type, and text only from a `str`. Arrow's
+        // validation would read all text a second time.
+        unsafe { column.build_unchecked() }
     }
+}
+
+/// Returns the first `rows` rows of the columns, as a structure. Only the schema has the names of the columns.
+pub(super) fn record_batch(columns: Vec<Builder>, rows: usize) -> ArrayData {
+    let field = |column: &Builder| Field::new("", column.kind.data_type(), true);
+    let batch = ArrayData::builder(DataType::Struct(columns.iter().map(field).collect()));
+    let columns = columns.into_iter().map(|column| column.finish(rows));
+    let batch = batch.len(rows).child_data(columns.collect());
+    // SAFETY: each child has the type of its field, and `rows` values.
+    unsafe { batch.build_unchecked() }
+}
+
+/// Converts a value. A NULL takes up the room of one, so it becomes the default.
+fn or_default<'a, T: FromValue<'a> + Default>(value: ValueRef<'a>) -> Result<T> {
+    Ok(Option::<T>::from_value(value)?.unwrap_or_default())
 }
 
 /// Returns the microseconds since midnight.
@@ -365,28 +295,6 @@ fn scaled(value: ValueRef<'_>, precision: u8, scale: u8) -> Result<i128> {
     })
 }
 
-fn last_bit(bits: &[u8], index: usize) -> bool {
-    bits.get(index / 8)
-        .is_some_and(|byte| byte & 1 << (index % 8) != 0)
-}
-
-fn truncate_bits(bits: &mut Vec<u8>, len: usize) {
-    bits.truncate(len.div_ceil(8));
-    if let (Some(last), used @ 1..) = (bits.last_mut(), len % 8) {
-        // Appending a bit can set it, but never clears it.
-        *last &= (1 << used) - 1;
-    }
-}
-
-fn push_bit(bits: &mut Vec<u8>, index: usize, bit: bool) {
-    if index.is_multiple_of(8) {
-        bits.push(0);
-    }
-    if let Some(last) = bits.last_mut() {
-        *last |= u8::from(bit) << (index % 8);
-    }
-}
-
 /// Appends any value except a blob as text.
 fn push_text(bytes: &mut Vec<u8>, value: ValueRef<'_>) -> Result<()> {
     let text = match value {
@@ -418,11 +326,12 @@ fn push_text(bytes: &mut Vec<u8>, value: ValueRef<'_>) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ffi::arrow::ArrowSchema;
     use crate::value::row::{Column, ServerType};
     use crate::value::terminated::Terminated;
 
     #[test]
-    fn a_removed_row_leaves_no_bytes() {
+    fn a_batch_is_valid_and_lacks_its_refused_row() {
         let day = chrono::NaiveDate::from_ymd_opt(2024, 2, 29).unwrap();
         let time = day.and_hms_opt(1, 2, 3).unwrap().and_utc().fixed_offset();
         for (kind, value) in [
@@ -439,27 +348,16 @@ mod tests {
         ] {
             for rows in 0..18 {
                 let (mut cut, mut plain) = (Builder::new(kind), Builder::new(kind));
-                for row in 0..20 {
-                    // The removed row is NULL if the row that replaces it is not.
-                    let (value, wrong) = match row % 3 {
-                        0 => (ValueRef::Null, value),
-                        _ => (value, ValueRef::Null),
-                    };
-                    if row == rows {
-                        cut.append(wrong).unwrap();
-                        cut.truncate(rows);
-                        cut.truncate(rows);
-                    }
-                    cut.append(value).unwrap();
-                    plain.append(value).unwrap();
+                let value = |row: usize| [ValueRef::Null, value, value][row % 3];
+                for row in 0..rows {
+                    cut.append(value(row)).unwrap();
+                    plain.append(value(row)).unwrap();
                 }
-                assert_eq!((cut.len, cut.nulls), (plain.len, plain.nulls), "{kind:?}");
-                assert_eq!(cut.validity, plain.validity, "{kind:?}");
-                assert_eq!(
-                    (cut.words, cut.days, cut.decimals, cut.bytes),
-                    (plain.words, plain.days, plain.decimals, plain.bytes),
-                    "{kind:?} {rows}"
-                );
+                cut.append(value(rows)).unwrap();
+                let batch = record_batch(vec![cut], rows);
+                batch.validate_full().unwrap();
+                assert_eq!(batch.child_data()[0].null_count(), rows.div_ceil(3));
+                assert_eq!(batch, record_batch(vec![plain], rows), "{kind:?} {rows}");
             }
         }
     }
@@ -550,7 +448,8 @@ mod tests {
             (Kind::Text, column(ValueType::Decimal, None, None), "U"),
             (Kind::Text, column(ValueType::Text, None, None), "U"),
         ] {
-            assert_eq!(kind.in_column(&columns, 0).format(), format, "{columns:?}");
+            let schema = ArrowSchema::try_from(kind.in_column(&columns, 0).data_type());
+            assert_eq!(schema.unwrap().format(), format, "{columns:?}");
         }
     }
 
@@ -561,17 +460,9 @@ mod tests {
             column.append(value).unwrap();
         }
         assert!(column.append(ValueRef::Blob(&[1])).is_err());
-        assert_eq!((column.len(), column.nulls()), (3, 1));
-        let [
-            Buffer::Bytes(validity),
-            Buffer::Words(offsets),
-            Buffer::Bytes(bytes),
-        ] = <[Buffer; 3]>::try_from(column.finish()).ok().unwrap()
-        else {
-            panic!("a column of text has three buffers");
-        };
-        assert_eq!(validity, [0b101]);
-        assert_eq!(offsets, [0, 2, 2, 3]);
-        assert_eq!(bytes, b"ab7");
+        let column = column.finish(3);
+        assert_eq!(column.nulls().unwrap().validity(), [0b101]);
+        assert_eq!(column.buffer::<i64>(0), [0, 2, 2, 3]);
+        assert_eq!(column.buffers()[1].as_slice(), b"ab7");
     }
 }
