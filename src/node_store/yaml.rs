@@ -3,13 +3,14 @@
 //! go-dqlite 3 writes the keys in this order. Version 1.11 writes them in alphabetical order, and reads them in
 //! upper or lower case.
 
-use std::borrow::Cow;
+use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput};
+use serde_core::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
+use yaml_serde::{Mapping, Value};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::node_store::durability::{sync_directory, sync_file};
@@ -18,8 +19,14 @@ use crate::node_store::{NodeInfo, NodeRole, NodeStore, checked, unknown_role, wi
 /// Far more than the list of any cluster, and small enough to read without concern.
 const MAX_FILE_BYTES: u64 = 4 << 20;
 
+/// libyaml's time grows with the square of the depth of `[` and `{`. A node needs at most two of them.
+const MAX_BRACKETS: usize = 2048;
+
 /// The maximum number of symbolic links that are followed, as in Linux.
 const MAX_LINKS: usize = 40;
+
+/// The cure for a file that cannot be decoded.
+const FORM: &str = "correct the file: a node has an Address such as 10.0.0.1:9001, and an ID and a Role that are whole numbers without quotes";
 
 /// A node store in a YAML file, which go-dqlite can read and write too. The file is a list of maps with `ID`,
 /// `Address` and `Role`.
@@ -31,7 +38,7 @@ const MAX_LINKS: usize = 40;
 /// ```
 ///
 /// A missing `ID` is 0, and a missing `Role` is [`Voter`](super::NodeRole::Voter). Other keys are ignored, and are lost
-/// when the list is written. Keys may be in upper or lower case. YAML aliases are rejected.
+/// when the list is written. Keys may be in upper or lower case.
 ///
 /// [`get`](NodeStore::get) reads the file every time, so it returns what another process has written.
 /// [`set`](NodeStore::set) writes a new file with the mode 0600 beside the old one, syncs it, renames it over the old
@@ -82,22 +89,20 @@ impl YamlNodeStore {
         Ok(text)
     }
 
-    /// Reads the file and decodes its text; see [`decode`].
-    fn nodes(&self, is_one: bool) -> Result<Vec<NodeInfo>> {
+    /// Reads the file and decodes its text.
+    fn load<T>(&self, decode: fn(&str) -> yaml_serde::Result<T>) -> Result<T> {
         let text = self.read().map_err(|error| self.failed("read", error))?;
-        decode(&text, is_one).map_err(|problem| {
-            let message = format!(
-                "{}, line {}: {}",
-                self.path.display(),
-                problem.line,
-                problem.message
-            );
-            let error = Error::new(ErrorKind::Store, message);
-            match problem.source {
-                Some(source) => error.with_source(source),
-                None => error,
-            }
+        decode(&text).map_err(|error| {
+            let message = format!("{}: {error}; {FORM}", self.path.display());
+            Error::new(ErrorKind::Store, message).with_source(error)
         })
+    }
+
+    fn save(&self, document: &Value) -> Result<()> {
+        yaml_serde::to_string(document)
+            .map_err(io::Error::other)
+            .and_then(|text| replace_file(&self.path, text.as_bytes()))
+            .map_err(|error| self.failed("write", error))
     }
 
     fn failed(&self, verb: &str, error: io::Error) -> Error {
@@ -108,7 +113,7 @@ impl YamlNodeStore {
 
 impl NodeStore for YamlNodeStore {
     fn get(&self) -> Result<Vec<NodeInfo>> {
-        self.nodes(false)
+        self.load(decode)
     }
 
     fn set(&self, nodes: &[NodeInfo]) -> Result<()> {
@@ -116,8 +121,7 @@ impl NodeStore for YamlNodeStore {
         if self.get().is_ok_and(|current| current == nodes) {
             return Ok(());
         }
-        replace_file(&self.path, encode(&nodes).as_bytes())
-            .map_err(|error| self.failed("write", error))
+        self.save(&nodes.iter().map(encode).collect())
     }
 }
 
@@ -127,8 +131,7 @@ pub(crate) fn one_node(path: &Path) -> Result<Option<NodeInfo>> {
     let store = YamlNodeStore {
         path: path.to_owned(),
     };
-    let nodes = store.nodes(true)?;
-    Ok(nodes.into_iter().next())
+    store.load(decode_one)
 }
 
 /// Writes the file that [`one_node`] reads.
@@ -136,13 +139,7 @@ pub(crate) fn set_one_node(path: &Path, node: &NodeInfo) -> Result<()> {
     let store = YamlNodeStore {
         path: path.to_owned(),
     };
-    let item = encode(std::slice::from_ref(node));
-    // The item of a list, without its indentation.
-    let map: String = item
-        .lines()
-        .filter_map(|line| Some(format!("{}\n", line.get(2..)?)))
-        .collect();
-    replace_file(path, map.as_bytes()).map_err(|error| store.failed("write", error))
+    store.save(&encode(node))
 }
 
 /// Replaces the content of the file at `path`, atomically and durably.
@@ -198,280 +195,85 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
     Err(io::Error::other("too many symbolic links"))
 }
 
-/// The reason a text is not a list of nodes.
-#[derive(Debug)]
-struct Problem {
-    /// The line, counted from 1.
-    line: usize,
-    message: String,
-    source: Option<ScanError>,
+/// Parses a list of nodes. A text without a document, and a null document, have no nodes.
+fn decode(text: &str) -> yaml_serde::Result<Vec<NodeInfo>> {
+    let nodes = document::<Vec<Node>>(text)?.into_iter().flatten();
+    Ok(without_duplicates(nodes.map(|node| node.0).collect()))
 }
 
-type Parsed<T> = std::result::Result<T, Problem>;
-
-fn problem<T>(line: usize, message: impl Into<String>) -> Parsed<T> {
-    Err(Problem {
-        line,
-        message: message.into(),
-        source: None,
-    })
+/// Parses a text that has one node, not in a list.
+fn decode_one(text: &str) -> yaml_serde::Result<Option<NodeInfo>> {
+    Ok(document::<Node>(text)?.map(|node| node.0))
 }
 
-/// Parses a list of nodes or, if `is_one` is true, a text that has one node, not in a list. A text without a document
-/// and a null document have no nodes.
-fn decode(text: &str, is_one: bool) -> Parsed<Vec<NodeInfo>> {
-    let mut events = Events {
-        parser: Parser::new_from_str(text.strip_prefix('\u{feff}').unwrap_or(text)),
-    };
-    let mut nodes = Vec::new();
-    let mut documents = 0;
-    loop {
-        match events.next()? {
-            (Event::StreamEnd, _) => return Ok(without_duplicates(nodes)),
-            (Event::DocumentStart(_), line) => {
-                documents += 1;
-                if documents > 1 {
-                    return problem(line, "a second document begins here; keep one list");
-                }
-            }
-            (Event::MappingStart(..), line) if is_one => nodes.push(events.node(line)?),
-            (Event::SequenceStart(..), _) if !is_one => events.nodes(&mut nodes)?,
-            (Event::Scalar(text, style, ..), _) if is_null(&text, style) => {}
-            (Event::StreamStart | Event::DocumentEnd | Event::Nothing, _) => {}
-            (event, line) => {
-                let wanted = if is_one {
-                    "one node"
-                } else {
-                    "a list of nodes"
-                };
-                return problem(
-                    line,
-                    format!("expected {wanted}, found {}", kind_of(&event)),
-                );
-            }
-        }
+fn document<'a, T: Deserialize<'a>>(text: &'a str) -> yaml_serde::Result<Option<T>> {
+    if text.matches(['[', '{']).count() > MAX_BRACKETS {
+        let message = format!("it has more than the {MAX_BRACKETS} brackets that a list may have");
+        return Err(de::Error::custom(message));
+    }
+    yaml_serde::from_str(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+/// Returns the map of a node, with the keys in the order of go-dqlite 3.
+fn encode(node: &NodeInfo) -> Value {
+    Value::Mapping(Mapping::from_iter([
+        ("ID".into(), node.id.into()),
+        ("Address".into(), node.address.as_str().into()),
+        ("Role".into(), u64::from(node.role).into()),
+    ]))
+}
+
+/// A node in a file. serde's derive cannot read keys in any letter case.
+struct Node(NodeInfo);
+
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> std::result::Result<Self, D::Error> {
+        from.deserialize_map(NodeVisitor)
     }
 }
 
-/// Formats a list of nodes in the layout of go-dqlite 3.
-fn encode(nodes: &[NodeInfo]) -> String {
-    nodes
-        .iter()
-        .map(|node| {
-            format!(
-                "- ID: {}\n  Address: {}\n  Role: {}\n",
-                node.id,
-                scalar(&node.address),
-                u64::from(node.role)
-            )
-        })
-        .collect()
-}
+struct NodeVisitor;
 
-/// Returns `text` as a scalar that both YAML 1.1 and 1.2 read as a string. A common `host:port` is unchanged,
-/// and anything else is written in double quotes and ASCII.
-///
-/// A host of digits alone is quoted, because YAML 1.1 reads `10:20` as a number in base 60.
-fn scalar(text: &str) -> Cow<'_, str> {
-    let plain = text.rsplit_once(':').is_some_and(|(host, port)| {
-        host.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && host
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'))
-            && host.contains(|c: char| c == '.' || c.is_ascii_alphabetic())
-            && !port.is_empty()
-            && port.chars().all(|c| c.is_ascii_digit())
-    });
-    if plain {
-        return Cow::Borrowed(text);
-    }
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => quoted.extend(['\\', c]),
-            ' '..='~' => quoted.push(c),
-            _ => quoted.push_str(&format!("\\U{:08X}", u32::from(c))),
-        }
-    }
-    quoted.push('"');
-    Cow::Owned(quoted)
-}
+impl<'de> Visitor<'de> for NodeVisitor {
+    type Value = Node;
 
-struct Events<'a> {
-    parser: Parser<'a, StrInput<'a>>,
-}
-
-impl<'a> Events<'a> {
-    fn next(&mut self) -> Parsed<(Event<'a>, usize)> {
-        match self.parser.next_event() {
-            Some(Ok((event, span))) => Ok((event, span.start.line())),
-            Some(Err(error)) => Err(Problem {
-                line: error.marker().line(),
-                message: error.info().to_owned(),
-                source: Some(error),
-            }),
-            None => Ok((Event::StreamEnd, 0)),
-        }
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a node, a map with ID, Address and Role")
     }
 
-    /// Reads nodes up to the end of the current sequence.
-    fn nodes(&mut self, nodes: &mut Vec<NodeInfo>) -> Parsed<()> {
-        loop {
-            match self.next()? {
-                (Event::SequenceEnd, _) => return Ok(()),
-                (Event::MappingStart(..), line) => nodes.push(self.node(line)?),
-                (event, line) => {
-                    return problem(
-                        line,
-                        format!(
-                            "expected a node, a map with ID, Address and Role, found {}",
-                            kind_of(&event)
-                        ),
-                    );
-                }
-            }
-        }
-    }
-
-    /// Reads a node up to the end of the map that began on `first_line`.
-    fn node(&mut self, first_line: usize) -> Parsed<NodeInfo> {
-        let (mut id, mut address, mut role) = (None, None, None);
-        loop {
-            let (key, line) = match self.next()? {
-                (Event::MappingEnd, _) => break,
-                (Event::Scalar(key, ..), line) => (key, line),
-                (event, _) => {
-                    self.skip(event)?;
-                    let (value, _) = self.next()?;
-                    self.skip(value)?;
-                    continue;
-                }
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> std::result::Result<Node, M::Error> {
+        let (mut id, mut role): (Option<Option<u64>>, Option<Option<u64>>) = (None, None);
+        let mut address: Option<Option<String>> = None;
+        while let Some(key) = map.next_key::<Value>()? {
+            let key = key.as_str().unwrap_or_default();
+            let is_repeated = match key.to_ascii_lowercase().as_str() {
+                "id" => id.replace(map.next_value()?).is_some(),
+                "address" => address.replace(map.next_value()?).is_some(),
+                "role" => role.replace(map.next_value()?).is_some(),
+                _ => map.next_value().map(|IgnoredAny| false)?,
             };
-            let twice = if key.eq_ignore_ascii_case("ID") {
-                id.replace(self.number("ID")?.0).is_some()
-            } else if key.eq_ignore_ascii_case("Address") {
-                address.replace(self.address()?).is_some()
-            } else if key.eq_ignore_ascii_case("Role") {
-                role.replace(self.role()?).is_some()
-            } else {
-                let (value, _) = self.next()?;
-                self.skip(value)?;
-                false
-            };
-            if twice {
-                return problem(line, format!("the node has {key} twice; keep one"));
+            if is_repeated {
+                return Err(de::Error::custom(format!("the node has {key} twice")));
             }
         }
-        match address {
-            Some(address) => Ok(NodeInfo {
-                id: id.unwrap_or(0),
-                address,
-                role: role.unwrap_or_default(),
-            }),
-            None => problem(first_line, "the node has no Address; give it one"),
-        }
-    }
-
-    fn address(&mut self) -> Parsed<String> {
-        match self.next()? {
-            (Event::Scalar(text, style, ..), _) if !text.is_empty() && !is_null(&text, style) => {
-                Ok(text.into_owned())
-            }
-            (event, line) => problem(
-                line,
-                format!(
-                    "Address has to be a text such as 10.0.0.1:9001, found {}",
-                    kind_of(&event)
-                ),
-            ),
-        }
-    }
-
-    fn role(&mut self) -> Parsed<NodeRole> {
-        let (number, line) = self.number("Role")?;
-        NodeRole::try_from(number).or_else(|_| problem(line, unknown_role(number)))
-    }
-
-    /// Reads a number, and returns it with its line. Null is 0, as in go-dqlite.
-    fn number(&mut self, key: &str) -> Parsed<(u64, usize)> {
-        match self.next()? {
-            (Event::Scalar(text, style, ..), line) if is_null(&text, style) => Ok((0, line)),
-            (Event::Scalar(text, ScalarStyle::Plain, ..), line) => match parse_number(&text) {
-                Some(number) => Ok((number, line)),
-                None => problem(
-                    line,
-                    format!(
-                        "{key} has to be a whole number from 0 to {}, found {text:?}",
-                        u64::MAX
-                    ),
-                ),
-            },
-            (event, line) => problem(
-                line,
-                format!(
-                    "{key} has to be a whole number without quotes, found {}",
-                    kind_of(&event)
-                ),
-            ),
-        }
-    }
-
-    /// Skips the value that begins with `first`, however deep it is.
-    fn skip(&mut self, first: Event<'a>) -> Parsed<()> {
-        let mut depth = 0_usize;
-        let mut event = first;
-        loop {
-            match event {
-                Event::SequenceStart(..) | Event::MappingStart(..) => depth += 1,
-                Event::SequenceEnd | Event::MappingEnd => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-            if depth == 0 {
-                return Ok(());
-            }
-            event = self.next()?.0;
-        }
-    }
-}
-
-/// Parses a decimal or `0x` number. Refuses a leading zero: it is octal in YAML 1.1, and decimal in 1.2.
-fn parse_number(text: &str) -> Option<u64> {
-    if let Some(digits) = text.strip_prefix("0x") {
-        return match digits.starts_with('+') {
-            true => None,
-            false => u64::from_str_radix(digits, 16).ok(),
-        };
-    }
-    if text.starts_with('+') || (text.starts_with('0') && text.len() > 1) {
-        return None;
-    }
-    text.parse().ok()
-}
-
-fn is_null(text: &str, style: ScalarStyle) -> bool {
-    style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL")
-}
-
-fn kind_of(event: &Event<'_>) -> &'static str {
-    match event {
-        Event::Scalar(text, style, ..) if is_null(text, *style) => "nothing",
-        Event::Scalar(text, ..) if text.is_empty() => "an empty text",
-        Event::Scalar(_, ScalarStyle::Plain, ..) => "a plain text",
-        Event::Scalar(..) => "a quoted text",
-        Event::SequenceStart(..) => "a list",
-        Event::MappingStart(..) => "a map",
-        Event::Alias(_) => "an alias (write its value out)",
-        _ => "the end of the file",
+        // A null number is 0, as in go-dqlite.
+        let [id, role] = [id, role].map(|number| number.flatten().unwrap_or(0));
+        let address = address.flatten().filter(|address| !address.is_empty());
+        Ok(Node(NodeInfo {
+            id,
+            address: address.ok_or_else(|| de::Error::custom("the node has no Address"))?,
+            role: NodeRole::try_from(role).map_err(|_| de::Error::custom(unknown_role(role)))?,
+        }))
     }
 }
 
 /// For the fuzz target: checks that a list that can be read can be written, and is then read back unchanged.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn read_and_write(text: &str) {
-    if let Ok(nodes) = decode(text, false) {
-        let written = encode(&nodes);
-        assert!(decode(&written, false).is_ok_and(|again| again == nodes));
+    if let Ok(nodes) = decode(text) {
+        let written = yaml_serde::to_string(&nodes.iter().map(encode).collect::<Value>());
+        let again = written.and_then(|written| decode(&written));
+        assert!(again.is_ok_and(|again| again == nodes));
     }
 }
 

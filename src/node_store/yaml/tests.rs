@@ -4,12 +4,8 @@ use crate::error::ErrorKind;
 use crate::node_store::tests::node;
 use crate::node_store::yaml::*;
 
-fn decode(text: &str) -> Parsed<Vec<NodeInfo>> {
-    super::decode(text, false)
-}
-
-fn decode_one(text: &str) -> Parsed<Vec<NodeInfo>> {
-    super::decode(text, true)
+fn written(nodes: &[NodeInfo]) -> String {
+    yaml_serde::to_string(&nodes.iter().map(encode).collect::<Value>()).unwrap()
 }
 
 fn files(directory: &Path) -> Vec<String> {
@@ -87,8 +83,10 @@ fn a_malformed_file_is_named_with_its_line_and_can_be_replaced() {
     fs::write(&path, "- ID: 1\n  Address: \"a:1\n").unwrap();
     let error = store.get().unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Store);
-    let place = format!("{}, line ", path.display());
-    assert!(error.message().starts_with(&place), "{error}");
+    let message = error.message();
+    assert!(message.starts_with(path.to_str().unwrap()), "{error}");
+    assert!(message.contains("at line 2 column 12"), "{error}");
+    assert!(message.ends_with(FORM), "{error}");
     assert!(std::error::Error::source(&error).is_some());
     assert!(YamlNodeStore::open(&path).is_err());
 
@@ -184,7 +182,7 @@ fn the_files_of_go_dqlite_are_read() {
 #[test]
 fn common_addresses_are_written_as_go_dqlite_3_writes_them() {
     let end = GO_DQLITE_3.find("- ID: 3\n").unwrap();
-    assert_eq!(encode(&nodes()[..2]), GO_DQLITE_3[..end]);
+    assert_eq!(written(&nodes()[..2]), GO_DQLITE_3[..end]);
 }
 
 #[test]
@@ -215,7 +213,7 @@ fn written_values_are_read_back() {
     ] {
         all.push(node(9, address, NodeRole::Spare));
     }
-    assert_eq!(decode(&encode(&all)).unwrap(), all);
+    assert_eq!(decode(&written(&all)).unwrap(), all);
 }
 
 #[test]
@@ -227,6 +225,8 @@ fn any_legal_spelling_is_read() {
         "[{\"ID\": 16, \"Address\": \"a b:1\", \"Role\": 1}]",
         "- id: 16 # a comment\n  address: >-\n    a\n    b:1\n  role: 1\n",
         "- ID: 16\n  Address: a b:1\n  Role: 1\n  Zone: {a: [1, {b: 2}]}\n  ? [x, y]\n  : z\n",
+        "- ID: 16\n  Address: \"a\\U00000020b:1\"\n  Role: 1\n",
+        "- {Host: &x 'a b:1', ID: 16, ADDRESS: *x, ROLE: 1}",
         "\u{feff}- ID: 16\r\n  Address: a b:1\r\n  Role: 1\r\n",
     ] {
         assert_eq!(decode(text).unwrap(), expected, "{text}");
@@ -245,7 +245,7 @@ fn any_legal_spelling_is_read() {
 
 #[test]
 fn one_node_is_read_in_any_legal_spelling() {
-    let expected = [node(3, "a:1", NodeRole::StandBy)];
+    let expected = Some(node(3, "a:1", NodeRole::StandBy));
     for text in [
         "Address: a:1\nID: 3\nRole: 1\n",
         "\u{feff}ID: 3\r\nAddress: a:1\r\nRole: 1\r\n",
@@ -254,71 +254,57 @@ fn one_node_is_read_in_any_legal_spelling() {
     ] {
         assert_eq!(decode_one(text).unwrap(), expected, "{text:?}");
     }
-    assert_eq!(decode_one("\n").unwrap(), []);
+    assert_eq!(decode_one("\n").unwrap(), None);
     let problem = decode_one("- Address: a:1\n").unwrap_err();
-    assert!(problem.message.contains("one node, found a list"));
+    assert!(problem.to_string().contains("sequence, expected a node"));
 }
 
 #[test]
 fn an_invalid_list_of_nodes_is_refused_with_its_line() {
     for (text, line, message) in [
-        (
-            "ID: 1\nAddress: a:1\n",
-            1,
-            "expected a list of nodes, found a map",
-        ),
-        (
-            "\n'a:1'\n",
-            2,
-            "expected a list of nodes, found a quoted text",
-        ),
+        ("ID: 1\nAddress: a:1\n", 1, "map, expected a sequence"),
+        ("\n'a:1'\n", 2, "\"a:1\", expected a sequence"),
         ("- a:1\n", 1, "expected a node"),
-        ("- Address: a:1\n-\n", 2, "found nothing"),
-        ("- - Address: a:1\n", 1, "found a list"),
+        ("- Address: a:1\n-\n", 2, "the node has no Address"),
+        ("- - Address: a:1\n", 1, "sequence, expected a node"),
         ("- Address: a:1\n- ID: 2\n", 2, "the node has no Address"),
-        ("- Address:\n  ID: 2\n", 1, "Address has to be a text"),
-        ("- ID: 2\n  Address: ''\n", 2, "found an empty text"),
-        ("- ID: 2\n  Address: [a]\n", 2, "found a list"),
+        ("- Address:\n  ID: 2\n", 1, "the node has no Address"),
+        ("- ID: 2\n  Address: ''\n", 1, "the node has no Address"),
+        ("- ID: 2\n  Address: [a]\n", 2, "Address: invalid type"),
         (
             "- Address: a:1\n  ID: one\n",
             2,
-            "ID has to be a whole number from 0 to 18446744073709551615, found \"one\"",
+            "ID: invalid type: string \"one\"",
         ),
-        (
-            "- Address: a:1\n  ID: '1'\n",
-            2,
-            "ID has to be a whole number without quotes",
-        ),
-        ("- Address: a:1\n  ID: -1\n", 2, "found \"-1\""),
+        ("- Address: a:1\n  ID: '1'\n", 2, "string \"1\""),
+        ("- Address: a:1\n  ID: -1\n", 2, "`-1`"),
         (
             "- Address: a:1\n  ID: 18446744073709551616\n",
             2,
-            "whole number",
+            "ID: invalid",
         ),
-        ("- Address: a:1\n  Role: 010\n", 2, "whole number"),
-        ("- Address: a:1\n  Role: 0x+1\n", 2, "whole number"),
-        ("- Address: a:1\n  Role: voter\n", 2, "found \"voter\""),
-        ("- Address: a:1\n\n  Role: 3\n", 3, "role 3 is unknown"),
-        ("- Address: a:1\n  Address: b:1\n", 2, "Address twice"),
+        ("- Address: a:1\n  Role: 010\n", 2, "Role: invalid"),
+        ("- Address: a:1\n  Role: 0x+1\n", 2, "Role: invalid"),
+        ("- Address: a:1\n  Role: voter\n", 2, "\"voter\""),
+        ("\n- Address: a:1\n  Role: 3\n", 2, "role 3 is unknown"),
+        ("- Address: a:1\n  Address: b:1\n", 1, "Address twice"),
         ("- &x a:1\n", 1, "expected a node"),
-        ("- Address: &x a:1\n- Address: *x\n", 2, "an alias"),
-        (
-            "- Address: a:1\n---\n- Address: b:1\n",
-            2,
-            "second document",
-        ),
     ] {
-        let problem = decode(text).unwrap_err();
-        assert_eq!(problem.line, line, "{text:?}: {problem:?}");
-        assert!(problem.message.contains(message), "{text:?}: {problem:?}");
+        let error = decode(text).unwrap_err();
+        assert_eq!(error.location().unwrap().line(), line, "{text:?}: {error}");
+        assert!(error.to_string().contains(message), "{text:?}: {error}");
     }
+    let error = decode("- Address: a:1\n---\n- Address: b:1\n").unwrap_err();
+    assert!(error.to_string().contains("more than one document"));
+    let error = decode(&"[".repeat(MAX_BRACKETS + 1)).unwrap_err();
+    assert!(error.to_string().contains("2048 brackets"));
     for torn in [
         "- {ID: 1, Addr",
         "- Address: \"a",
         "- Address: a:1\n bad\n  x",
         "- *y",
     ] {
-        assert!(decode(torn).unwrap_err().source.is_some(), "{torn:?}");
+        assert!(decode(torn).unwrap_err().location().is_some(), "{torn:?}");
     }
 }
 
