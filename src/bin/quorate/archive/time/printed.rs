@@ -4,91 +4,69 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::{self, TimeZone};
 
 use super::{CHANGED, EXAMPLES, NO_ZONE};
 
-const MONTHS: &str =
-    "january february march april may june july august september october november december";
-const WEEKDAYS: &str = "monday tuesday wednesday thursday friday saturday sunday";
+// The forms for strptime. Commas part the words, since a blank in a form also matches no blank.
+const WEEKDAYS: [&str; 3] = ["", "%a,", "%A,"];
+const DATES: &str =
+    "%b,%d %b,%d,%Y %d,%b %d,%b,%Y %B,%d %B,%d,%Y %d,%B %d,%B,%Y %Y-%m-%d %Y/%m/%d %d.%m.%Y";
+const CLOCKS: [&str; 4] = ["%T%.f", "%R", "%I:%M:%S%.f,%p", "%I:%M,%p"];
 
-/// Each word tells by its form what it is, so their order does not matter.
-#[derive(Default)]
 pub(super) struct Printed {
-    weekday: Option<i8>,
-    year: Option<i16>,
-    month: Option<i8>,
-    day: Option<i8>,
-    clock: Option<Time>,
-    is_afternoon: Option<bool>,
+    date: BrokenDownTime,
+    clock: Time,
     zone: Option<String>,
 }
 
-fn once<T>(field: &mut Option<T>, value: T) -> Option<()> {
-    field.replace(value).is_none().then_some(())
+fn is_zone(word: &str) -> bool {
+    word.starts_with(['+', '-']) || word.chars().all(char::is_alphabetic)
 }
 
 impl Printed {
     pub(super) fn read(text: &str) -> Option<Printed> {
-        let (text, mut all) = (text.to_ascii_lowercase(), Printed::default());
-        for word in text
-            .split_whitespace()
-            .map(|word| word.trim_matches([',', '\u{feff}']))
-        {
-            let among = |names: &str| {
-                let mut names = (1..).zip(names.split(' '));
-                names.find_map(|(number, name)| {
-                    (word.len() >= 3 && name.starts_with(word)).then_some(number)
-                })
-            };
-            if let Some(weekday) = among(WEEKDAYS) {
-                once(&mut all.weekday, weekday)?;
-            } else if let Some(month) = among(MONTHS) {
-                once(&mut all.month, month)?;
-            } else if word == "am" || word == "pm" {
-                once(&mut all.is_afternoon, word == "pm")?;
-            } else if word.starts_with(['+', '-']) || word.chars().all(char::is_alphabetic) {
-                once(&mut all.zone, word.to_ascii_uppercase())?;
-            } else if let Some(date) = super::date(word) {
-                once(&mut all.year, date.year())?;
-                once(&mut all.month, date.month())?;
-                once(&mut all.day, date.day())?;
-            } else if word.contains(':') {
-                let clock =
-                    Time::strptime("%H:%M:%S%.f", word).or_else(|_| Time::strptime("%H:%M", word));
-                once(&mut all.clock, clock.ok()?)?;
-            } else if word.len() == 4 {
-                once(&mut all.year, word.parse().ok()?)?;
-            } else {
-                once(&mut all.day, word.parse().ok()?)?;
+        let text = text.to_ascii_uppercase();
+        let (mut date, mut clock, mut zone) = (Vec::new(), Vec::new(), None);
+        for word in text.split_whitespace() {
+            match word.trim_matches([',', '\u{feff}']) {
+                word @ ("AM" | "PM") => clock.push(word),
+                // strptime cannot read the abbreviation of a zone.
+                word if !clock.is_empty() && zone.is_none() && is_zone(word) => zone = Some(word),
+                word if word.contains(':') => clock.push(word),
+                // British English has this one abbreviation of four letters.
+                "SEPT" => date.push("SEP"),
+                word => date.push(word),
             }
         }
-        let is_whole = all.month.and(all.day).and(all.clock).is_some();
-        (is_whole && text.contains(char::is_alphabetic)).then_some(all)
+        let (date, clock) = (date.join(","), clock.join(","));
+        let mut forms = DATES
+            .split(' ')
+            .flat_map(|form| WEEKDAYS.map(|day| format!("{day}{form}")));
+        let printed = Printed {
+            clock: CLOCKS
+                .iter()
+                .find_map(|form| Time::strptime(form, &clock).ok())?,
+            date: forms.find_map(|form| BrokenDownTime::parse(form, &date).ok())?,
+            zone: zone.map(str::to_owned),
+        };
+        let has_whole_year = printed.date.year().is_none_or(|year| year >= 1000);
+        (has_whole_year && text.contains(char::is_alphabetic)).then_some(printed)
     }
 
     pub(super) fn lacks_year(&self) -> bool {
-        self.year.is_none()
+        self.date.year().is_none()
     }
 
     /// Without a year, the date is the last one that has begun in some time zone.
     fn civil(&self, now: Timestamp) -> Option<DateTime> {
-        let (latest, clock) = (
-            TimeZone::UTC.to_datetime(now).date().tomorrow().ok()?,
-            self.clock?,
-        );
-        let is_ahead = (self.month?, self.day?) > (latest.month(), latest.day());
-        let year = self.year.unwrap_or(latest.year() - i16::from(is_ahead));
-        let date = Date::new(year, self.month?, self.day?).ok()?;
-        let hour = match (self.is_afternoon, clock.hour()) {
-            (None, hour) => hour,
-            (Some(is_afternoon), hour @ 1..=12) => hour % 12 + 12 * i8::from(is_afternoon),
-            _ => return None,
-        };
-        let is_that_day = self
-            .weekday
-            .is_none_or(|day| day == date.weekday().to_monday_one_offset());
-        is_that_day.then_some(date.to_datetime(clock.with().hour(hour).build().ok()?))
+        let latest = TimeZone::UTC.to_datetime(now).date().tomorrow().ok()?;
+        let (month, day) = (self.date.month()?, self.date.day()?);
+        let last = latest.year() - i16::from((month, day) > (latest.month(), latest.day()));
+        let date = Date::new(self.date.year().unwrap_or(last), month, day).ok()?;
+        let is_that_day = self.date.weekday().is_none_or(|day| day == date.weekday());
+        is_that_day.then_some(date.to_datetime(self.clock))
     }
 
     pub(super) fn resolve(
