@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use jiff::SignedDuration;
 use parking_lot::Mutex;
 use quorate::dqlite::{ClusterClient, node};
 use quorate::node_store::NodeStore;
@@ -72,15 +73,8 @@ pub(crate) fn duration(text: &str) -> quorate::Result<Duration> {
 
 /// Parses a duration in the form that [`Config::get`] returns: a whole number and a unit.
 pub(crate) fn written_duration(text: &str) -> Duration {
-    let digits = text.find(|c: char| !c.is_ascii_digit());
-    let (number, unit) = text.split_at(digits.unwrap_or(text.len()));
-    let number = number.parse().unwrap_or(0);
-    match unit {
-        "ns" => Duration::from_nanos(number),
-        "us" => Duration::from_micros(number),
-        "ms" => Duration::from_millis(number),
-        _ => Duration::from_secs(number),
-    }
+    text.parse()
+        .map_or(Duration::ZERO, SignedDuration::unsigned_abs)
 }
 
 /// Returns `; did you mean …?` with the closest name in `known`, or nothing if none is close.
@@ -283,6 +277,7 @@ mod tests {
             ("250us", Duration::from_micros(250)),
             ("3ns", Duration::from_nanos(3)),
             ("0", Duration::ZERO),
+            ("36499d1ns", Duration::new(36_499 * 86_400, 1)),
         ] {
             config.set("timeout", text).unwrap();
             let written = config.get("timeout").unwrap().unwrap_or_default();
