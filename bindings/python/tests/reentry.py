@@ -158,7 +158,7 @@ def interrupted(call: Callable[[], None], action: Callable[[], None], at: int, e
 def interrupted_wait(call: Any, action: Callable[[], None], at: int, errors: list[Exception]) -> str | None:
     """Like `interrupted`, where the library lets signal handlers run."""
     db = call.__self__.db
-    native, steps, place = getattr(db, "_native", db), itertools.count(), None
+    native, steps, place = (db._quorate._native if hasattr(db, "_quorate") else db), itertools.count(), None
 
     def handle() -> None:
         nonlocal place

@@ -32,7 +32,7 @@ STEPS = [
 
 def warm(db):
     db.execute("CREATE TABLE t AS WITH s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s LIMIT 300) SELECT n FROM s")
-    native = getattr(db, "_native", db)
+    native = db._quorate._native if hasattr(db, "_quorate") else db
     tries = (db.execute(ROWS, (1,)).fetchall() and ROWS in native._query.local for _ in range(10_000))
     assert isinstance(db, sqlite3.Connection) or any(tries)
     return closing(db)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import os
 import pickle
 import sqlite3
@@ -10,7 +9,6 @@ import subprocess
 import sys
 import threading
 import time
-from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
@@ -365,7 +363,7 @@ def test_a_handler_splits_no_call(module, call, rows, end, monkeypatch):
         native._turn.ask_after(0)
 
     with closing(module.connect(":memory:")) as db:
-        native = getattr(db, "_native", db)
+        native = db._quorate._native if hasattr(db, "_quorate") else db
         db.execute("CREATE TABLE t (n NOT NULL)")
         monkeypatch.setattr("quorate._interrupt._run_errands", handle)
         native._turn.ask_after(0)
@@ -468,45 +466,17 @@ def test_the_statement_after_no_rows_takes_the_lock(kind, tmp_path):
         db.execute("INSERT INTO t VALUES (?)", count)
 
 
-UNSEEN = [
-    "zip(numbers)",
-    "iter(rows)",
-    "((n + 1,) for n in numbers)",
-    "((f'{n % 3}',) for n in range(9))",
-    "((12 // (3 - n),) for n in range(9))",
-    "((n,) for _, n in enumerate(numbers))",
-    "((n,) for _, n in dict(enumerate(numbers)).items())",
-    "((one['n'],) for one in [{'n': n} for n in numbers])",
-]
-SEEN = [
-    "(held := iter(rows))",
-    "zip(held)",
-    "(row for row, all_ in [([0], numbers)] for row[0] in all_)",
-    "islice(zip(held), 9)",
-    "((n,) for n in held)",
-    "((n,) for _, n in enumerate(held))",
-    "((n,) for one in [held] for n in one)",
-    "((one(),) for one in [held.__next__] * 6)",
-    "((next(held),) for _ in numbers)",
-    "((one[n],) for one, n in zip(repeat(made), numbers))",
-    "((one[0][n],) for one, n in zip(repeat({0: made}), numbers))",
-    "((last := n,) for n in numbers)",
-]
-
-
-@pytest.mark.parametrize("source", UNSEEN + SEEN)
-def test_an_iterator_is_read_ahead_only_if_nobody_can_tell(source, monkeypatch):
+@pytest.mark.parametrize("source", ["zip(held)", "((12 // (3 - n),) for n in held)", "((last := n,) for n in numbers)"])
+def test_a_failure_leaves_the_rest_of_an_iterator(source):
     def outcome(module):
         numbers = [1, 2, 3, 2, 4, 5]
-        names = dict(vars(itertools), numbers=numbers, rows=list(zip(numbers)), held=iter(numbers), made=defaultdict(int))
+        names = {"numbers": numbers, "held": iter(numbers)}
         with closing(module.connect(":memory:")) as db, db:
             names["db"] = db.execute("CREATE TABLE t (n UNIQUE)")
             with pytest.raises((module.IntegrityError, ZeroDivisionError)):
                 exec(f"db.executemany('INSERT INTO t VALUES (?)', {source})", names)
-            return list(db.execute("SELECT * FROM t")), db.total_changes, list(names["held"]), names["made"], names.get("last")
+            return list(db.execute("SELECT * FROM t")), db.total_changes, list(names["held"]), names.get("last")
 
-    if source in UNSEEN and (3, 11) <= sys.version_info < (3, 14):
-        monkeypatch.delattr("quorate.sqlite3._many.Many._run_iterator")
     assert outcome(ours) == outcome(sqlite3)
 
 

@@ -88,7 +88,7 @@ for number in range(count):
     signal.setitimer(signal.ITIMER_REAL, 0)
     if "pool" in globals() and pool.stats()["in_use"]:
         gc.collect()
-    assert "db" not in globals() or not getattr(db, "_native", db)._turn.busy.locked(), number
+    assert "db" not in globals() or not (db._quorate._native if hasattr(db, "_quorate") else db)._turn.busy.locked(), number
     try:
         check() if number % 4 < 2 else other.submit(check).result()
     except Stop:
