@@ -34,6 +34,7 @@ mod peers;
 mod pipeline;
 #[cfg(target_os = "linux")]
 mod promotions;
+mod removed_options;
 #[cfg(target_os = "linux")]
 mod repairs;
 mod restore;
