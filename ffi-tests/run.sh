@@ -108,6 +108,18 @@ run() { # name, command…
     echo "ok: $name"
 }
 
+# The program has Debian's SQLite inside, and exports all of it.
+beside() { # name, flags of the library…
+    kind=$1
+    shift
+    # shellcheck disable=SC2086
+    "$CC" -std=c11 -D_GNU_SOURCE $cflags -rdynamic -o "$work/beside" ffi-tests/beside.c \
+        -Wl,--whole-archive -l:libsqlite3.a -Wl,--no-whole-archive "$@" -lm -ldl -lpthread
+    for order in first last; do
+        run "beside, $kind, stock dqlite $order" env QUORATE_TEST_URL="$dqlite" "$work/beside" $order
+    done
+}
+
 build setup "$work/setup"
 run setup env QUORATE_TEST_URL="$dqlite" "$work/setup" "$host:9201" "$host:9202" "$host:9203"
 
@@ -155,6 +167,8 @@ for mode in $modes; do
         "$CC" -std=c99 $cflags examples/c/quickstart.c -o "$work/quickstart-static" \
             $(pkg-config --libs quorate-static)
         run "quickstart, static" env -u LD_LIBRARY_PATH "$work/quickstart-static" "$dqlite" "postgres$first"
+        # shellcheck disable=SC2046
+        beside static $(pkg-config --libs quorate-static)
         # glibc warns of what looks for shared libraries at run time: names of hosts and users, and extensions.
         # shellcheck disable=SC2046,SC2086
         run "quickstart is linked statically" "$CC" -std=c99 $cflags -static examples/c/quickstart.c \
@@ -169,6 +183,8 @@ for mode in $modes; do
         if [ -z "${QUORATE_PROGRAMS:-}" ]; then
             build life "$work/life"
             run life "$work/life"
+            # shellcheck disable=SC2086
+            beside shared $libs
             archive=${QUORATE_PREFIX:+$QUORATE_PREFIX/lib/libquorate.a}
             # glibc warns of what looks for shared libraries at run time.
             # shellcheck disable=SC2086
