@@ -27,11 +27,11 @@ need_compiler() {
 }
 
 need_libdqlite() {
-    # Opened at run time, by the nodes of an old version in the tests, and by all where there is no engine.
-    case ${QUORATE_LIBDQLITE:-} in */*) return ;; esac
+    # The stock nodes of the tests: bindings/testing/stock_node.py.
+    has python3 || need python3 python3
     # Not grep -q: it would end ldconfig's output early, with an error.
     ldconfig -p 2>/dev/null | grep -F libdqlite.so.0 >/dev/null ||
-        need "libdqlite (libdqlite.so.0, or its file named by QUORATE_LIBDQLITE)" libdqlite0
+        need "libdqlite (libdqlite.so.0)" libdqlite0
 }
 
 need_engine() {
@@ -53,6 +53,7 @@ need_binutils() {
 }
 
 need_c_programs() {
+    pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
     # cc brings the run-time libraries of its sanitizers.
     has c++ || need "a C++ compiler (c++), which the header has to please as well" g++
     need_binutils
@@ -61,12 +62,6 @@ need_c_programs() {
     has cmake || need cmake cmake
     has valgrind || need valgrind "valgrind libc6-dbg"
     has setarch || need setarch util-linux
-}
-
-need_other_engines() {
-    # Gives copies of the test programs the libc of another release.
-    has patchelf || need patchelf patchelf
-    need_binutils
 }
 
 need_postgres() {
@@ -460,7 +455,6 @@ equivalence)
 engines)
     need_compiler
     need_libdqlite
-    need_other_engines
     ;;
 simulation | mutants)
     need_compiler

@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
 from cluster import loopback  # noqa: E402
-from dqlite_testing import DqliteNodes  # noqa: E402
+from dqlite_testing import STOCK_NODE, DqliteNodes  # noqa: E402
 from picodata_servers import PicodataServers  # noqa: E402
 
 
@@ -53,12 +53,12 @@ class PostgresWithTls(Postgres):
 
 
 class SystemNodes(DqliteNodes):
-    """Nodes on the system's libdqlite, which on Debian 12 is 1.11.1."""
+    """Stock nodes on the system's libdqlite, which on Debian 12 is 1.11.1."""
 
     first_port = 9201
 
-    def prefix(self, index):
-        return ["env", "QUORATE_LIBDQLITE=libdqlite.so.0"]
+    def program_of(self, index):
+        return STOCK_NODE
 
 
 KINDS = {

@@ -20,6 +20,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest import mock
 
+from dqlite_testing import is_stock
+
 RECORD = "QUORATE_TEST_CAUSES"
 HERE = Path(__file__).resolve().parent
 # The seconds after a fault in which a cluster elects a leader, and its clients find their broken connections.
@@ -34,11 +36,6 @@ class Uncaused(Exception):
 
 def is_symptom(code: int, message: str) -> bool:
     return code in SYMPTOMS or "leader exec failed" in message or "nonempty statement tail" in message
-
-
-def has_engine() -> bool:
-    """Report whether target/debug/quorate runs the engine of this checkout."""
-    return "QUORATE_LIBDQLITE" not in os.environ and (HERE.parents[1] / "target/engine").exists()
 
 
 def _append(moment: float, kind: str, number: float, text: str) -> None:
@@ -81,7 +78,7 @@ def findings(lines: Iterable[str], knows_codes: bool = True) -> Iterator[str]:
 
 @contextmanager
 def watched() -> Iterator[None]:
-    """Watch the block and the processes that it starts, and raise `Uncaused` at its end. Another libdqlite than the engine has
+    """Watch the block and the processes that it starts, and raise `Uncaused` at its end. A stock libdqlite has
     known aborts and other codes, so there only the time of an error is judged."""
     with tempfile.TemporaryDirectory() as name:
         record, library = Path(name, "record"), Path(name, "watched_threads.so")
@@ -89,11 +86,11 @@ def watched() -> Iterator[None]:
         Path(name).chmod(0o755)
         record.touch()
         variables = {RECORD: str(record)}
-        if has_engine():
+        if not is_stock():
             subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "watched_threads.c", "-ldl"], check=True)
             variables["LD_PRELOAD"] = f"{os.environ.get('LD_PRELOAD', '')} {library}".strip()
         with mock.patch.dict(os.environ, variables):
             yield
-        found = Counter(findings(record.read_text("utf-8", "replace").splitlines(), has_engine()))
+        found = Counter(findings(record.read_text("utf-8", "replace").splitlines(), not is_stock()))
     if found:
         raise Uncaused("; ".join(f"{text} ({count} times)" for text, count in found.most_common(5)))

@@ -18,7 +18,6 @@ c, poller = ctypes.CDLL(None), select.epoll()
 def turn(milliseconds): c.epoll_pwait(poller.fileno(), ctypes.create_string_buffer(16), 1, milliseconds, None)
 turn(0)
 """
-needs_engine = pytest.mark.skipif(not causes.has_engine(), reason="needs the engine")
 
 
 @pytest.mark.parametrize(
@@ -36,7 +35,6 @@ def test_an_error_needs_a_fault_of_its_time_and_kind(error: str, is_explained: b
     assert any(causes.findings([error, "10\tfault\t20\tno such table", "30\tfault\t40\t"])) != is_explained
 
 
-@needs_engine
 @pytest.mark.parametrize(
     ("action", "finding"),
     [
@@ -49,13 +47,11 @@ def test_no_fault_excuses_a_defect(action: str, finding: str) -> None:
         subprocess.run([sys.executable, "-c", LOOP + action], timeout=60, check=False)
 
 
-@needs_engine
 def test_a_loop_may_wait_for_events() -> None:
     with causes.watched():
         subprocess.run([sys.executable, "-c", LOOP + "turn(1500)"], timeout=60, check=True)
 
 
-@needs_engine
 def test_the_loop_of_a_node_is_watched(tmp_path: Path) -> None:
     def is_watched(node: Node) -> bool | None:
         return any(file.resolve().name == "stat" for file in Path(f"/proc/{node.pid}/fd").iterdir()) or None

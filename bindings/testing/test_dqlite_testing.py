@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from cluster import loopback
-from dqlite_testing import ROOT, Node, NotReady
+from dqlite_testing import ROOT, STOCK_NODE, DqliteNodes, Node, NotReady, wire
 
 HERE = Path(__file__).resolve().parent
 OWN = ("bindings/testing/dqlite_testing/", "bindings/testing/test_dqlite_testing.py")
@@ -30,7 +30,7 @@ def files_with(pattern: re.Pattern[str]) -> set[str]:
 def test_no_other_file_starts_a_node() -> None:
     assert files_with(STARTS_NODE) == {
         # The program that `Node` runs for unchanged dqlite.
-        "tests/upstream/node.py",
+        "bindings/testing/stock_node.py",
         # An application of go-dqlite, which has a command line of its own.
         "bindings/python/suites/django/test_backend.py",
         # The command lines of the manual, as they stand there.
@@ -54,3 +54,12 @@ def test_an_earlier_start_in_the_log_does_not_hide_a_failed_one(tmp_path: Path) 
         node.wait_until_ready(30)
     with Node(*place, arguments=["--no-such-option"]) as node, pytest.raises(NotReady, match="--no-such-option"):
         node.wait_until_ready(30)
+
+
+def test_stock_nodes_form_a_cluster_and_load_nothing_of_ours(tmp_path: Path) -> None:
+    with DqliteNodes(tmp_path, loopback(), 2, program=STOCK_NODE) as nodes:
+        leader = nodes.address(nodes.leader())
+        assert wire.ask_once(leader, 30, wire.Client.roles) == dict.fromkeys(nodes.addresses(), "voter")
+        assert wire.ask_once(leader, 30, wire.Client.is_engine) is False
+        mapped = {Path(word).name for word in Path(f"/proc/{nodes.running(1).pid}/maps").read_text("utf-8").split()}
+    assert any("libdqlite" in name for name in mapped) and not any("quorate" in name for name in mapped)

@@ -14,7 +14,7 @@ python-check:
 	cd bindings/python && ../../$(PYTHON) -m ruff check --quiet
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
 	cd bindings/python && ../../$(PYTHON) -m mypy
-	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py bindings/testing/causes.py bindings/testing/dqlite_testing engine/tools
+	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py bindings/testing/causes.py bindings/testing/stock_node.py bindings/testing/dqlite_testing engine/tools
 
 # Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
 python-test: python-check python-own python-suite libraries-quick-python django-quick
@@ -125,7 +125,8 @@ go-package-test: bindings-prefix go-module
 	cd bindings/go && $(WITH_LIBRARY) go test -tags quorate_static -count=1 -timeout 120s -run 'Values|Errors' ./quorate
 	sh scripts/check-go-package.sh
 
-# Programs over the libraries that people use, on each database that they are for: docs/libraries.md.
+# Programs over the libraries that people use, on each database that they are for: docs/libraries.md. With
+# QUORATE_TEST_LIBDQLITE their clusters consist of stock nodes.
 .PHONY: libraries libraries-quick-go libraries-quick-python
 
 LIBRARIES_LOG := $(CURDIR)/target/libraries.log

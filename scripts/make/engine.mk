@@ -39,7 +39,7 @@ test-dqlite test-dqlite-upstream:
 test-upstream:
 	@scripts/install-deps.sh engine-tree
 	engine/build.sh target/engine-upstream upstream
-	LIBDQLITE='$(CURDIR)/target/engine-upstream/libdqlite.so.0' python3 tests/upstream/run.py --pinned
+	QUORATE_TEST_LIBDQLITE='$(CURDIR)/target/engine-upstream/libdqlite.so.0' python3 tests/upstream/run.py --pinned
 
 test-asan: VARIANT = address
 test-tsan: VARIANT = thread

@@ -64,21 +64,27 @@ test-long: build
 	cargo test --all-features --test nodes --config '$(OPTIMISED_NODES)' -- a_database_grows_beside
 	$(MAKE) --no-print-directory python-own PYTEST='tests/test_exit.py tests/test_reentry.py tests/test_signals.py'
 
-# With the system's libdqlite, which on Debian 12 is 1.11.1.
-test-old-engine: export QUORATE_LIBDQLITE ?= libdqlite.so.0
+# The engine's version of dqlite without our changes. The tests that need it would build it themselves.
+.PHONY: stock-dqlite
+stock-dqlite:
+	@scripts/install-deps.sh engine
+	engine/build.sh target/engine-upstream upstream
+
+# The driver on stock nodes (bindings/testing/README.md) of the system's libdqlite, which on Debian 12 is 1.11.1.
+test-old-engine: export QUORATE_TEST_LIBDQLITE ?= libdqlite.so.0
 test-old-engine:
 	@scripts/install-deps.sh rust
-	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast --test dqlite --test nodes
+	RUST_TEST_THREADS=$(RUST_TEST_THREADS) cargo test --all-features --no-fail-fast --test dqlite
 
-test-debian-13: test-programs
+test-debian-13:
 	@scripts/install-deps.sh engines
 	RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh
 
-# Nodes on Debian's libcowsql.
+# Stock nodes on Debian's libcowsql.
 .PHONY: test-cowsql
-test-cowsql: test-programs
+test-cowsql:
 	@scripts/install-deps.sh engines
-	DQLITE_FORK=cowsql RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh hazards:: abandoned:: failover:: values:: functions::
+	DQLITE_FORK=cowsql RUST_TEST_THREADS=$(RUST_TEST_THREADS) scripts/test-on-debian-13.sh hazards:: stock_node failover:: values::
 
 # On Linux, what the library does on other systems (src/platform).
 test-portable: export QUORATE_PORTABLE = calls
@@ -139,14 +145,14 @@ test-offsite: engine
 	$(DEBUG_BUILD)
 	python3 tests/archive/offsite.py $(ARGUMENTS)
 
-# Generated SQL, the size of the log and the loss of a leader, with the engine, with the system's libdqlite, and with Debian 13's.
-FIGURES := --include-ignored --nocapture --test-threads 1 generated:: the_log_follows death_of_a_leader
+# Generated SQL on the engine, on the system's libdqlite and on Debian 13's; the engine's size of the log and its loss of a leader.
+FIGURES := --include-ignored --nocapture --test-threads 1 generated::
 test-engines: export GENERATED_SEEDS ?= 20
 test-engines: export REWRITES ?= 5000
 test-engines: engine
 	@scripts/install-deps.sh engines
-	cargo test --all-features --test dqlite -- $(FIGURES)
-	QUORATE_LIBDQLITE=libdqlite.so.0 cargo test --all-features --test dqlite -- $(FIGURES)
+	cargo test --all-features --test dqlite -- $(FIGURES) the_log_follows death_of_a_leader
+	QUORATE_TEST_LIBDQLITE=libdqlite.so.0 cargo test --all-features --test dqlite -- $(FIGURES)
 	scripts/test-on-debian-13.sh $(FIGURES)
 
 # Generated programs with a feature on and off: tests/equivalence/README.md.

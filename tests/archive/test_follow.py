@@ -11,6 +11,7 @@ from time import sleep
 
 import pytest
 from archives import ROOT, TABLE, Archiver, Nodes, Refused, end_of, files, insert, now, numbers, periods, quorate, run, wait_for
+from dqlite_testing import STOCK_NODE, default_program
 
 
 def test_an_embedded_database_is_archived_between_its_programs(tmp_path, archive):
@@ -125,7 +126,9 @@ def test_a_full_disk_is_reported_and_loses_nothing(node, archive):
 
 
 def test_a_leader_that_cannot_send_its_log_is_refused(tmp_path, archive):
-    with Nodes(tmp_path / "nodes", before=["env", "QUORATE_PATCHES=off"]) as nodes, pytest.raises(Refused, match="engine of"):
+    nodes = Nodes(tmp_path / "nodes")
+    nodes.program = STOCK_NODE
+    with nodes, pytest.raises(Refused, match="engine of"):
         run("backup", "--follow", nodes.url(), archive)
 
 
@@ -252,11 +255,11 @@ def test_two_copies_whose_commits_have_no_time_are_not_mixed(node, archive, tmp_
     data.rename(copy)
     for number in (1, 2):
         shutil.copytree(copy, data, ignore=shutil.ignore_patterns("*.sock"))
-        node.before = ["env", "QUORATE_PATCHES=off"]
+        node.program = STOCK_NODE
         node.restart(0)
         insert(node.url(), number)
         node.kill(0)
-        node.before = []
+        node.program = default_program()
         node.restart(0)
         with Archiver(node.url(), archive):
             pass

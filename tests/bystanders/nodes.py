@@ -89,9 +89,6 @@ class Nodes(DqliteNodes):
         with closing(self.connect(index)) as session:
             return question(session)
 
-    def is_engine(self) -> bool:
-        return self.ask(0, Session.is_engine)
-
     def progress(self, index: int) -> wire.Progress:
         return self.ask(index, Session.progress)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import os
 import shlex
 import sqlite3
 import sys
@@ -32,9 +31,8 @@ class Run:
         self.repeated: Program | None = None
 
     def command(self, program: Program) -> str:
-        engine = [f"QUORATE_LIBDQLITE={shlex.quote(path)}"] if (path := os.environ.get("QUORATE_LIBDQLITE")) else []
         words = ["python3", NAME, "--quorate", self.options.quorate, "--seed", program.seed, *program.scenes]
-        return " ".join([*engine, shlex.join(map(str, words))])
+        return shlex.join(map(str, words))
 
     def play(self, nodes: Nodes, program: Program) -> bool:
         """Report whether the cluster is fit for another program."""
@@ -100,9 +98,6 @@ def main() -> int:
     run = Run(options, programs)
     while run.waiting:
         with started(options, "--snapshot-threshold", str(THRESHOLD), "--snapshot-trailing", str(TRAILING)) as nodes:
-            if not nodes.is_engine():
-                not_run(NAME, "it needs the engine")
-                return 0
             while run.waiting and run.play(nodes, run.waiting.popleft()):
                 pass
     print(*(f"{number} {name}," for name, number in run.counts.items()), end=" ")

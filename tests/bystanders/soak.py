@@ -88,9 +88,6 @@ def main() -> int:
     add_options(parser)
     options = parser.parse_args()
     with started(options, has_tls=True) as nodes:
-        if not nodes.is_engine():
-            not_run("tests/bystanders/soak.py", "it needs the engine")
-            return 0
         soak = Soak(nodes, options)
         try:
             soak.run()

@@ -1,5 +1,6 @@
 //! Real dqlite nodes as processes that can be killed, stopped and started again.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -20,6 +21,8 @@ pub const DEADLINE: Duration = Duration::from_secs(20);
 /// starts an election after 15 times this.
 const LATENCY: u32 = 30;
 
+const STOCK_VARIABLE: &str = "QUORATE_TEST_LIBDQLITE";
+
 /// The nodes of one cluster. Drop kills them all and removes their directories.
 pub struct Cluster {
     directory: TempDir,
@@ -27,8 +30,68 @@ pub struct Cluster {
     nodes: Vec<Process>,
     options: Vec<String>,
     version: (u32, u32, u32),
-    has_patches: bool,
-    library: Option<&'static str>,
+    server: Server,
+}
+
+/// What a node runs.
+#[derive(Clone)]
+pub enum Server {
+    /// `quorate node`.
+    Engine,
+    /// This libdqlite, in a process that has nothing of quorate: `bindings/testing/stock_node.py`.
+    Stock(OsString),
+}
+
+impl Server {
+    /// Returns the engine, unless `QUORATE_TEST_LIBDQLITE` names a stock library.
+    pub fn chosen() -> Server {
+        let library = std::env::var_os(STOCK_VARIABLE).filter(|name| !name.is_empty());
+        library.map_or(Server::Engine, Server::Stock)
+    }
+
+    /// Returns the stock library that `QUORATE_TEST_LIBDQLITE` names, or the system's, which on Debian 12 is 1.11.1.
+    pub fn stock() -> Server {
+        match Server::chosen() {
+            Server::Engine => Server::Stock("libdqlite.so.0".into()),
+            stock => stock,
+        }
+    }
+
+    /// Returns the engine's version of dqlite without our changes. Unless `make stock-dqlite` has built it, that takes two minutes.
+    pub fn upstream() -> Server {
+        static BUILT: OnceLock<PathBuf> = OnceLock::new();
+        let library = BUILT.get_or_init(|| {
+            let folder = in_checkout("target/engine-upstream");
+            let library = folder.join("libdqlite.so.0");
+            if !library.exists() {
+                let mut build = Command::new(in_checkout("engine/build.sh"));
+                let status = build.arg(&folder).arg("upstream").status();
+                assert!(status.unwrap().success(), "stock dqlite is not built");
+            }
+            library
+        });
+        Server::Stock(library.into())
+    }
+
+    /// Returns the command for a node that ends with its parent. It lacks the id, the address and the directory.
+    pub fn command(&self) -> Command {
+        let mut command = match self {
+            Server::Engine => Command::new(super::program_path()),
+            Server::Stock(library) => {
+                let mut command = Command::new(in_checkout("bindings/testing/stock_node.py"));
+                command.env(STOCK_VARIABLE, library);
+                command
+            }
+        };
+        command.args(["node", "--die-with-parent"]);
+        command
+    }
+}
+
+fn in_checkout(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../..")
+        .join(path)
 }
 
 struct Process {
@@ -39,31 +102,34 @@ struct Process {
 
 impl Cluster {
     /// Starts `count` nodes as voters of one cluster. Node 0 begins it, so it is the first leader.
-    ///
-    /// Panics if libdqlite is missing; the message names its package.
+    /// They run [`Server::chosen`].
     pub fn start(count: usize) -> Cluster {
         Cluster::start_with(count, &[])
     }
 
     /// Like [`start`](Cluster::start), with further options of `quorate node`.
     pub fn start_with(count: usize, options: &[&str]) -> Cluster {
-        Cluster::start_nodes(count, options, true)
+        Cluster::start_on(Server::chosen(), count, options)
     }
 
-    /// Starts a node that speaks only dqlite's own protocol, so that the driver needs its workarounds.
-    pub fn unpatched() -> Cluster {
-        Cluster::start_nodes(1, &[], false)
+    /// Starts a node of the engine, whatever `QUORATE_TEST_LIBDQLITE` says.
+    pub fn engine() -> Cluster {
+        Cluster::start_on(Server::Engine, 1, &[])
     }
 
-    fn start_nodes(count: usize, options: &[&str], has_patches: bool) -> Cluster {
+    /// Starts a node of [`Server::stock`], for which the driver needs its workarounds.
+    pub fn stock() -> Cluster {
+        Cluster::start_on(Server::stock(), 1, &[])
+    }
+
+    pub fn start_on(server: Server, count: usize, options: &[&str]) -> Cluster {
         let mut cluster = Cluster {
             directory: TempDir::new(),
             host: loopback(),
             nodes: Vec::new(),
             options: options.iter().map(ToString::to_string).collect(),
             version: (0, 0, 0),
-            has_patches,
-            library: None,
+            server,
         };
         for index in 0..count {
             cluster.add();
@@ -79,9 +145,9 @@ impl Cluster {
         self.options = options.iter().map(ToString::to_string).collect();
     }
 
-    /// Has the nodes that start from now on run on the system's libdqlite.
-    pub fn use_system_library(&mut self) {
-        self.library = Some("libdqlite.so.0");
+    /// Has the nodes that start from now on run `server`.
+    pub fn set_server(&mut self, server: Server) {
+        self.server = server;
     }
 
     /// Starts another process and returns its index. It is not a member of the
@@ -120,17 +186,14 @@ impl Cluster {
         assert!(self.nodes[index].child.is_none(), "node {index} is running");
         let latency = ["--network-latency".to_owned(), LATENCY.to_string()];
         let has_latency = self.options.contains(&latency[0]);
-        let mut command = Command::new(super::program_path());
+        let mut command = self.server.command();
         command
-            .args(["node", "--die-with-parent"])
             .args(["--id", &self.id(index).to_string()])
             .args(["--address", self.address(index)])
             .arg("--dir")
             .arg(self.data_directory(index))
             .args(latency.iter().take(if has_latency { 0 } else { 2 }))
             .args(&self.options)
-            .envs((!self.has_patches).then_some(("QUORATE_PATCHES", "off")))
-            .envs(self.library.map(|name| ("QUORATE_LIBDQLITE", name)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(File::create(self.log_path(index)).unwrap());
@@ -167,7 +230,7 @@ impl Cluster {
         self.version >= (1, 18, 2)
     }
 
-    /// Reports whether the nodes run the libdqlite that this project builds, with its patches. Node 0 must be running.
+    /// Reports whether the nodes run the engine. Node 0 must be running.
     pub fn has_own_engine(&self) -> bool {
         let mut raw = Raw::connect(self.address(0)).unwrap();
         raw.set_timeout(DEADLINE);

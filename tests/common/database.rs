@@ -24,9 +24,9 @@ impl TestDatabase {
         TestDatabase::on(shared_node(), query)
     }
 
-    /// Like [`new`](TestDatabase::new), on a node for which the driver needs its workarounds.
-    pub fn unpatched(query: &str) -> TestDatabase {
-        TestDatabase::on(Arc::new(Cluster::unpatched()), query)
+    /// Like [`new`](TestDatabase::new), on a stock node, for which the driver needs its workarounds.
+    pub fn stock(query: &str) -> TestDatabase {
+        TestDatabase::on(Arc::new(Cluster::stock()), query)
     }
 
     /// Like [`new`](TestDatabase::new), but the pool gets no native session, so it queues and groups its writes itself.
@@ -36,7 +36,8 @@ impl TestDatabase {
         db
     }
 
-    fn on(cluster: Arc<Cluster>, query: &str) -> TestDatabase {
+    /// Like [`new`](TestDatabase::new), on node 0 of `cluster`.
+    pub fn on(cluster: Arc<Cluster>, query: &str) -> TestDatabase {
         let name = format!("test-{}", unique());
         TestDatabase {
             pool: open(&cluster, &name, query),

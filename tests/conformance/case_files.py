@@ -12,7 +12,7 @@ from protocol import COMMANDS
 # `cluster` is dqlite with three nodes. A case that names no databases runs on the others.
 DATABASES = ("dqlite", "postgres", "picodata", "cluster")
 # Whether the nodes are known to speak the native protocol. Asking one would hide that it has ceased to.
-IS_NATIVE = not os.environ.get("QUORATE_LIBDQLITE") and os.environ.get("QUORATE_PATCHES") != "off"
+IS_NATIVE = not os.environ.get("QUORATE_TEST_LIBDQLITE")
 STEP = re.compile(
     r"(?:(?P<databases>[a-z,]+): )?(?P<prefixes>(?:(?:once|other|until|start|within) )*)(?P<verb>[a-z]+)"
     r"(?: (?!<-|=>)(?P<text>.*?))?(?: <- (?P<values>.*?))?(?: => (?P<expected>.*))?"

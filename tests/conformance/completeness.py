@@ -16,22 +16,8 @@ NOT_PROVOKED = {
     "buffer_too_small": "only C passes buffers: ffi-tests/bulk.c",
 }
 
-# The options of a node that libdqlite 1.11 refuses, and the one that names another libdqlite.
-# tests/dqlite/directory.rs gives them to each engine; tests/program/monitor.rs has `monitor`,
-# tests/limits `quota` and `storage`, and bindings/python/tests/test_extensions.py a file for `extensions`.
-NEED_NEWER_ENGINE = {
-    "auto_recovery",
-    "block_size",
-    "library",
-    "monitor",
-    "node_busy_timeout",
-    "pool_threads",
-    "quota",
-    "snapshot_compression",
-    "storage",
-    "target_standbys",
-    "target_voters",
-}
+# Options of a node: tests/program/monitor.rs has `monitor`, and tests/limits `quota` and `storage`.
+TESTED_ELSEWHERE = {"monitor", "quota", "storage"}
 
 
 def options() -> set[str]:
@@ -54,7 +40,7 @@ def gaps(cases: list[Case]) -> list[str]:
     missing = {
         # This also fails if `options` no longer finds a table.
         "src/config has no option {}, which a case sets": named - options(),
-        "no case sets the option {}": options() - named - NEED_NEWER_ENGINE,
+        "no case sets the option {}": options() - named - TESTED_ELSEWHERE,
         "no case expects the error kind {}": set(KINDS.values()) - kinds - set(NOT_PROVOKED),
         "no case sends a value of the type {}": types - sent,
         "no case reads a value of the type {}": types - received,

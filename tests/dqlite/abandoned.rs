@@ -1,4 +1,4 @@
-//! A statement ends when its call has ended. Each test has a node of its own.
+//! On the engine, a statement ends when its call has ended. Each test has a node of its own.
 
 use std::fs;
 use std::io::Write;
@@ -24,7 +24,7 @@ fn open(cluster: &Cluster) -> Pool {
 }
 
 fn start() -> (Cluster, Pool) {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::engine();
     let pool = open(&cluster);
     pool.exec("CREATE TABLE t (a)", ()).unwrap();
     (cluster, pool)
@@ -63,11 +63,8 @@ fn assert_ended(cluster: &Cluster, pool: &Pool) {
 fn a_statement_ends_with_its_call() {
     let (cluster, pool) = start();
     let script = format!("CREATE TABLE u (a); DROP TABLE u; {}", endless_write());
-    let mut texts = vec![endless_read(), endless_write()];
-    if cluster.has_own_engine() {
-        texts.extend([endless_write() + " RETURNING a", script]);
-    }
-    for sql in texts {
+    let returning = endless_write() + " RETURNING a";
+    for sql in [endless_read(), endless_write(), returning, script] {
         let error = pool.within(BRIEF).exec(&sql, ()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Timeout, "{sql}: {error}");
         assert_ne!(error.outcome(), Outcome::Rejected, "{sql}: {error}");
@@ -78,28 +75,35 @@ fn a_statement_ends_with_its_call() {
 #[test]
 fn its_transaction_is_rolled_back() {
     let (cluster, pool) = start();
-    let mut texts = vec![endless_write()];
-    // The engine keeps the transaction of a query, and another 1.18 has to be left to send its rows.
-    if cluster.is_old() {
-        texts.extend([endless_read(), format!("{ENDLESS} SELECT i FROM n")]);
-    }
-    for sql in texts {
-        let mut connection = pool.acquire().unwrap();
-        connection.exec("BEGIN IMMEDIATE", ()).unwrap();
-        connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
-        connection.set_timeout(Some(BRIEF));
-        let error = connection.exec(&sql, ()).unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Timeout, "{sql}: {error}");
-        assert_ended(&cluster, &pool);
-    }
+    let mut connection = pool.acquire().unwrap();
+    connection.exec("BEGIN IMMEDIATE", ()).unwrap();
+    connection.exec("INSERT INTO t VALUES (0)", ()).unwrap();
+    connection.set_timeout(Some(BRIEF));
+    let error = connection.exec(endless_write(), ()).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
+    assert_ended(&cluster, &pool);
+}
+
+/// A stock node goes on with the statement, and 1.11 answers nobody meanwhile.
+#[test]
+fn a_call_on_a_stock_node_ends_although_its_statement_does_not() {
+    let cluster = Cluster::stock();
+    let pool = open(&cluster);
+    pool.exec("CREATE TABLE t (a)", ()).unwrap();
+    let error = pool
+        .within(Duration::from_secs(3))
+        .exec(endless_write(), ())
+        .unwrap_err();
+    assert_eq!(
+        (error.kind(), error.outcome()),
+        (ErrorKind::Timeout, Outcome::Unknown),
+        "{error}"
+    );
 }
 
 #[test]
 fn a_connection_that_is_kept_does_not_keep_its_statement() {
     let (cluster, pool) = start();
-    if !cluster.is_old() && !cluster.has_own_engine() {
-        return quorate_testing::not_run("it needs the engine or dqlite 1.11");
-    }
     for in_batch in [false, true] {
         let mut connection = pool.acquire().unwrap();
         connection.exec("BEGIN IMMEDIATE", ()).unwrap();
@@ -116,7 +120,7 @@ fn a_connection_that_is_kept_does_not_keep_its_statement() {
             }
         };
         assert_eq!(ended.unwrap_err().kind(), ErrorKind::Timeout);
-        if !in_batch && cluster.has_own_engine() {
+        if !in_batch {
             // The transaction of a query stays.
             wait_until_idle(&cluster);
             connection.set_timeout(Some(SOON));
@@ -161,9 +165,6 @@ fn send_query(cluster: &Cluster, before: &[&str], sql: &str) -> TcpStream {
 #[test]
 fn a_connection_that_is_lost_amid_rows_frees_its_lock() {
     let (cluster, pool) = start();
-    if !cluster.has_own_engine() {
-        return quorate_testing::not_run("it needs the engine");
-    }
     let rows = format!("{ENDLESS} SELECT i FROM n");
     // Its rows are more than the sockets take.
     let returning =
@@ -183,22 +184,18 @@ fn a_connection_that_is_lost_amid_rows_frees_its_lock() {
 fn slow_statements_hold_up_neither_others_nor_a_stop() {
     const SLOW: usize = 6;
     let (mut cluster, pool) = start();
-    let is_own = cluster.has_own_engine();
-    let count = if is_own { SLOW } else { 1 };
-    let mut streams: Vec<_> = (0..count)
+    let mut streams: Vec<_> = (0..SLOW)
         .map(|_| send_query(&cluster, &[], &endless_read()))
         .collect();
     wait_for("all of them run", DEADLINE, || {
-        (busy_threads(&cluster) >= count).then_some(())
+        (busy_threads(&cluster) >= SLOW).then_some(())
     });
-    if is_own {
-        pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
-        // The others go on.
-        streams.pop();
-        wait_for("one ends", DEADLINE, || {
-            (busy_threads(&cluster) == SLOW - 1).then_some(())
-        });
-    }
+    pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
+    // The others go on.
+    streams.pop();
+    wait_for("one ends", DEADLINE, || {
+        (busy_threads(&cluster) == SLOW - 1).then_some(())
+    });
     assert!(cluster.terminate(0).success());
     assert!(!cluster.log(0).contains("given up"), "{}", cluster.log(0));
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use quorate::{ErrorKind, Pool, Value};
+use quorate::{Pool, Value};
 use rustix::process::Signal;
 
 use crate::common::apps::Apps;
@@ -45,20 +45,9 @@ fn options_of_the_connection_string_reach_the_node() {
         files.find(|file| file.file_name().to_string_lossy().starts_with("snapshot-"))
     });
 
-    for (options, part) in [
-        ("snapshot_params=8,4", "out of range"),
-        ("voters=2", "odd"),
-        ("library=/no/such/libdqlite.so", "/no/such/libdqlite.so"),
-    ] {
+    for (options, part) in [("snapshot_params=8,4", "out of range"), ("voters=2", "odd")] {
         let error = open(&TempDir::new(), options).unwrap_err();
         assert!(error.message().contains(part), "{options}: {error}");
-    }
-    let newer = "block_size=4096&auto_recovery=off&pool_threads=2&snapshot_compression=off&target_voters=3&target_standbys=1";
-    for options in [newer, "node_busy_timeout=1s"] {
-        if let Err(error) = open(&TempDir::new(), options) {
-            assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
-            assert!(error.message().contains("needs libdqlite 1."), "{error}");
-        }
     }
 }
 
@@ -75,7 +64,7 @@ fn values_are_returned_as_they_are_stored() {
 
 #[test]
 fn the_log_follows_the_size_of_the_data() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::engine();
     let pool = Pool::open(&format!("dqlite://{}/test", cluster.address(0))).unwrap();
     pool.exec("CREATE TABLE t (b)", ()).unwrap();
     pool.exec(rows(1000), ()).unwrap();

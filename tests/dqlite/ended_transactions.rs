@@ -278,7 +278,7 @@ fn a_body_whose_own_commit_had_no_response_is_not_retried() {
 
 #[test]
 fn a_batch_that_may_have_rolled_back_is_not_retried() {
-    with_lost_commit_on(&Cluster::unpatched(), |connection| {
+    with_lost_commit_on(&Cluster::stock(), |connection| {
         let mut batch = Batch::new();
         batch.queue(COLLIDE, ()).unwrap();
         batch.queue(LOG, ()).unwrap();

@@ -1,7 +1,8 @@
-//! The SQL functions of a node. `bindings/python/suites/django/test_functions.py` compares their values with Django's.
+//! The SQL functions of the engine. `bindings/python/suites/django/test_functions.py` compares their values with Django's.
 
 use quorate::{ErrorKind, Pool};
 
+use crate::common::cluster::Cluster;
 use crate::common::database::TestDatabase;
 
 fn text(pool: &Pool, expression: &str) -> String {
@@ -11,7 +12,7 @@ fn text(pool: &Pool, expression: &str) -> String {
 
 #[test]
 fn a_node_has_the_functions() {
-    let db = TestDatabase::new("");
+    let db = TestDatabase::on(Cluster::engine().into(), "");
     for (expression, expected) in [
         ("'Straße 12' REGEXP '^\\w+ \\d+$'", "1"),
         ("NULL REGEXP 'a'", "NULL"),
@@ -33,7 +34,7 @@ fn a_node_has_the_functions() {
 
 #[test]
 fn a_schema_may_use_them() {
-    let db = TestDatabase::new("");
+    let db = TestDatabase::on(Cluster::engine().into(), "");
     let schema =
         "CREATE TABLE t (a TEXT CHECK (a REGEXP '^x'), b AS (sha1(a)), c DEFAULT (uuidv4()));
         CREATE UNIQUE INDEX i ON t (reverse(a));
@@ -47,7 +48,7 @@ fn a_schema_may_use_them() {
 
 #[test]
 fn a_wrong_argument_fails_the_statement_alone() {
-    let db = TestDatabase::new("");
+    let db = TestDatabase::on(Cluster::engine().into(), "");
     for (expression, reason) in [
         ("repeat('ab', 1 << 62)", "repeat(): the result would have"),
         ("lpad('a', 1 << 62, 'b')", "too long"),
@@ -83,7 +84,7 @@ fn a_wrong_argument_fails_the_statement_alone() {
 
 #[test]
 fn a_query_tells_its_declared_types() {
-    let db = TestDatabase::new("");
+    let db = TestDatabase::on(Cluster::engine().into(), "");
     db.exec("CREATE TABLE t (a bool, b varchar(3), c)", ())
         .unwrap();
     let query = "WITH u AS (SELECT * FROM t) SELECT *, a + ? FROM u";

@@ -27,7 +27,7 @@ fn refused(done: Result<()>, column: &str) {
 
 #[test]
 fn a_value_that_a_column_cannot_hold_is_not_sent() {
-    let db = TestDatabase::unpatched("pool_max_conns=1");
+    let db = TestDatabase::stock("pool_max_conns=1");
     db.exec(TABLE, ()).unwrap();
     let (b, d) = (Some("b"), Some("the day"));
     let time = chrono::DateTime::parse_from_rfc3339("2026-12-18T10:00:00+02:00").unwrap();
@@ -70,7 +70,7 @@ fn a_value_that_a_column_cannot_hold_is_not_sent() {
 
 #[test]
 fn every_way_to_write_a_parameter_is_guarded() {
-    let db = TestDatabase::unpatched("");
+    let db = TestDatabase::stock("");
     db.exec(TABLE, ()).unwrap();
     let insert = "INSERT INTO v VALUES (1, ?, NULL, ?)";
     for query in ["", "statement_cache=0"] {
@@ -118,7 +118,7 @@ fn every_way_to_write_a_parameter_is_guarded() {
 
 #[test]
 fn the_types_are_read_once_and_again_before_a_value_is_refused() {
-    let db = TestDatabase::unpatched("");
+    let db = TestDatabase::stock("");
     db.exec(TABLE, ()).unwrap();
     let (pool, tap) = db.tapped("");
     // Before the first write of a connection, 1.11 gets some settings.

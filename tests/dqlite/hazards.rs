@@ -138,7 +138,8 @@ fn returning_works_or_is_refused() {
 
 #[test]
 fn values_of_another_type_than_their_column_are_returned() {
-    let cluster = Cluster::start(1);
+    // They crash a stock node.
+    let cluster = Cluster::engine();
     let pool = open(&cluster);
     let table = "CREATE TABLE t (a, ok BOOLEAN DEFAULT 'f', at DATETIME DEFAULT (julianday('2000-01-01')), d DATE); \
                  INSERT INTO t (a, d) VALUES (1, x'07')";

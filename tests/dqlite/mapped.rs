@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
 
-use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
 use crate::common::proxy::Proxy;
 use crate::common::scripted::ScriptedServer;
 use crate::common::{TempDir, loopback, program_path, wait_for};
@@ -42,8 +42,8 @@ fn tables(address: &str) -> i64 {
 /// Starts a node that advertises `address` and listens elsewhere, and returns where.
 fn advertising(address: &str, directory: &TempDir) -> (Node, String) {
     let bind = format!("{}:9001", loopback());
-    let mut command = Command::new(program_path());
-    command.args(["node", "--die-with-parent", "--id", "1"]);
+    let mut command = Server::chosen().command();
+    command.args(["--id", "1"]);
     command.args(["--address", address, "--bind", &bind, "--dir"]);
     command.arg(directory.path().join("node"));
     command.stdout(Stdio::null()).stderr(Stdio::null());
@@ -157,7 +157,13 @@ fn the_program_works_through_a_mapped_port() {
         &["sql", &url, "CREATE TABLE t (n)"][..],
         &["sql", &url, ".cluster"],
         &["check", &url],
-        &["backup", &url, backup.to_str().unwrap()],
+        &[
+            "backup",
+            &url,
+            backup.to_str().unwrap(),
+            "--database",
+            "test",
+        ],
     ] {
         let output = Command::new(program_path()).args(arguments).output();
         let output = output.unwrap();

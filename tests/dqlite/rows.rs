@@ -119,7 +119,7 @@ fn rows_dropped_at_any_stage_leave_the_connection_in_sync() {
 fn timed_many_unread_rows_close_the_connection_except_in_a_transaction() {
     let _shared = MEMORY.read();
     // The engine stops the query instead.
-    let db = TestDatabase::unpatched("pool_max_conns=1");
+    let db = TestDatabase::stock("pool_max_conns=1");
     let sql = series("v, 'some text to fill a part with'");
     let mut quickest = Duration::MAX;
     for round in 1..=20 {

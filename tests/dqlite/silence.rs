@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
 use crate::common::wait_for;
 use quorate::dqlite::ClusterClient;
 use quorate::{Batch, Config, ErrorKind, Outcome, Pool, Result, TransactionMode};
@@ -30,9 +30,11 @@ fn open(cluster: &Cluster, options: &str) -> Pool {
     pool
 }
 
-/// Returns a cluster whose nodes elect nobody for the reason that the machine is busy.
+/// Such nodes elect nobody for the reason that the machine is busy.
+const STEADY: [&str; 2] = ["--network-latency", "200"];
+
 fn steady() -> Cluster {
-    Cluster::start_with(3, &["--network-latency", "200"])
+    Cluster::start_with(3, &STEADY)
 }
 
 type Way = Box<dyn FnOnce() -> Result<()> + Send>;
@@ -147,7 +149,8 @@ fn a_call_that_begins_after_the_loss_only_takes_longer() {
 
 #[test]
 fn a_slow_statement_is_not_disturbed_unless_another_node_leads() {
-    let cluster = steady();
+    // A stock node would never end the statement.
+    let cluster = Cluster::start_on(Server::Engine, 3, &STEADY);
     let pool = open(&cluster, "");
     let leader = cluster.leader();
     let runs_to_its_deadline = || {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate::{ErrorKind, Outcome, Pool, Result, TransactionMode};
 
+use crate::common::cluster::{Cluster, Server};
 use crate::common::database::TestDatabase;
 use crate::common::proxy::Proxy;
 use crate::common::wait_for;
@@ -100,11 +101,9 @@ fn each_writer_that_gives_up_has_the_error_of_the_server() {
 fn with_each_cut_of_the_refusal(options: &str, write: impl Fn(&Pool) -> Result<()> + Sync) {
     /// More than the answers to a write that is refused and rolled back.
     const ANSWERS: u64 = 160;
-    let db = TestDatabase::unpatched("");
+    let db = TestDatabase::on(Cluster::start_on(Server::upstream(), 1, &[]).into(), "");
     db.exec("CREATE TABLE t (n)", ()).unwrap();
-    if !db.needs_savepoints() {
-        return quorate_testing::not_run("before dqlite 1.18.2, a write has no savepoint");
-    }
+    assert!(db.needs_savepoints());
     let proxy = Proxy::start(db.address());
     let patient = db.pool_with(&format!("busy_timeout=1m&refresh=off&{options}"));
     let mut config = patient.config().clone();

@@ -14,7 +14,7 @@ const MANY: &str =
 #[test]
 fn a_statement_after_a_failed_clean_up_does_not_run_outside_of_its_transaction() -> Result<()> {
     // The engine would keep the transaction.
-    let cluster = Cluster::unpatched();
+    let cluster = Cluster::stock();
     let pool = Pool::open(&format!("dqlite://{}/app", cluster.address(0)))?;
     pool.exec("CREATE TABLE item (id INTEGER)", ())?;
 

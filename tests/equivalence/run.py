@@ -25,6 +25,7 @@ from calls import SHARED, TOGETHER  # noqa: E402
 from crowd import CROWDED, MULTIPLEXED  # noqa: E402
 from databases import Dqlite, Picodata, Postgres, Server  # noqa: E402
 from dqlite_grammar import DqliteGrammar  # noqa: E402
+from dqlite_testing import is_stock  # noqa: E402
 from execution import LOST, Executor  # noqa: E402
 from features import turns  # noqa: E402
 from judge import SHORT_WAIT, Difference, Judge  # noqa: E402
@@ -88,7 +89,10 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--only", action="append", default=[], help="leave out programs without this database or feature")
     parser.add_argument("--reduce", type=int, default=5, help="how many sorts of differences are reduced")
     parser.add_argument("--show", action="store_true", help="print each program before it runs")
-    return parser.parse_args()
+    given = parser.parse_args()
+    if given.scenes and is_stock():
+        parser.error("scenes need the engine, since a stock node never ends a statement: give --scenes 0")
+    return given
 
 
 def main() -> int:
@@ -141,7 +145,9 @@ def main() -> int:
     if given.programs >= len(TURNS) and judge.counts.get(LOST) == 0:
         print(f"FAILED: there were no {LOST}")
         seeds[LOST] = [given.seed]
-    for crowded, shared in ((TOGETHER, SHARED), (CROWDED, MULTIPLEXED), (SCENES, SHARED_SCENES)):
+    # On a stock node the driver groups only simple INSERTs, which few steps consist of.
+    together = [] if is_stock() else [(TOGETHER, SHARED)]
+    for crowded, shared in (*together, (CROWDED, MULTIPLEXED), (SCENES, SHARED_SCENES)):
         if judge.counts[crowded] >= len(scenes.TURNS) and 2 * judge.counts[shared] < judge.counts[crowded]:
             print(f"FAILED: fewer than half of the {crowded} have shared")
             seeds[shared] = [given.seed]

@@ -42,9 +42,8 @@ bench-cluster: build
 
 # Short runs, where this user may make a network. They mostly wait, so two run at a time.
 QUICK_FAULTS := dqlite postgres 'dqlite --exactly-once' picodata-tables 'postgres --multiplexing' 'dqlite --multiplexing'
-# Clusters of one, two and three nodes. Only on the engine are the reads with the defaults current on a starved machine too.
-QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit,cut-amid-commits \
-	$(if $(if $(QUORATE_LIBDQLITE),,$(wildcard target/engine)),,--readers linearizable)
+# Clusters of one, two and three nodes.
+QUICK_OPERATOR = --seed 10 --runs 3 --events leader-behind-reject,flipped-bit,cut-amid-commits
 faults-quick: faults-judge
 	python3 -m unittest discover --start-directory tests/faults
 	python3 -m unittest discover --start-directory tests/faults/operations

@@ -68,6 +68,7 @@ import causes
 import copies
 from checker import RECOVERY, Checker, Found, calls, is_writing
 from commits import SEVERAL
+from dqlite_testing import is_stock
 from network import Network
 from resources import Resources, grew
 from schedule import carry_out
@@ -150,7 +151,7 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
             clients[one] = start(one, url, seconds, directory, arguments)
         resources = Resources(clients)
         resources.start()
-        counted = servers if isinstance(servers, Dqlite) and causes.has_engine() else None
+        counted = servers if isinstance(servers, Dqlite) and not is_stock() else None
         open_writes: list[int] = []
 
         def aim() -> None:

@@ -21,8 +21,7 @@ from network import Network, run
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bindings/testing"))
 
-from causes import has_engine  # noqa: E402
-from dqlite_testing import DqliteNodes  # noqa: E402
+from dqlite_testing import DqliteNodes, is_stock  # noqa: E402
 from picodata_servers import PicodataServers  # noqa: E402
 from processes import wait_for  # noqa: E402
 from real_picodata import RealPicodata, parse_layout  # noqa: E402
@@ -106,7 +105,7 @@ class Dqlite(Machines, DqliteNodes):
         return self.guest_id if index == self.GUEST else index + 1
 
     def options(self, index: int) -> list[str]:
-        return [*super().options(index), *["--monitor", f"{self.host_of(index)}:{MONITOR_PORT}"] * has_engine()]
+        return [*super().options(index), *["--monitor", f"{self.host_of(index)}:{MONITOR_PORT}"] * (not is_stock())]
 
     def count_commits(self) -> Commits:
         for index, process in enumerate(self.processes):

@@ -1,6 +1,5 @@
 """A certificate with a role can do what docs/logins.md says, and nothing else."""
 
-import os
 import re
 import subprocess
 from contextlib import closing, suppress
@@ -178,15 +177,6 @@ def test_a_revoked_certificate_loses_its_connections_and_no_other_does(site, nam
     assert "revoked" in cli("sql", site.url(name) + "&timeout=3s", "SELECT 1", status=1).lower()
     cli("sql", site.url("backup"), "SELECT 1")
     cli("certificates", site.tls.folder, "--revoke", site.tls.folder / "node.crt", status=2)
-
-
-@pytest.mark.parametrize("variables", [{"QUORATE_LIBDQLITE": "libdqlite.so.0"}, {"QUORATE_PATCHES": "off"}])
-def test_a_node_without_roles_refuses_them(tmp_path, variables):
-    site = Site(tmp_path, environment=os.environ | variables)
-    with site.node:
-        cli("sql", site.url("client"), "SELECT 1")
-        with pytest.raises(OSError), site.connect("write") as client:
-            client.leader()
 
 
 def test_openssl_takes_no_role_for_a_client(site):

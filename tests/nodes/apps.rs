@@ -1,7 +1,6 @@
 //! Apps: nodes that join, distribute the roles among themselves, and replace lost members.
 
 use std::fs;
-use std::os::unix::process::ExitStatusExt;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use crate::common::apps::{Apps, Certificates};
 use crate::common::cluster::DEADLINE;
 use crate::common::{TempDir, loopback, wait_for};
 use quorate::dqlite::app::App;
-use quorate::dqlite::node::{library_version, reconfigure};
+use quorate::dqlite::node::reconfigure;
 use quorate::dqlite::store::{NodeInfo, NodeRole};
 use quorate::{CancelHandle, ErrorKind, Pool, TlsConfig, TlsMode};
 use rustix::process::Signal;
@@ -47,12 +46,6 @@ fn five_apps_form_a_cluster_and_replace_a_lost_leader() {
     // After SIGTERM, the leadership and the vote are handed over before the process ends.
     let leader = apps.leader();
     let status = apps.end(leader, Signal::TERM);
-    // 1.11.1 may crash while it transfers the leadership, which is no
-    // worse than a kill: the cluster continues.
-    if library_version().unwrap() < (1, 12, 0) && status.signal().is_some() {
-        eprintln!("libdqlite has crashed in the handover: {status}");
-        return insert(&pool, 4);
-    }
     assert!(status.success(), "{status}: {}", apps.log(leader));
     assert_eq!(apps.log(leader).matches("without a handover").count(), 0);
     let nodes = apps

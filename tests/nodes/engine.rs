@@ -1,56 +1,13 @@
-//! The engine of the packages beside the system's libdqlite: which one runs, what its SQLite can do, and the move of a cluster.
+//! The engine beside a stock libdqlite: what its SQLite can do, and the move of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use crate::common::cluster::{Cluster, DEADLINE, spawn};
-use crate::common::{TempDir, build_directory, loopback, program_path, wait_for};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
+use crate::common::{program_path, wait_for};
 use quorate::Pool;
 use rustix::process::{Pid, Signal};
-
-/// The options of a node that runs the system's libdqlite.
-const SYSTEM: [&str; 2] = ["--library", "libdqlite.so.0"];
-
-/// Returns the version of one part of the engine, or says why the test cannot run.
-pub(crate) fn built(part: &str) -> Option<String> {
-    if std::env::var_os("QUORATE_LIBDQLITE").is_some() {
-        quorate_testing::not_run("QUORATE_LIBDQLITE names another libdqlite than the engine");
-        return None;
-    }
-    let Ok(components) = fs::read_to_string(build_directory().join("engine/components")) else {
-        quorate_testing::not_run("there is no engine; `make engine` builds it");
-        return None;
-    };
-    let line = components.lines().find_map(|line| line.strip_prefix(part));
-    Some(line.unwrap().split_whitespace().next().unwrap().to_owned())
-}
-
-#[test]
-fn a_new_app_joins_with_the_library_that_it_names() {
-    if built("dqlite").is_none() {
-        return;
-    }
-    let (first, directory) = (Cluster::start(1), TempDir::new());
-    let [own, data, log] = ["own.so", "data", "log"].map(|name| directory.path().join(name));
-    fs::copy(build_directory().join("engine/libdqlite.so.0"), &own).unwrap();
-    let mut command = Command::new(program_path());
-    let address = format!("{}:9001", loopback());
-    command.args(["node", "--die-with-parent", "--address", &address]);
-    command.args(["--join", &first.addresses().join(",")]);
-    command.arg("--dir").arg(data).arg("--library").arg(own);
-    command.stdout(fs::File::create(&log).unwrap());
-    let mut node = spawn(command);
-    wait_for("a ready node", DEADLINE, || {
-        assert_eq!(node.try_wait().unwrap(), None);
-        fs::read_to_string(&log)
-            .unwrap()
-            .contains("ready")
-            .then_some(())
-    });
-    node.kill().unwrap();
-    node.wait().unwrap();
-}
 
 fn open(cluster: &Cluster) -> Pool {
     let addresses = cluster.addresses().join(",");
@@ -76,22 +33,20 @@ fn options(pool: &Pool) -> BTreeMap<String, Option<i64>> {
 }
 
 #[test]
-fn a_node_prefers_the_engine_to_the_libdqlite_of_the_system() {
-    let Some(sqlite) = built("sqlite") else {
-        return;
-    };
+fn a_node_runs_the_pinned_sqlite() {
+    let versions = include_str!("../../engine/versions");
+    let pinned = versions
+        .lines()
+        .find_map(|line| line.strip_prefix("sqlite"));
+    let pinned = pinned.unwrap().split_whitespace().next().unwrap();
     let cluster = Cluster::start(1);
     assert!(cluster.has_own_engine());
-    assert!(texts(&open(&cluster), "SELECT sqlite_version()").contains(&sqlite));
-    assert!(!Cluster::start_with(1, &SYSTEM).has_own_engine());
+    assert!(texts(&open(&cluster), "SELECT sqlite_version()").contains(pinned));
 }
 
 #[test]
 fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
-    if built("sqlite").is_none() {
-        return;
-    }
-    let clusters = [Cluster::start(1), Cluster::start_with(1, &SYSTEM)];
+    let clusters = [Cluster::start(1), Cluster::stock()];
     let [engine, system] = clusters.each_ref().map(open);
 
     let ours = options(&engine);
@@ -107,11 +62,7 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
     for list in ["function_list", "pragma_list", "collation_list"] {
         let sql = format!("SELECT name FROM pragma_{list}");
         let (ours, theirs) = (texts(&engine, &sql), texts(&system, &sql));
-        // The patches add that to other builds, because only the engine has a request for it.
-        let missing = theirs
-            .difference(&ours)
-            .find(|name| *name != "dqlite_databases");
-        assert_eq!(missing, None, "{list}");
+        assert_eq!(theirs.difference(&ours).next(), None, "{list}");
     }
 
     // What an option alone does not bring, and what Debian 12 has without one.
@@ -134,13 +85,9 @@ fn the_sqlite_of_the_engine_has_all_that_the_system_s_has() {
 
 #[test]
 fn a_cluster_moves_to_the_engine_node_by_node_and_back() {
-    if built("dqlite").is_none() {
-        return;
-    }
     // Each libdqlite starts from a snapshot and a log that the other one has written.
-    let common = ["--snapshot-threshold", "8", "--snapshot-trailing", "1024"];
-    let old = [&common[..], &SYSTEM].concat();
-    let mut cluster = Cluster::start_with(3, &old);
+    let options = ["--snapshot-threshold", "8", "--snapshot-trailing", "1024"];
+    let mut cluster = Cluster::start_on(Server::stock(), 3, &options);
     let pool = open(&cluster);
     let pool = pool.within(6 * DEADLINE);
     pool.exec("CREATE TABLE t (n INTEGER PRIMARY KEY, data)", ())
@@ -159,8 +106,9 @@ fn a_cluster_moves_to_the_engine_node_by_node_and_back() {
         assert_eq!(found.unwrap(), (rows, "ok".into()));
     };
     write();
-    for options in [&common[..], &old] {
-        cluster.set_options(options);
+    // The second time, the engine finds its own records beside a log that has gone on without it.
+    for server in [Server::Engine, Server::stock(), Server::Engine] {
+        cluster.set_server(server);
         let leader = cluster.leader();
         for index in [leader + 1, leader + 2, leader].map(|index| index % 3) {
             cluster.kill(index);
@@ -175,9 +123,7 @@ fn a_cluster_moves_to_the_engine_node_by_node_and_back() {
 #[test]
 fn an_upsert_beside_a_generated_column_keeps_each_digit() {
     const OWNER: i64 = 1_234_567_890_123_456_789;
-    let Some(cluster) = crate::liveness::start(1, &[]) else {
-        return;
-    };
+    let cluster = Cluster::start(1);
     let pool = open(&cluster);
     let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, label AS (id), price REAL, owner INTEGER)";
     pool.exec(table, ()).unwrap();
@@ -202,10 +148,7 @@ pub(crate) fn kill_thread(process: Pid, thread: Pid, signal: Signal) {
 }
 
 #[test]
-fn a_crash_prints_a_backtrace_whose_lines_the_debug_symbols_have() {
-    if built("dqlite").is_none() {
-        return;
-    }
+fn a_crash_prints_a_backtrace_whose_offsets_addr2line_finds() {
     for (signal, name) in [(Signal::SEGV, "SIGSEGV"), (Signal::ABORT, "SIGABRT")] {
         let cluster = Cluster::start(1);
         let node = Pid::from_raw(cluster.pid(0).try_into().unwrap()).unwrap();
@@ -227,13 +170,17 @@ fn a_crash_prints_a_backtrace_whose_lines_the_debug_symbols_have() {
         let log = cluster.log(0);
         assert!(log.contains(&format!("fatal signal {name}")), "{log}");
         // This function is static.
-        let (_, rest) = log.split_once(" taskStart (libdqlite.so.0+").expect(&log);
+        let (_, rest) = log.split_once(" taskStart (quorate+").expect(&log);
         let place = Command::new("addr2line")
-            .arg("--exe")
-            .arg(build_directory().join("engine/libdqlite.so.0.debug"))
+            .args(["--functions", "--exe"])
+            .arg(program_path())
             .args(rest.split(')').next())
             .output();
         let place = String::from_utf8(place.unwrap().stdout).unwrap();
-        assert!(place.starts_with("./dqlite/src/server.c:"), "{place}");
+        // Cargo strips the line numbers from a program of this profile.
+        assert!(
+            place.starts_with("taskStart\n") && place.contains("server.c:"),
+            "{place}"
+        );
     }
 }

@@ -8,14 +8,11 @@ use quorate::dqlite::app::App;
 use rustix::process::Signal;
 
 use crate::common::apps::Apps;
-use crate::common::cluster::DEADLINE;
-use crate::liveness::{on_leader, start};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
+use crate::liveness::on_leader;
 
 #[test]
 fn an_image_of_a_lone_voter_does_not_lead_a_cluster_that_has_grown() {
-    if start(1, &[]).is_none() {
-        return;
-    }
     for nodes_of_image in [1, 2] {
         let mut apps = Apps::new(&[]);
         while apps.add() + 1 < nodes_of_image {}
@@ -69,60 +66,18 @@ fn an_image_of_a_lone_voter_does_not_lead_a_cluster_that_has_grown() {
 }
 
 #[test]
-fn dqlite_1_11_gets_no_databases_that_it_would_merge() {
-    const OLD: [&str; 2] = ["--library", "libdqlite.so.0"];
-    let often = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
-    for (names, options) in [
-        (["app", "app_test"], &[][..]),
-        (["app_test", "app"], &[]),
-        (["app_test", "app"], &often),
-    ] {
-        let Some(mut cluster) = start(1, options) else {
-            return;
-        };
-        for name in names.repeat(6) {
-            on_leader(&cluster, name)
-                .exec(&format!(
-                    "CREATE TABLE IF NOT EXISTS {name} (a); INSERT INTO {name} VALUES (1)"
-                ))
-                .unwrap();
-        }
-        cluster.kill(0);
-        if names[0] == "app" {
-            cluster.set_options(&OLD);
-            cluster.restart(0);
-            if !cluster.is_old() {
-                return quorate_testing::not_run("the system's libdqlite is not 1.11");
-            }
-            assert_eq!(
-                on_leader(&cluster, "app")
-                    .query("SELECT a FROM app")
-                    .unwrap()
-                    .len(),
-                6
-            );
-            continue;
-        }
-        let mut node = Command::new("timeout");
-        node.args([
-            "60",
-            env!("CARGO_BIN_EXE_quorate"),
-            "node",
-            "--id",
-            "1",
-            "--address",
-            cluster.address(0),
-        ]);
-        let output = node
-            .args(OLD)
-            .arg("--dir")
-            .arg(cluster.data_directory(0))
-            .output()
-            .unwrap();
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            errors.contains("would merge the database \"app\""),
-            "{errors}"
-        );
+fn dqlite_1_11_keeps_two_databases_apart_if_the_shorter_name_came_first() {
+    let names = ["app", "app_test"];
+    let mut cluster = Cluster::start(1);
+    for name in names.repeat(6) {
+        let sql = format!("CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES ('{name}')");
+        on_leader(&cluster, name).exec(&sql).unwrap();
+    }
+    cluster.kill(0);
+    cluster.set_server(Server::stock());
+    cluster.restart(0);
+    for name in names {
+        let own = format!("SELECT a FROM t WHERE a = '{name}'");
+        assert_eq!(on_leader(&cluster, name).query(&own).unwrap().len(), 6);
     }
 }

@@ -130,9 +130,7 @@ fn a_crash_is_the_error_of_one_call_and_names_the_statement() {
     assert_eq!((error.kind(), attempts), (ErrorKind::Node, 1), "{error}");
     assert!(error.message().contains("crashed (SIGABRT"), "{error}");
     assert!(error.message().contains(sql), "{error}");
-    if crate::engine::built("dqlite").is_some() {
-        assert!(error.message().contains(" main (quorate+0x"), "{error}");
-    }
+    assert!(error.message().contains(" main (quorate+0x"), "{error}");
     assert_eq!(count(&pool), 1);
 
     // The node comes back even if no call needs it.

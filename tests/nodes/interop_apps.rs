@@ -14,7 +14,6 @@ use crate::common::apps::Certificates;
 use crate::common::cluster::DEADLINE;
 use crate::common::{TempDir, loopback, wait_for};
 use quorate::dqlite::app::{App, AppBuilder};
-use quorate::dqlite::node::library_version;
 use quorate::dqlite::store::NodeRole;
 use quorate::{Pool, TlsConfig, TlsMode};
 use rustix::process::{Pid, Signal, kill_process};
@@ -191,10 +190,7 @@ fn apps_of_both_are_one_cluster() {
         (voters.count() == 3).then_some(())
     });
     // Any two of the nodes are enough.
-    if library_version().unwrap() >= (1, 12, 0) {
-        // 1.11.1 may crash in a handover, and this process with it.
-        first.handover(DEADLINE).unwrap();
-    }
+    first.handover(DEADLINE).unwrap();
     first.close().unwrap();
     pool.within(DEADLINE)
         .exec("INSERT INTO model VALUES ('ours', '2')", ())

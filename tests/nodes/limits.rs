@@ -26,9 +26,7 @@ fn ticks(cluster: &Cluster) -> u64 {
 
 #[test]
 fn a_statement_past_a_limit_of_memory_fails_alone() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     other.exec("CREATE TABLE t (a)").unwrap();
     let pool = Pool::open(&format!(
         "dqlite://{}/test?timeout=300s",
@@ -63,9 +61,7 @@ fn a_statement_past_a_limit_of_memory_fails_alone() {
 
 #[test]
 fn a_commit_above_2_gib_fails_and_its_connection_goes_on() {
-    let Some((_cluster, mut client)) = start() else {
-        return;
-    };
+    let (_cluster, mut client) = start();
     client.set_timeout(PATIENCE);
     let fill = |megabytes: u32| {
         format!("{NUMBERS} INSERT INTO t SELECT zeroblob(1000000) FROM n LIMIT {megabytes}")
@@ -86,9 +82,7 @@ fn a_commit_above_2_gib_fails_and_its_connection_goes_on() {
 
 #[test]
 fn a_row_above_1_gib_fails_and_its_transaction_goes_on() {
-    let Some((_cluster, mut client)) = start() else {
-        return;
-    };
+    let (_cluster, mut client) = start();
     client.set_timeout(PATIENCE);
     client.exec("BEGIN").unwrap();
     let message = refusal(
@@ -105,9 +99,7 @@ fn a_row_above_1_gib_fails_and_its_transaction_goes_on() {
 
 #[test]
 fn a_request_above_1_gib_fails_and_its_connection_goes_on() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     let mut socket = TcpStream::connect(cluster.address(0)).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let (part, parts) = (vec![0; 1 << 20], 1025);
@@ -129,9 +121,7 @@ fn a_request_above_1_gib_fails_and_its_connection_goes_on() {
 
 #[test]
 fn deep_nesting_does_not_overflow_the_stack() {
-    let Some((_cluster, mut client)) = start() else {
-        return;
-    };
+    let (_cluster, mut client) = start();
     client.set_timeout(PATIENCE);
     // CREATE VIEW would read the whole schema each time.
     let views = format!(
@@ -150,9 +140,7 @@ fn deep_nesting_does_not_overflow_the_stack() {
 
 #[test]
 fn a_slow_function_ends_with_its_client_and_stores_nothing() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     other.set_timeout(PATIENCE);
     let schema = format!(
         "CREATE TABLE t (a); CREATE VIRTUAL TABLE f USING fts5 (a); INSERT INTO f VALUES (repeat('a ', 300000)); \
@@ -196,9 +184,7 @@ fn a_slow_function_ends_with_its_client_and_stores_nothing() {
 
 #[test]
 fn a_malformed_request_fails_alone() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     let word = |number: u64| number.to_le_bytes().to_vec();
     let select = [word(0), text("SELECT ?")].concat();
     for (what, kind, body) in [
@@ -229,9 +215,7 @@ fn a_malformed_request_fails_alone() {
 
 #[test]
 fn a_pattern_that_would_take_gigabytes_is_refused() {
-    let Some((_cluster, mut client)) = start() else {
-        return;
-    };
+    let (_cluster, mut client) = start();
     client.set_timeout(PATIENCE);
     for pattern in ["repeat('(?=a{100000})', 1000)", "repeat('|', 5000000)"] {
         // Without the limit, the last character is the error.
@@ -242,9 +226,7 @@ fn a_pattern_that_would_take_gigabytes_is_refused() {
 
 #[test]
 fn opening_a_database_does_not_parse_its_schema() {
-    let Some((cluster, mut client)) = start() else {
-        return;
-    };
+    let (cluster, mut client) = start();
     client.set_timeout(PATIENCE);
     let before = ticks(&cluster);
     let view = format!("CREATE VIEW v AS SELECT 1 IN ({}1)", "1,".repeat(1_000_000));
@@ -257,9 +239,7 @@ fn opening_a_database_does_not_parse_its_schema() {
 
 #[test]
 fn databases_leave_descriptors_for_the_log() {
-    let Some((cluster, mut client)) = start() else {
-        return;
-    };
+    let (cluster, mut client) = start();
     let node = Pid::from_raw(cluster.pid(0).try_into().unwrap());
     let (current, maximum) = (Some(240), Some(240));
     prlimit(node, Resource::Nofile, Rlimit { current, maximum }).unwrap();

@@ -21,15 +21,6 @@ use crate::common::{loopback, size, wait_for};
 
 pub(crate) const OFTEN: [&str; 4] = ["--snapshot-threshold", "4", "--snapshot-trailing", "4"];
 
-pub(crate) fn start(count: usize, options: &[&str]) -> Option<Cluster> {
-    let cluster = Cluster::start_with(count, options);
-    if !cluster.has_own_engine() {
-        not_run("it needs the engine");
-        return None;
-    }
-    Some(cluster)
-}
-
 fn open(cluster: &Cluster, database: &str) -> Pool {
     let hosts = cluster.addresses().join(",");
     Pool::open(&format!(
@@ -93,9 +84,7 @@ pub(crate) const CONTENTS: [(&str, &str); 5] = [
 
 #[test]
 fn no_content_keeps_a_node_from_starting_or_joining() {
-    let Some(mut cluster) = start(1, &OFTEN) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(1, &OFTEN);
     for (name, script) in CONTENTS {
         let mut database = on_leader(&cluster, name);
         script
@@ -123,9 +112,7 @@ fn no_content_keeps_a_node_from_starting_or_joining() {
 
 #[test]
 fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
-    let Some(mut cluster) = start(3, &OFTEN) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(3, &OFTEN);
     let rows = "CREATE TABLE t AS SELECT zeroblob(50000) AS a";
     for name in ["gone", "kept", "again"] {
         on_leader(&cluster, name).exec(rows).unwrap();
@@ -160,9 +147,7 @@ fn a_database_stays_deleted_on_a_node_that_catches_up_by_a_snapshot() {
 #[test]
 fn a_node_that_has_missed_its_promotion_gives_its_vote() {
     for is_restarted in [true, false] {
-        let Some(mut cluster) = start(1, &[]) else {
-            return;
-        };
+        let mut cluster = Cluster::start(1);
         let inner = format!("{}:9001", loopback());
         cluster.set_options(&["--bind", &inner]);
         cluster.add();
@@ -201,7 +186,7 @@ fn a_node_that_has_missed_its_promotion_gives_its_vote() {
 #[test]
 fn timed_a_backlog_crosses_a_slow_link_at_most_twice() {
     const BACKLOG: u64 = 12_000_000;
-    let Some(mut cluster) = start(
+    let mut cluster = Cluster::start_with(
         1,
         &[
             "--network-latency",
@@ -211,9 +196,7 @@ fn timed_a_backlog_crosses_a_slow_link_at_most_twice() {
             "--snapshot-trailing",
             "999",
         ],
-    ) else {
-        return;
-    };
+    );
     let pool = open(&cluster, "test");
     pool.exec(
         "CREATE TABLE t AS SELECT randomblob(?)",
@@ -243,9 +226,7 @@ fn timed_a_backlog_crosses_a_slow_link_at_most_twice() {
 /// Above 500 MiB in `make test-long`.
 #[test]
 fn a_node_joins_a_large_cluster() {
-    let Some(mut cluster) = start(1, &["--network-latency", "1000"]) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(1, &["--network-latency", "1000"]);
     let (pool, rows) = (open(&cluster, "test"), size(4, 54));
     pool.exec("CREATE TABLE t (a)", ()).unwrap();
     for _ in 0..rows {
@@ -272,9 +253,7 @@ fn timed_a_snapshot_is_in_the_memory_of_neither_node_twice() {
         "--snapshot-trailing",
         "8",
     ];
-    let Some(mut cluster) = start(1, &options) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(1, &options);
     let pool = open(&cluster, "test");
     pool.exec("CREATE TABLE t (a)", ()).unwrap();
     for _ in 0..12 {
@@ -339,9 +318,6 @@ fn timed_a_snapshot_is_in_the_memory_of_neither_node_twice() {
 
 #[test]
 fn a_node_that_is_ready_has_the_data() {
-    if start(1, &[]).is_none() {
-        return;
-    }
     let mut apps = Apps::new(&[]);
     apps.add();
     let pool = Pool::with_config(apps.config()).unwrap();
@@ -356,7 +332,7 @@ fn a_node_that_is_ready_has_the_data() {
 
 #[test]
 fn integrity_check_sees_what_another_connection_has_written_to_fts5() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let [mut one, mut other] = [(); 2].map(|()| on_leader(&cluster, "test"));
     one.exec("CREATE VIRTUAL TABLE f USING fts5 (a); INSERT INTO f VALUES ('one')")
         .unwrap();
@@ -368,7 +344,7 @@ fn integrity_check_sees_what_another_connection_has_written_to_fts5() {
 
 #[test]
 fn a_new_connection_reads_behind_a_long_transaction() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let [mut reader, mut writer] = [(); 2].map(|()| on_leader(&cluster, "test"));
     writer.set_timeout(DEADLINE);
     reader.exec("CREATE TABLE t (a); BEGIN").unwrap();
@@ -390,9 +366,7 @@ fn a_new_connection_reads_behind_a_long_transaction() {
 #[test]
 fn a_leader_replaces_a_snapshot_that_it_cannot_read() {
     for place in [5, 200] {
-        let Some(mut cluster) = start(1, &OFTEN) else {
-            return;
-        };
+        let mut cluster = Cluster::start_with(1, &OFTEN);
         age(&cluster);
         cluster.terminate(0);
         cluster.set_options(&[]);
@@ -424,9 +398,7 @@ fn a_leader_replaces_a_snapshot_that_it_cannot_read() {
 
 #[test]
 fn a_leader_without_descriptors_makes_way() {
-    let Some(cluster) = start(3, &["--network-latency", "200"]) else {
-        return;
-    };
+    let cluster = Cluster::start_with(3, &["--network-latency", "200"]);
     let leader = cluster.leader();
     let limit = Rlimit {
         current: Some(3),
@@ -448,7 +420,7 @@ fn a_leader_without_descriptors_makes_way() {
 
 #[test]
 fn the_last_voter_keeps_its_vote() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let client = ClusterClient::open(&format!("dqlite://{}/any", cluster.address(0))).unwrap();
     assert_eq!(
         client.assign(1, NodeRole::Spare).unwrap_err().outcome(),
@@ -462,9 +434,7 @@ fn the_last_voter_keeps_its_vote() {
 
 #[test]
 fn check_finds_roles_that_keep_changing() {
-    let Some(mut cluster) = start(1, &[]) else {
-        return;
-    };
+    let mut cluster = Cluster::start(1);
     cluster.add();
     let url = format!("dqlite://{}/any", cluster.address(0));
     let client = ClusterClient::open(&url).unwrap();
@@ -487,9 +457,7 @@ fn check_finds_roles_that_keep_changing() {
 
 #[test]
 fn a_node_without_descriptors_keeps_its_log_whole() {
-    let Some(mut cluster) = start(1, &[]) else {
-        return;
-    };
+    let mut cluster = Cluster::start(1);
     let pid = Pid::from_raw(cluster.pid(0).cast_signed());
     let limit = |count| {
         prlimit(
@@ -569,10 +537,6 @@ fn with_small_disk(options: &str) -> Option<(Cluster, Mount)> {
         cluster.add();
         cluster.join(index);
     }
-    if !cluster.has_own_engine() {
-        not_run("it needs the engine");
-        return None;
-    }
     Some((cluster, mount))
 }
 
@@ -641,9 +605,7 @@ fn a_leader_whose_disk_is_full_goes_on_or_says_why_it_stops() {
 
 #[test]
 fn a_large_transaction_changes_no_page_before_it_is_replicated() {
-    let Some(mut cluster) = start(2, &["--network-latency", "200"]) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(2, &["--network-latency", "200"]);
     let (leader, mut writer) = (cluster.leader(), on_leader(&cluster, "test"));
     writer.set_timeout(DEADLINE);
     // From 1,000 pages on, SQLite would run a checkpoint of its own.

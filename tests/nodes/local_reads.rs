@@ -7,7 +7,6 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate::dqlite::{ClusterClient, activity};
 use quorate::{Connection, ErrorKind, Pool, Value};
-use quorate_testing::not_run;
 use rustix::process::{Signal, kill_process};
 
 use crate::common::cluster::DEADLINE;
@@ -18,20 +17,10 @@ use crate::host::host;
 const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 const PROCESSES: [&str; 2] = ["?node_process=separate", "?node_process=caller"];
 
-fn with_table(url: &str) -> Option<Pool> {
+fn with_table(url: &str) -> Pool {
     let pool = Pool::open(url).unwrap();
     pool.exec("CREATE TABLE IF NOT EXISTS t (n)", ()).unwrap();
-    if !has_engine(&pool) {
-        not_run("it needs the engine");
-        return None;
-    }
-    Some(pool)
-}
-
-fn has_engine(pool: &Pool) -> bool {
-    let version = pool.query_row::<(String,)>("SELECT dqlite_version()", ());
-    let pinned = include_str!("../../engine/versions");
-    version.is_ok_and(|(version,)| pinned.contains(&version))
+    pool
 }
 
 /// The names of the columns and the rows, or the error.
@@ -181,9 +170,7 @@ fn generated_queries_give_what_the_node_gives() {
     };
     for (seed, process) in (1..).zip(PROCESSES) {
         let (directory, mut chance) = (TempDir::new(), Rng::with_seed(quorate_testing::seed(seed)));
-        let Some(pool) = with_table(&url(&directory, process)) else {
-            return;
-        };
+        let pool = with_table(&url(&directory, process));
         // Another pool's changes of the schema are not announced.
         let other = Pool::open(&url(&directory, process)).unwrap();
         other.exec(SCHEMA, ()).unwrap();
@@ -221,9 +208,7 @@ fn counted(
 fn a_transaction_reads_its_snapshot_locally_beside_other_commits() {
     for (seed, process) in (3..).zip(PROCESSES) {
         let (directory, mut chance) = (TempDir::new(), Rng::with_seed(quorate_testing::seed(seed)));
-        let Some(pool) = with_table(&url(&directory, process)) else {
-            return;
-        };
+        let pool = with_table(&url(&directory, process));
         let other = Pool::open(&url(&directory, &format!("{process}&statement_cache=0"))).unwrap();
         other.exec(SCHEMA, ()).unwrap();
         let (mut own, mut judge) = (warm(&pool), other.acquire().unwrap());
@@ -255,9 +240,7 @@ fn a_transaction_reads_its_snapshot_locally_beside_other_commits() {
 #[test]
 fn a_transaction_reads_locally_until_it_has_changed_something() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     // A row of this table changes no page before the commit.
     let schema = "CREATE VIRTUAL TABLE bare USING fts5(b, content='', columnsize=0); CREATE TABLE u (n UNIQUE)";
     pool.exec(schema, ()).unwrap();
@@ -289,9 +272,7 @@ fn a_transaction_reads_locally_until_it_has_changed_something() {
 #[test]
 fn a_transaction_whose_session_has_ended_reads_nothing() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let (mut connection, sql) = (warm(&pool), "SELECT count(*) FROM t");
     connection.exec("BEGIN IMMEDIATE", ()).unwrap();
     wait_for("a local read", DEADLINE, || {
@@ -311,9 +292,7 @@ fn a_transaction_whose_session_has_ended_reads_nothing() {
 #[test]
 fn a_large_value_is_read_locally_in_the_last_row() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     pool.exec("INSERT INTO t VALUES (1), (randomblob(300000)), (3)", ())
         .unwrap();
     let mut connection = warm(&pool);
@@ -333,9 +312,7 @@ fn a_large_value_is_read_locally_in_the_last_row() {
 #[test]
 fn a_value_past_the_limit_is_left_to_the_node_however_it_grows() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     pool.exec(
         format!("{NUMBERS} INSERT INTO t SELECT i FROM n LIMIT 10"),
         (),
@@ -363,9 +340,7 @@ fn a_value_past_the_limit_is_left_to_the_node_however_it_grows() {
 #[test]
 fn what_depends_on_the_node_or_its_connection_runs_there() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let schema = "INSERT INTO t VALUES ('a'), ('B'); CREATE VIEW last AS SELECT changes(); CREATE VIRTUAL TABLE pages USING dbstat;
         CREATE TABLE sums (n, digest AS (md5(n))); INSERT INTO sums VALUES ('a')";
     pool.exec(schema, ()).unwrap();
@@ -423,7 +398,7 @@ fn a_read_sees_each_acknowledged_commit_and_no_part_of_one() {
     for process in PROCESSES {
         let directory = TempDir::new();
         let url = url(&directory, &format!("{process}&snapshot_params=64,128"));
-        let Some(pool) = with_table(&url) else { return };
+        let pool = with_table(&url);
         let rows = format!(
             "CREATE TABLE wide AS {NUMBERS} SELECT 0 AS version, zeroblob(3000) FROM n LIMIT 40"
         );
@@ -461,9 +436,7 @@ fn a_read_sees_each_acknowledged_commit_and_no_part_of_one() {
 #[test]
 fn the_pages_of_a_node_that_has_died_are_not_read() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let mut held = warm(&pool);
     kill_process(host(&directory), Signal::KILL).unwrap();
     let mut other = User::start(&url(&directory, ""));
@@ -478,9 +451,7 @@ fn the_pages_of_a_node_that_has_died_are_not_read() {
 #[test]
 fn a_database_that_is_deleted_and_made_again_is_read_anew() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let (mut held, mut other) = (warm(&pool), pool.acquire().unwrap());
     for sql in ["BEGIN IMMEDIATE", "PRAGMA delete_database", "COMMIT"] {
         other.exec(sql, ()).unwrap();
@@ -497,9 +468,7 @@ fn a_database_that_is_deleted_and_made_again_is_read_anew() {
 #[test]
 fn an_endless_query_ends_at_its_deadline_or_when_it_is_cancelled() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let endless = format!("{NUMBERS} SELECT count(*) FROM n");
     let mut connection = warm(&pool);
     connection.set_timeout(Some(Duration::from_millis(300)));
@@ -522,9 +491,7 @@ fn an_endless_query_ends_at_its_deadline_or_when_it_is_cancelled() {
 #[test]
 fn a_thread_with_a_small_stack_asks_the_node() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let mut connection = warm(&pool);
     let deep = "SELECT json_valid(printf('%.900c%.900c', '[', ']'))";
     thread::scope(|scope| {
@@ -551,9 +518,7 @@ fn a_follower_reads_its_replica_only_within_max_staleness() {
             &format!("?address={ip}:900{}{join}", index + 1),
         )
     };
-    let Some(first) = with_table(&member(0)) else {
-        return;
-    };
+    let first = with_table(&member(0));
     let others = [1, 2].map(|index| Pool::open(&member(index)).unwrap());
     let cluster = ClusterClient::open(&format!("dqlite://{ip}:9001/main")).unwrap();
     wait_for("three voters", DEADLINE, || {
@@ -596,9 +561,7 @@ fn a_follower_reads_its_replica_only_within_max_staleness() {
 #[test]
 fn a_local_read_follows_a_replaced_view_and_new_statistics() {
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, "")) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, ""));
     let mut connection = warm(&pool);
     for rate in [16, 19] {
         connection.exec("DROP VIEW IF EXISTS tax", ()).unwrap();
@@ -630,9 +593,7 @@ fn an_idle_reader_keeps_no_pages_of_a_node_that_has_died() {
         return;
     }
     let directory = TempDir::new();
-    let Some(pool) = with_table(&url(&directory, PROCESSES[0])) else {
-        return;
-    };
+    let pool = with_table(&url(&directory, PROCESSES[0]));
     pool.exec("INSERT INTO t VALUES (zeroblob(2000000))", ())
         .unwrap();
     let _idle = warm(&pool);

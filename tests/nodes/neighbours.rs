@@ -14,7 +14,7 @@ use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::proxy::{Direction, Proxy};
 use crate::common::raw::{Cell, Raw};
 use crate::common::{loopback, wait_for};
-use crate::liveness::{OFTEN, age, make_leader, on_leader, start};
+use crate::liveness::{OFTEN, age, make_leader, on_leader};
 
 const DELETE: &str = "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT";
 const NUMBERS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
@@ -52,9 +52,7 @@ pub(crate) fn memory_files(process: u32, name: &str) -> Vec<u64> {
 #[test]
 fn a_statement_that_a_new_schema_makes_a_write_takes_the_lock_and_is_replicated() {
     const DROP: &str = "DROP TRIGGER IF EXISTS audit";
-    let Some(mut cluster) = start(1, &[]) else {
-        return;
-    };
+    let mut cluster = Cluster::start(1);
     let (mut stale, mut other) = (connect(&cluster, "test"), connect(&cluster, "test"));
     stale.exec("CREATE TABLE t (a)").unwrap();
     for (begin, end) in [("", ""), ("BEGIN", "COMMIT"), ("SAVEPOINT s", "RELEASE s")] {
@@ -92,7 +90,7 @@ fn a_statement_that_a_new_schema_makes_a_write_takes_the_lock_and_is_replicated(
 fn old_readers_keep_their_snapshots_and_no_more() {
     // Without a cache, each query reads each page from the node's memory.
     const SUM: &str = "SELECT sum(i * unicode(substr(pad, -1))) FROM t";
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let mut writer = connect(&cluster, "test");
     let fill = format!("{NUMBERS} INSERT INTO t SELECT i, printf('%3000c', 'a') FROM n LIMIT 200");
     writer
@@ -144,7 +142,7 @@ fn old_readers_keep_their_snapshots_and_no_more() {
 
 #[test]
 fn a_reader_that_is_running_at_a_checkpoint_sees_whole_commits() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let mut writer = connect(&cluster, "test");
     writer
         .exec(&format!(
@@ -172,9 +170,7 @@ fn a_reader_that_is_running_at_a_checkpoint_sees_whole_commits() {
 
 #[test]
 fn a_database_exists_from_its_first_write_until_its_deletion() {
-    let Some(mut cluster) = start(1, &OFTEN) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(1, &OFTEN);
     let copies = Copies::new(client(&cluster), DEADLINE);
     let (mut idle, mut unwritten) = (connect(&cluster, "tenant"), connect(&cluster, "opened"));
     assert_eq!(
@@ -216,9 +212,7 @@ fn a_database_exists_from_its_first_write_until_its_deletion() {
 
 #[test]
 fn a_pool_reads_a_later_database_with_another_encoding() {
-    let Some(cluster) = start(1, &[]) else {
-        return;
-    };
+    let cluster = Cluster::start(1);
     let pool = Pool::open(&format!("dqlite://{}/tenant", cluster.address(0))).unwrap();
     for encoding in ["UTF-16le", "UTF-8", "UTF-16be"] {
         let mut owner = connect(&cluster, "tenant");
@@ -236,9 +230,7 @@ fn a_pool_reads_a_later_database_with_another_encoding() {
 
 #[test]
 fn unread_rows_do_not_keep_a_former_leader_from_catching_up() {
-    let Some(cluster) = start(3, &OFTEN) else {
-        return;
-    };
+    let cluster = Cluster::start_with(3, &OFTEN);
     let former = cluster.leader();
     let pool = Pool::open(&format!("dqlite://{}/test", cluster.address(former))).unwrap();
     pool.exec("CREATE TABLE t AS SELECT zeroblob(20000000) AS a", ())
@@ -259,9 +251,7 @@ fn unread_rows_do_not_keep_a_former_leader_from_catching_up() {
 #[test]
 fn a_read_does_not_wait_for_a_large_entry_on_a_slow_link() {
     const ENTRY: u64 = 30_000_000;
-    let Some(mut cluster) = start(1, &["--network-latency", "100"]) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(1, &["--network-latency", "100"]);
     let inner = format!("{}:9001", loopback());
     cluster.set_options(&["--network-latency", "100", "--bind", &inner]);
     cluster.add();
@@ -297,9 +287,7 @@ fn a_database_grows_beside_a_reader_and_a_snapshot() {
         "--snapshot-trailing",
         "140",
     ];
-    let Some(mut cluster) = start(1, &options) else {
-        return;
-    };
+    let mut cluster = Cluster::start_with(1, &options);
     let (mut writer, mut reader) = (connect(&cluster, "test"), connect(&cluster, "test"));
     writer.exec("CREATE TABLE t (a)").unwrap();
     for row in 0..145 {
@@ -330,7 +318,7 @@ fn a_pin_keeps_its_pages_through_checkpoints_and_knows_which_were_written() {
     const PIN: u64 = 1;
     const PAGES: u64 = 2;
     const DIGESTS: u64 = 3;
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let mut writer = connect(&cluster, "test");
     writer
         .exec("CREATE TABLE still (a); CREATE TABLE t AS SELECT 1 AS a")

@@ -359,23 +359,11 @@ fn ids_and_version() {
         ErrorKind::Config
     );
     let version = node::library_version().unwrap();
-    assert!(version >= (1, 11, 1), "{version:?}");
-    // Debian 12's library lacks the busy timeout, and newer ones have it. Both are accepted.
+    assert!(version >= (1, 18, 7), "{version:?}");
     let (directory, address) = (TempDir::new(), free_address());
-    let started = Node::builder(1, &address, directory.path())
-        .busy_timeout(Duration::from_millis(100))
-        .start();
-    match started {
-        Ok(node) => assert!(node.bind_address() == address && version >= (1, 18, 2)),
-        Err(error) => {
-            assert_eq!(error.kind(), ErrorKind::Unsupported);
-            assert!(error.message().contains("1.18.2"), "{error}");
-            assert!(
-                error.message().contains("dqlite_node_set_busy_timeout"),
-                "{error}"
-            );
-        }
-    }
+    let node =
+        Node::builder(1, &address, directory.path()).busy_timeout(Duration::from_millis(100));
+    assert_eq!(node.start().unwrap().bind_address(), address);
 }
 
 #[test]
@@ -384,32 +372,9 @@ fn a_single_node_has_no_successor() {
     let mut node = start_node(&address, &directory);
     let answer = node.handover();
     if let Err(error) = &answer {
-        assert!(
-            matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Node),
-            "{error}"
-        );
+        assert_eq!(error.kind(), ErrorKind::Node, "{error}");
     }
     node.stop().unwrap();
-}
-
-#[test]
-fn the_error_of_a_missing_library_names_the_fix() {
-    let directory = TempDir::new();
-    let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
-        .args(["node", "--id", "1", "--address", "127.0.0.1:9001", "--dir"])
-        .arg(directory.path())
-        .env("QUORATE_LIBDQLITE", directory.path().join("none.so"))
-        .output()
-        .unwrap();
-    let message = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(1), "{message}");
-    assert!(message.contains("none.so"), "{message}");
-    assert!(
-        message.contains(
-            "use a package of quorate that has it, or name its file in QUORATE_LIBDQLITE"
-        ),
-        "{message}"
-    );
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! The switch of the patches, the versions that a node names, and a leader that cannot write to its log.
+//! The versions that a node names, and a leader that cannot write to its log.
 
 use std::process::Command;
 
+use quorate::Pool;
 use quorate::dqlite::node::{Node, library_version, sqlite_version};
-use quorate::{LogLevel, Pool};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::common::cluster::{Cluster, DEADLINE};
@@ -18,9 +18,9 @@ fn open(addresses: &[String]) -> Pool {
 }
 
 #[test]
-fn a_node_names_its_versions_and_what_it_risks() {
+fn a_node_names_its_versions() {
     let (directory, address) = (TempDir::new(), format!("{}:9001", loopback()));
-    let node = Node::builder(1, &address, directory.path())
+    let _node = Node::builder(1, &address, directory.path())
         .start()
         .unwrap();
     let (major, minor, release) = library_version().unwrap();
@@ -34,11 +34,6 @@ fn a_node_names_its_versions_and_what_it_risks() {
         .unwrap();
     assert_eq!(told, (dqlite.clone(), sqlite.into()));
 
-    let is_old = minor == 11;
-    let risks = node.messages().iter();
-    let risks =
-        risks.filter(|(level, text)| *level == LogLevel::Warn && text.contains("dqlite 1.11.1"));
-    assert_eq!(risks.count(), usize::from(is_old));
     let mut check = Command::new(program_path());
     check.args([
         "check",
@@ -51,31 +46,6 @@ fn a_node_names_its_versions_and_what_it_risks() {
         report.contains(&format!("dqlite {dqlite}, SQLite {sqlite}")),
         "{report}"
     );
-    assert_eq!(report.contains("it runs dqlite 1.11"), is_old, "{report}");
-}
-
-#[test]
-fn the_patches_can_be_turned_off() {
-    for (value, expected) in [
-        ("on", "\n1."),
-        ("off", "no such function"),
-        ("2", "QUORATE_PATCHES"),
-    ] {
-        let directory = TempDir::new();
-        let url = format!("dqlite://{}/main?timeout=60s", directory.path().display());
-        let mut shell = Command::new(program_path());
-        shell.args([
-            "sql",
-            "--format",
-            "list",
-            &url,
-            "CREATE TABLE t (a)",
-            "SELECT dqlite_version()",
-        ]);
-        let ended = shell.env("QUORATE_PATCHES", value).output().unwrap();
-        let told = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
-        assert!(told.contains(expected), "{value}: {told}");
-    }
 }
 
 /// Sets the offset in a file from which the writes of a process fail, and returns the former limit.
@@ -103,61 +73,8 @@ fn a_leader_that_cannot_write_to_its_log_loses_no_later_write() {
     wait_for("a write", DEADLINE, || {
         pool.exec("INSERT INTO t VALUES ('later')", ()).ok()
     });
-    if cluster.is_old() {
-        wait_for("the leader ends", DEADLINE, || {
-            cluster.has_lost_a_node().then_some(())
-        });
-        let log = cluster.log(leader);
-        // Before the node has stopped, raft 0.15 may crash, as when it sends a snapshot that it does not have. The last field
-        // of a zombie is its status.
-        let status = std::fs::read_to_string(format!("/proc/{}/stat", cluster.pid(leader)));
-        let signal = status
-            .unwrap()
-            .split_whitespace()
-            .last()
-            .unwrap()
-            .parse::<i32>()
-            .unwrap()
-            & 0x7f;
-        let has_told = log.contains("could not write to its log");
-        assert!(has_told || signal != 0, "{log}");
-    }
     cluster.kill(leader);
     let later = "SELECT count(*) FROM t WHERE a = 'later'";
     let count: i64 = wait_for("a read", DEADLINE, || pool.query_row(later, ()).ok());
     assert_ne!(count, 0);
-}
-
-#[test]
-fn a_program_without_a_logger_is_warned_once_of_dqlite_1_11() {
-    const DIRECTORY: &str = "QUORATE_TEST_OLD_DIRECTORY";
-    const NAME: &str = "a_program_without_a_logger_is_warned_once_of_dqlite_1_11";
-    if let Ok(url) = std::env::var(DIRECTORY) {
-        for _ in 0..2 {
-            let pool = Pool::open(&url).unwrap();
-            pool.exec("CREATE TABLE IF NOT EXISTS t (a)", ()).unwrap();
-            pool.close().unwrap();
-        }
-        return;
-    }
-    let is_old = Cluster::start_with(1, &["--library", "libdqlite.so.0"]).version() < (1, 12, 0);
-    let address = format!("&address={}:9001", loopback());
-    for process in ["caller", "separate"] {
-        for address in ["", &address] {
-            let directory = TempDir::new();
-            let path = directory.path().display();
-            let url = format!("dqlite://{path}/main?node_process={process}&node_linger=0{address}");
-            let done = Command::new(std::env::current_exe().unwrap())
-                .args([NAME, "--nocapture"])
-                .env(DIRECTORY, &url)
-                .env("QUORATE_LIBDQLITE", "libdqlite.so.0")
-                .env("QUORATE_PROGRAM", program_path())
-                .output()
-                .unwrap();
-            let said = String::from_utf8(done.stderr).unwrap();
-            assert!(done.status.success(), "{url}: {said}");
-            let warnings = said.matches("quorate: this node runs dqlite 1.11").count();
-            assert_eq!(warnings, usize::from(is_old), "{url}: {said}");
-        }
-    }
 }

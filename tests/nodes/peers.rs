@@ -14,9 +14,9 @@ use quorate::dqlite::store::NodeRole;
 
 use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::proxy::Proxy;
-use crate::common::raw::{Raw, frame, text};
+use crate::common::raw::{frame, text};
 use crate::common::{TempDir, loopback, wait_for};
-use crate::liveness::{make_leader, start};
+use crate::liveness::make_leader;
 
 /// The node whose address the tests redirect. It is the first, so that of another cluster has its id.
 const MOVED: usize = 0;
@@ -33,8 +33,8 @@ struct Scene {
 }
 
 impl Scene {
-    fn new() -> Option<Scene> {
-        let mut cluster = start(3, &[])?;
+    fn new() -> Scene {
+        let mut cluster = Cluster::start(3);
         make_leader(&cluster, 1);
         cluster.kill(MOVED);
         let place = format!("{}:9001", loopback());
@@ -47,7 +47,7 @@ impl Scene {
             place,
         };
         scene.assert_reached();
-        Some(scene)
+        scene
     }
 
     fn misdirect(&self, target: &str) {
@@ -105,9 +105,7 @@ fn other_server(answer: &'static [u8]) -> String {
 
 #[test]
 fn a_wrong_peer_takes_nothing_is_logged_once_and_is_left() {
-    let Some(scene) = Scene::new() else {
-        return;
-    };
+    let scene = Scene::new();
     let other = Cluster::start(1);
     let web = other_server(b"HTTP/1.1 400 Bad Request\r\n\r\n");
     let (one, two) = (scene.cluster.address(1), scene.cluster.address(2));
@@ -141,9 +139,7 @@ fn a_wrong_peer_takes_nothing_is_logged_once_and_is_left() {
 
 #[test]
 fn a_server_that_says_nothing_is_left() {
-    let Some(scene) = Scene::new() else {
-        return;
-    };
+    let scene = Scene::new();
     scene.misdirect(&other_server(b""));
     scene.await_report("does not answer");
     scene.name.set_target(&scene.place);
@@ -189,9 +185,7 @@ fn term(cluster: &Cluster) -> u64 {
 
 #[test]
 fn what_a_released_node_sends_to_the_wrong_peer_aborts_nobody() {
-    let Some(mut cluster) = start(2, &[]) else {
-        return;
-    };
+    let mut cluster = Cluster::start(2);
     make_leader(&cluster, 0);
     for id in [0, 1, 2] {
         let heartbeat = message(APPEND_ENTRIES, &[term(&cluster), 0, 0, 0, 0, 0]);
@@ -217,9 +211,7 @@ fn what_a_released_node_sends_to_the_wrong_peer_aborts_nobody() {
 
 #[test]
 fn only_the_node_that_is_meant_takes_a_message() {
-    let Some(cluster) = start(2, &[]) else {
-        return;
-    };
+    let cluster = Cluster::start(2);
     let (own, mark) = (cluster.address(0), u64::from_le_bytes(*b"PEERNAME"));
     // The id, the address and the distance of the term in the greeting, the verdict, and whether raft sees the message.
     for (id, address, distance, verdict, is_taken) in [
@@ -281,9 +273,6 @@ fn dials_that_hang_delay_nobody_and_end_with_the_membership() {
         Err(io::ErrorKind::TimedOut.into())
     });
     let _nodes = [first, node(2)].map(|node| node.start().unwrap());
-    if Raw::connect(&address(1)).unwrap().client(1).unwrap() != 15_001 {
-        return crate::common::not_run("it needs the engine");
-    }
     let url = format!("dqlite://{}/test", address(1));
     let client = ClusterClient::open(&url).unwrap();
     let silent = (10..).take(SILENT);

@@ -39,7 +39,7 @@ fn writes_of(cluster: &Cluster) -> u64 {
 
 #[test]
 fn generated_loads_leave_what_one_row_at_a_time_leaves_in_sqlite() {
-    let Some((cluster, _)) = start() else { return };
+    let (cluster, _) = start();
     let loads = if std::env::var_os("QUORATE_TEST_LONG").is_some() {
         1200
     } else {
@@ -136,9 +136,7 @@ fn generated_loads_leave_what_one_row_at_a_time_leaves_in_sqlite() {
 
 #[test]
 fn the_rows_before_a_slow_one_are_answered_before_its_deadline() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     let pool = pool(&cluster);
     let mut node = pool.acquire().unwrap();
     node.exec("CREATE TABLE t (n)", ()).unwrap();
@@ -179,9 +177,7 @@ fn requests(statements: impl IntoIterator<Item = String>) -> Vec<u8> {
 
 #[test]
 fn each_request_is_answered_once_and_in_order_however_it_arrives_and_is_read() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     for (piece, rows) in [(usize::MAX, 200_000_u64), (1001, 5000), (7, 300)] {
         other
             .exec("DROP TABLE IF EXISTS t; CREATE TABLE t (id INTEGER PRIMARY KEY, n)")
@@ -230,9 +226,7 @@ fn each_request_is_answered_once_and_in_order_however_it_arrives_and_is_read() {
 
 #[test]
 fn no_request_runs_twice_when_its_client_has_gone() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     other.exec("CREATE TABLE t (round, n)").unwrap();
     for round in 0..40 {
         let inserts = (0..round * 20).map(|n| format!("INSERT INTO t VALUES ({round}, {n})"));

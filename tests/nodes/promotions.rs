@@ -4,14 +4,13 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use quorate::dqlite::app::{App, AppBuilder};
+use quorate::dqlite::app::AppBuilder;
 use quorate::dqlite::store::{NodeInfo, NodeRole};
 
 use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::raw::{Raw, STANDBY, VOTER, frame};
-use crate::common::{not_run, wait_for};
+use crate::common::wait_for;
 use crate::joining::{Site, ready};
-use crate::liveness::start;
 
 const LEADER: u8 = 0;
 const ASSIGN: u8 = 13;
@@ -71,8 +70,8 @@ fn role(cluster: &Cluster, node: usize) -> u64 {
 }
 
 /// With this latency, a leader keeps its role although its second voter is starved for seconds.
-fn patient_node() -> Option<Cluster> {
-    start(1, &["--network-latency", "300"])
+fn patient_node() -> Cluster {
+    Cluster::start_with(1, &["--network-latency", "300"])
 }
 
 #[test]
@@ -80,9 +79,7 @@ fn a_silent_node_delays_no_other_change_and_is_promoted_when_it_answers() {
     type Step = fn(&mut Cluster, usize);
     let stop: [Step; 2] = [|all, one| all.stop(one), |all, one| all.cont(one)];
     for [silence, revive] in [[Cluster::kill, Cluster::restart], stop] {
-        let Some(mut cluster) = patient_node() else {
-            return;
-        };
+        let mut cluster = patient_node();
         let (late, mut promotion) = Promotion::of_silent(&mut cluster, silence);
         let other = cluster.add();
         let id = cluster.id(other);
@@ -96,9 +93,7 @@ fn a_silent_node_delays_no_other_change_and_is_promoted_when_it_answers() {
 
 #[test]
 fn a_suspended_promotion_ends_with_another_change_of_its_node_or_with_the_leader() {
-    let Some(mut cluster) = start(1, &[]) else {
-        return;
-    };
+    let mut cluster = Cluster::start(1);
     let [mut removed, mut reassigned, _left] =
         [(); 3].map(|()| Promotion::of_silent(&mut cluster, Cluster::kill).1);
     change(&cluster, |leader| {
@@ -119,23 +114,10 @@ fn app(site: &Site, node: u16) -> AppBuilder {
         .cluster((node > 1).then(|| site.address(1)))
 }
 
-fn first_app(site: &Site) -> Option<App> {
-    let first = ready(app(site, 1));
-    let mut node = Raw::connect(first.address()).unwrap();
-    node.set_timeout(DEADLINE);
-    if node.client(1).unwrap() != 15_001 {
-        not_run("it needs the engine");
-        return None;
-    }
-    Some(first)
-}
-
 #[test]
 fn the_stand_by_becomes_a_voter_before_the_third_node() {
     let site = Site::new();
-    let Some(first) = first_app(&site) else {
-        return;
-    };
+    let first = ready(app(&site, 1));
     let (second, client) = (ready(app(&site, 2)), first.cluster().unwrap());
     let assigned = client
         .within(DEADLINE)
@@ -164,9 +146,7 @@ fn the_stand_by_becomes_a_voter_before_the_third_node() {
 #[test]
 fn a_new_node_does_not_wait_for_the_promotion_of_a_spare_that_is_gone() {
     let site = Site::new();
-    let Some(first) = first_app(&site) else {
-        return;
-    };
+    let first = ready(app(&site, 1));
     let client = first.cluster().unwrap().within(DEADLINE);
     client.add(2, &site.address(2)).unwrap();
     let third = app(&site, 3).start().unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quorate::Pool;
-use quorate::dqlite::node::{inspect, library_version, reconfigure, recover};
+use quorate::dqlite::node::{inspect, reconfigure, recover};
 use quorate::dqlite::store::{NodeInfo, NodeRole};
 use rustix::process::Signal;
 
@@ -135,9 +135,6 @@ fn a_voter_with_a_flipped_bit_waits() {
 
 #[test]
 fn a_follower_that_is_back_at_once_without_its_last_entry_gets_it_without_a_write() {
-    if !crate::common::cluster::Cluster::start(1).has_own_engine() {
-        return crate::common::not_run("only the engine's leader probes such a follower");
-    }
     // So few heartbeats fall into the restart that none fails, which would make the leader probe the follower.
     let mut apps = Apps::new(&["--network-latency", "400"]);
     (0..3).for_each(|_| _ = apps.add());
@@ -224,19 +221,12 @@ fn a_stand_by_keeps_what_its_voter_has_lost() {
     assert_eq!(words, "acknowledged");
 }
 
-/// Makes one write fail on a node. 1.11 then stops, and is started again.
+/// Makes one write fail on a node.
 fn fail_a_write(apps: &mut Apps, index: usize) {
     let pool = Pool::with_config(apps.config()).unwrap();
     let former = limit_files(apps.pid(index), Some(4096));
     drop(pool.exec("CREATE TABLE failed (a)", ()));
-    if library_version().unwrap() < (1, 12, 0) {
-        wait_for("the node ends", DEADLINE, || {
-            apps.has_ended(index).then_some(())
-        });
-        apps.start(index);
-    } else {
-        limit_files(apps.pid(index), former);
-    }
+    limit_files(apps.pid(index), former);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use rusqlite::Connection;
 use crate::common::cluster::{Cluster, DEADLINE};
 use crate::common::raw::{Cell, Raw};
 use crate::common::wait_for;
-use crate::liveness::{CONTENTS, make_leader, on_leader, start};
+use crate::liveness::{CONTENTS, make_leader, on_leader};
 
 const PAGE: usize = 4096;
 /// It takes several transactions.
@@ -39,7 +39,7 @@ fn assert_same(cluster: &Cluster, name: &str, path: &Path) {
 
 #[test]
 fn any_schema_comes_back_byte_for_byte() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let keyed = CONTENTS[2]
         .1
         .replace("UNIQUE)", "PRIMARY KEY) WITHOUT ROWID");
@@ -96,9 +96,7 @@ fn any_schema_comes_back_byte_for_byte() {
 
 #[test]
 fn the_target_is_empty_and_valid_until_the_end_whoever_leads() {
-    let Some(mut cluster) = start(3, &[]) else {
-        return;
-    };
+    let mut cluster = Cluster::start(3);
     let ((path, _), client, mut steps) = (file(&cluster, "source", BALLAST), client(&cluster), 0);
     let pool = Pool::open(&format!("dqlite://{}/app", cluster.addresses().join(","))).unwrap();
     let look = |done, total| {
@@ -124,7 +122,7 @@ fn the_target_is_empty_and_valid_until_the_end_whoever_leads() {
 
 #[test]
 fn a_restore_overwrites_no_table_that_is_made_meanwhile() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = Cluster::start(1);
     let ((path, _), mut other) = (
         file(&cluster, "source", BALLAST),
         on_leader(&cluster, "app"),
@@ -150,12 +148,10 @@ fn a_restore_overwrites_no_table_that_is_made_meanwhile() {
 
 #[test]
 fn readers_and_snapshots_do_not_disturb_a_restore() {
-    let Some(cluster) = start(
+    let cluster = Cluster::start_with(
         1,
         &["--snapshot-threshold", "4", "--snapshot-trailing", "4"],
-    ) else {
-        return;
-    };
+    );
     let ((path, _), client) = (
         file(&cluster, "source", &BALLAST.replace('3', "12")),
         client(&cluster),
@@ -184,12 +180,10 @@ fn readers_and_snapshots_do_not_disturb_a_restore() {
 
 #[test]
 fn no_pages_of_a_client_end_a_node() {
-    let Some(mut cluster) = start(
+    let mut cluster = Cluster::start_with(
         1,
         &["--snapshot-threshold", "8", "--snapshot-trailing", "8"],
-    ) else {
-        return;
-    };
+    );
     let (path, _) = file(
         &cluster,
         "source",

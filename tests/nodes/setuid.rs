@@ -9,20 +9,14 @@ use crate::common::{TempDir, not_run, program_path};
 const NOBODY: u32 = 65534;
 
 #[test]
-fn the_effective_user_and_group_decide_and_the_caller_chooses_no_library() {
+fn the_effective_user_and_group_decide() {
     if !rustix::process::geteuid().is_root() {
         return not_run("only root can start a program as two users");
     }
     // Other users may not be able to reach the build.
     let top = TempDir::new();
     let (built, program) = (program_path(), top.path().join("quorate"));
-    let engine = "engine/libdqlite.so.0";
     fs::copy(&built, &program).unwrap();
-    fs::create_dir(top.path().join("engine")).unwrap();
-    let beside = built.with_file_name(engine);
-    if beside.exists() {
-        fs::copy(beside, top.path().join(engine)).unwrap();
-    }
     fs::set_permissions(top.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let as_user = "--ruid=4321 --euid=65534 --regid=4321";
     let as_group = "--reuid=4321 --rgid=4321 --egid=65534";
@@ -41,7 +35,6 @@ fn the_effective_user_and_group_decide_and_the_caller_chooses_no_library() {
                 .arg("--clear-groups")
                 .arg(&program)
                 .args(["sql", &format!("dqlite://{}/app", data.display()), sql])
-                .env("QUORATE_LIBDQLITE", "/no/such/libdqlite.so")
                 .output()
                 .unwrap();
             let error = String::from_utf8_lossy(&output.stderr);

@@ -1,27 +1,22 @@
 //! What a client that has none of the driver's care can do to a node.
 
 use std::collections::BTreeSet;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use quorate::{ErrorKind, Pool};
-use quorate_testing::not_run;
 
-use crate::common::cluster::{Cluster, DEADLINE, spawn};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
 use crate::common::raw::{Cell, Raw, RawError, text};
 use crate::common::{program_path, wait_for};
 
 const TABLE: &str = include_str!("../../engine/src/requests/surface.h");
 
-pub(crate) fn start() -> Option<(Cluster, Raw)> {
+pub(crate) fn start() -> (Cluster, Raw) {
     let cluster = Cluster::start(1);
-    if !cluster.has_own_engine() {
-        not_run("it needs the engine");
-        return None;
-    }
     let client = connect(&cluster, "test");
-    Some((cluster, client))
+    (cluster, client)
 }
 
 pub(crate) fn connect(cluster: &Cluster, database: &str) -> Raw {
@@ -60,7 +55,7 @@ pub(crate) fn refusal<T: std::fmt::Debug>(result: Result<T, RawError>) -> String
 
 #[test]
 fn each_name_of_sqlite_has_a_decision() {
-    let Some((cluster, _)) = start() else { return };
+    let (cluster, _) = start();
     let pool = pool(&cluster, "test");
     for (kind, sql) in [
         ("FUNCTION", "SELECT name FROM pragma_function_list"),
@@ -83,9 +78,7 @@ fn each_name_of_sqlite_has_a_decision() {
 
 #[test]
 fn what_is_refused_is_refused_by_name_and_the_rest_runs() {
-    let Some((cluster, mut client)) = start() else {
-        return;
-    };
+    let (cluster, mut client) = start();
     for name in names("FUNCTION", &["REFUSED"]) {
         for arguments in ["'simple'", "'mine', x'0101010101010101'"] {
             // A view has the function in the schema.
@@ -134,9 +127,7 @@ fn what_is_refused_is_refused_by_name_and_the_rest_runs() {
 
 #[test]
 fn a_name_is_only_a_name() {
-    let Some((mut cluster, _)) = start() else {
-        return;
-    };
+    let (mut cluster, _) = start();
     let outside = cluster.path().join("outside");
     let uri = format!("file:{}?vfs=unix", outside.display());
     for name in [
@@ -223,9 +214,7 @@ fn a_name_is_only_a_name() {
 
 #[test]
 fn a_write_that_would_not_be_replicated_changes_nothing_and_keeps_no_lock() {
-    let Some((mut cluster, mut client)) = start() else {
-        return;
-    };
+    let (mut cluster, mut client) = start();
     let schema = "CREATE TABLE t (a UNIQUE); CREATE VIRTUAL TABLE f USING fts4 (a); INSERT INTO f VALUES ('a'); INSERT INTO f VALUES ('b')";
     client.exec(schema).unwrap();
     let mut writes = 0;
@@ -265,9 +254,7 @@ pub(crate) fn busy_threads(cluster: &Cluster) -> usize {
 
 #[test]
 fn long_preparations_and_searches_stop_nobody_else_and_end_with_their_clients() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     // Each takes minutes.
     let many = format!("SELECT CASE {} END", "WHEN ? THEN ? ".repeat(120_000));
     let behind_another = format!("SELECT 1; {many}");
@@ -290,9 +277,7 @@ fn long_preparations_and_searches_stop_nobody_else_and_end_with_their_clients() 
 
 #[test]
 fn each_value_comes_under_the_name_of_its_column() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     other
         .exec("CREATE TABLE t AS SELECT 'id' AS id, 'c0' AS c0")
         .unwrap();
@@ -324,9 +309,7 @@ fn each_value_comes_under_the_name_of_its_column() {
 
 #[test]
 fn only_a_commit_deletes_a_database() {
-    let Some((cluster, mut other)) = start() else {
-        return;
-    };
+    let (cluster, mut other) = start();
     other.exec("CREATE TABLE t (a)").unwrap();
     for end in [
         "ROLLBACK",
@@ -347,9 +330,7 @@ fn only_a_commit_deletes_a_database() {
 
 #[test]
 fn a_part_of_a_large_write_can_be_rolled_back() {
-    let Some((cluster, mut client)) = start() else {
-        return;
-    };
+    let (cluster, mut client) = start();
     let sql = "PRAGMA cache_spill = ON; CREATE TABLE t (a); SAVEPOINT s; INSERT INTO t VALUES (zeroblob(5e6)); \
                ROLLBACK TO s; INSERT INTO t VALUES (1); RELEASE s";
     client.exec(sql).unwrap();
@@ -359,9 +340,7 @@ fn a_part_of_a_large_write_can_be_rolled_back() {
 
 #[test]
 fn an_answer_has_no_bytes_of_an_earlier_one() {
-    let Some((_cluster, mut client)) = start() else {
-        return;
-    };
+    let (_cluster, mut client) = start();
     client.query("SELECT repeat('z', 99) AS a").unwrap();
     let request = [vec![0; 8], text("SELECT x'01' AS a")].concat();
     assert!(!client.ask(9, &request, 7).unwrap().contains(&b'z'));
@@ -370,19 +349,11 @@ fn an_answer_has_no_bytes_of_an_earlier_one() {
 }
 
 #[test]
-fn a_database_of_an_earlier_release_keeps_its_name() {
-    let Some((mut cluster, _)) = start() else {
-        return;
-    };
+fn a_database_of_a_stock_server_keeps_its_name() {
+    let (mut cluster, _) = start();
     cluster.kill(0);
-    let mut unpatched = Command::new(program_path());
-    unpatched
-        .args(["node", "--die-with-parent", "--address", cluster.address(0)])
-        .args(["--id", &cluster.id(0).to_string(), "--dir"])
-        .arg(cluster.data_directory(0))
-        .env("QUORATE_PATCHES", "off")
-        .stdout(Stdio::null());
-    let mut earlier = spawn(unpatched);
+    cluster.set_server(Server::upstream());
+    cluster.restart(0);
     for name in ["file:x", "x", "file:%79?a=b", "a/b"] {
         let mut client = wait_for(name, DEADLINE, || Raw::open(cluster.address(0), name).ok());
         client.set_timeout(DEADLINE);
@@ -390,8 +361,8 @@ fn a_database_of_an_earlier_release_keeps_its_name() {
             .exec("CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)")
             .unwrap();
     }
-    earlier.kill().unwrap();
-    earlier.wait().unwrap();
+    cluster.kill(0);
+    cluster.set_server(Server::Engine);
     cluster.restart(0);
     for (name, rows) in [("x", 3), ("file:x", 4), ("file:%79?a=b", 2), ("a/b", 2)] {
         let mut client = wait_for(name, DEADLINE, || Raw::open(cluster.address(0), name).ok());
@@ -409,9 +380,7 @@ fn a_database_of_an_earlier_release_keeps_its_name() {
 
 #[test]
 fn what_sqlite_asks_of_the_file_system_has_a_true_answer() {
-    let Some((cluster, mut client)) = start() else {
-        return;
-    };
+    let (cluster, mut client) = start();
     client.exec("CREATE TABLE t (a PRIMARY KEY)").unwrap();
     let pool = pool(&cluster, "test");
     let sizes = pool.query_row::<(i64, i64)>("SELECT sum(pgsize), max(pgoffset) FROM dbstat", ());

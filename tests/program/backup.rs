@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::common::cluster::{Cluster, DEADLINE, spawn};
 use crate::common::raw::{self, Raw};
 use crate::common::shell::{Ended, end, quorate};
-use crate::common::{TempDir, loopback, program_path, wait_for};
+use crate::common::{TempDir, program_path, wait_for};
 use quorate::Pool;
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::{self, Copies};
@@ -101,87 +101,89 @@ fn limited(limits: &str) -> Command {
     command
 }
 
+#[test]
+fn all_databases_of_a_cluster_are_copied_under_writes_and_restored() {
+    let (cluster, directory) = (Cluster::start(1), TempDir::new());
+    let (all, folder) = (url(&cluster, ""), directory.path().join("new/backups"));
+    refused(backup(&all, &folder, &[]), "no database with a table");
+    let names = [".hidden", "SHA256SUMS", "bank", "bank.sqlite", "два слова"];
+    for name in names {
+        sql(
+            &url(&cluster, name),
+            &[&format!("CREATE TABLE t AS SELECT '{name}' a")],
+        );
+    }
+    sql(&url(&cluster, "only-read"), &["SELECT 1"]);
+    let bank = url(&cluster, "bank");
+    let last = under_writes(&bank, || {
+        let round = |_| {
+            let before: i64 = sql(&bank, &["SELECT n FROM credit"])
+                .trim()
+                .parse()
+                .unwrap();
+            let path = made(backup(&bank, &folder, &[]));
+            let copy = Connection::open(path.join("bank.sqlite")).unwrap();
+            let both =
+                "SELECT -debit.n, credit.n, journal_mode FROM debit, credit, pragma_journal_mode";
+            let row = copy
+                .query_row(both, (), |row| <(i64, i64, String)>::try_from(row))
+                .unwrap();
+            assert!(
+                row.0 == row.1 && row.1 >= before && row.2 == "delete",
+                "{row:?} {before}"
+            );
+            path
+        };
+        (0..3).map(round).collect::<Vec<_>>().pop().unwrap()
+    });
+    assert_eq!(listed(&last).len(), names.len() + 1, "{:?}", listed(&last));
+    assert_eq!(last.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+    end(Command::new("sha256sum")
+        .args(["--check", "--strict", "SHA256SUMS"])
+        .current_dir(&last))
+    .good();
+
+    let target = Cluster::start(1);
+    let (new, taken) = (
+        format!("dqlite://{}", target.address(0)),
+        url(&target, "два слова"),
+    );
+    sql(&taken, &["CREATE TABLE t AS SELECT 'mine' a"]);
+    refused(restore(&folder, &new, &[]), "not empty: два слова");
+    assert_eq!(
+        sql(
+            &url(&target, "bank"),
+            &["SELECT count(*) FROM sqlite_master"]
+        ),
+        "0\n"
+    );
+    made(restore(&folder, &new, &["--skip-existing"]));
+    for (name, expected) in names.into_iter().zip(names[..4].iter().chain(&["mine"])) {
+        assert_eq!(
+            sql(&url(&target, name), &["SELECT a FROM t"]).trim(),
+            *expected
+        );
+    }
+
+    let data = directory.path().join("data").display().to_string();
+    fs::write(
+        last.join("bank.sqlite.sqlite"),
+        fs::read(last.join("bank.sqlite")).unwrap(),
+    )
+    .unwrap();
+    refused(restore(&folder, &data, &[]), "as its checksum shows");
+    assert!(!Path::new(&data).exists());
+    made(restore(&folder, &format!("dqlite://{data}/bank"), &[]));
+    assert_eq!(
+        listed(&made(backup(&data, &folder, &[]))),
+        ["SHA256SUMS", "bank.sqlite"]
+    );
+    refused(restore(&folder, &new, &[]), "several sources");
+}
+
+/// These also run on stock nodes, which cannot list their databases.
 mod any_engine {
     use super::*;
-
-    #[test]
-    fn all_databases_of_a_cluster_are_copied_under_writes_and_restored() {
-        let (cluster, directory) = (Cluster::start(1), TempDir::new());
-        let (all, folder) = (url(&cluster, ""), directory.path().join("new/backups"));
-        refused(backup(&all, &folder, &[]), "no database with a table");
-        let names = [".hidden", "SHA256SUMS", "bank", "bank.sqlite", "два слова"];
-        for name in names {
-            sql(
-                &url(&cluster, name),
-                &[&format!("CREATE TABLE t AS SELECT '{name}' a")],
-            );
-        }
-        sql(&url(&cluster, "only-read"), &["SELECT 1"]);
-        let bank = url(&cluster, "bank");
-        let last = under_writes(&bank, || {
-            let round = |_| {
-                let before: i64 = sql(&bank, &["SELECT n FROM credit"])
-                    .trim()
-                    .parse()
-                    .unwrap();
-                let path = made(backup(&bank, &folder, &[]));
-                let copy = Connection::open(path.join("bank.sqlite")).unwrap();
-                let both = "SELECT -debit.n, credit.n, journal_mode FROM debit, credit, pragma_journal_mode";
-                let row = copy
-                    .query_row(both, (), |row| <(i64, i64, String)>::try_from(row))
-                    .unwrap();
-                assert!(
-                    row.0 == row.1 && row.1 >= before && row.2 == "delete",
-                    "{row:?} {before}"
-                );
-                path
-            };
-            (0..3).map(round).collect::<Vec<_>>().pop().unwrap()
-        });
-        assert_eq!(listed(&last).len(), names.len() + 1, "{:?}", listed(&last));
-        assert_eq!(last.metadata().unwrap().permissions().mode() & 0o777, 0o700);
-        end(Command::new("sha256sum")
-            .args(["--check", "--strict", "SHA256SUMS"])
-            .current_dir(&last))
-        .good();
-
-        let target = Cluster::start(1);
-        let (new, taken) = (
-            format!("dqlite://{}", target.address(0)),
-            url(&target, "два слова"),
-        );
-        sql(&taken, &["CREATE TABLE t AS SELECT 'mine' a"]);
-        refused(restore(&folder, &new, &[]), "not empty: два слова");
-        assert_eq!(
-            sql(
-                &url(&target, "bank"),
-                &["SELECT count(*) FROM sqlite_master"]
-            ),
-            "0\n"
-        );
-        made(restore(&folder, &new, &["--skip-existing"]));
-        for (name, expected) in names.into_iter().zip(names[..4].iter().chain(&["mine"])) {
-            assert_eq!(
-                sql(&url(&target, name), &["SELECT a FROM t"]).trim(),
-                *expected
-            );
-        }
-
-        let data = directory.path().join("data").display().to_string();
-        fs::write(
-            last.join("bank.sqlite.sqlite"),
-            fs::read(last.join("bank.sqlite")).unwrap(),
-        )
-        .unwrap();
-        refused(restore(&folder, &data, &[]), "as its checksum shows");
-        assert!(!Path::new(&data).exists());
-        made(restore(&folder, &format!("dqlite://{data}/bank"), &[]));
-        assert_eq!(
-            listed(&made(backup(&data, &folder, &[]))),
-            ["SHA256SUMS", "bank.sqlite"]
-        );
-        refused(restore(&folder, &new, &[]), "several sources");
-    }
 
     #[test]
     fn a_closed_directory_gives_the_files_that_its_node_gave_and_is_not_changed() {
@@ -196,6 +198,7 @@ mod any_engine {
         let pool = Pool::open(&url(&cluster, "late")).unwrap();
         pool.exec("CREATE TABLE t (a)", ()).unwrap();
         let mut live = PathBuf::new();
+        let both = ["--database", "early", "--database", "late"];
         for round in 0..2 {
             for _ in 0..35 {
                 pool.exec("INSERT INTO t VALUES (randomblob(5000))", ())
@@ -211,7 +214,7 @@ mod any_engine {
                 cluster.terminate(0);
                 cluster.restart(0);
                 assert_eq!(
-                    checksums(&made(backup(&url(&cluster, ""), folder, &[]))),
+                    checksums(&made(backup(&url(&cluster, ""), folder, &both))),
                     checksums(&live)
                 );
             }
@@ -275,7 +278,7 @@ mod any_engine {
                 .unwrap();
         }
         let small = |arguments: &[&str]| end(limited("ulimit -d 32768").args(arguments));
-        let live = made(small(&["backup", &big, path]));
+        let live = made(small(&["backup", &big, path, "--database", "big"]));
         made(small(&["dump", &big, path]));
         assert!(
             fs::read(directory.path().join("big")).unwrap()
@@ -325,11 +328,7 @@ fn a_copy_outlasts_a_rewrite_of_all_pages_and_begins_again_after_a_restart() {
         let found = Connection::open(&path)
             .unwrap()
             .query_row(versions, (), |row| row.try_into());
-        // Another libdqlite sends all of the copy at once, which may have arrived before the restart.
-        assert!(
-            found == Ok((expected, expected)) || !cluster.has_own_engine() && found == Ok((1, 1)),
-            "{found:?}"
-        );
+        assert_eq!(found, Ok((expected, expected)));
     }
 }
 
@@ -339,9 +338,6 @@ fn a_pinned_copy_gives_way_to_the_snapshot_of_the_leader() {
         2,
         &["--snapshot-threshold", "16", "--snapshot-trailing", "32"],
     );
-    if !cluster.has_own_engine() {
-        return quorate_testing::not_run("only the engine has pins");
-    }
     let (source, follower) = (url(&cluster, "app"), 1 - cluster.leader());
     sql(&source, &["CREATE TABLE t (a)"]);
     let mut node = Raw::connect(cluster.address(follower)).unwrap();
@@ -455,32 +451,12 @@ fn a_backup_that_fails_gets_no_name_and_deletes_none() {
 }
 
 #[test]
-fn the_databases_of_a_node_without_patches_have_to_be_named() {
-    let (directory, address) = (TempDir::new(), format!("{}:9001", loopback()));
-    let mut node = quorate();
-    node.args([
-        "node",
-        "--die-with-parent",
-        "--id",
-        "1",
-        "--address",
-        &address,
-        "--dir",
-    ]);
-    node.arg(directory.path().join("data"))
-        .env("QUORATE_PATCHES", "off")
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    let mut node = spawn(node);
-    let (source, folder) = (
-        format!("dqlite://{address}/app"),
-        directory.path().join("backups"),
-    );
+fn the_databases_of_a_stock_node_have_to_be_named() {
+    let (cluster, directory) = (Cluster::stock(), TempDir::new());
+    let (source, folder) = (url(&cluster, "app"), directory.path().join("backups"));
     sql(&source, &["CREATE TABLE t (a)"]);
     let unnamed = backup(&source, &folder, &[]);
     let named = backup(&source, &folder, &["--database", "app"]);
-    node.kill().unwrap();
-    node.wait().unwrap();
     refused(unnamed, "--database NAME");
     assert_eq!(listed(&made(named)), ["SHA256SUMS", "app.sqlite"]);
 }

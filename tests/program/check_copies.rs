@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::backup::{sql, under_writes, url};
 use crate::check::{assert_found, check};
 use crate::common::apps::{Apps, Certificates};
-use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
 use crate::common::shell::{Shell, end, quorate};
 use crate::common::{TempDir, wait_for};
 use rustix::process::Signal;
@@ -82,42 +82,57 @@ fn change_memory(process: u32, old: &[u8], new: &[u8]) -> usize {
     count
 }
 
-mod any_engine {
-    use super::*;
+#[test]
+fn a_changed_page_of_a_stock_node_is_found_in_the_named_database() {
+    let cluster = Cluster::start_on(Server::stock(), 2, &["--network-latency", "200"]);
+    let named = url(&cluster, "named");
+    sql(
+        &named,
+        &["CREATE TABLE t AS SELECT 'bal' || 'ance=1,bal' || 'ance=1' a"],
+    );
+    let wait_until = |figure: &str| {
+        wait_for(figure, DEADLINE, || {
+            figures(&named, &[]).contains(figure).then_some(())
+        })
+    };
+    wait_until("database=\"named\"} 0\n");
+    let follower = 1 - cluster.leader();
+    cluster.stop(follower);
+    let changed = change_memory(cluster.pid(follower), b"balance=1", b"balance=9");
+    cluster.cont(follower);
+    assert!(changed > 0);
+    wait_until("database=\"named\"} 1\n");
+}
 
-    #[test]
-    fn writes_raise_no_alarm_and_do_not_hide_a_changed_page_of_another_database() {
-        let cluster = Cluster::start_with(2, &["--network-latency", "200"]);
-        let (busy, quiet) = (url(&cluster, "busy"), url(&cluster, "quiet"));
-        sql(
-            &quiet,
-            &["CREATE TABLE t AS SELECT 'bal' || 'ance=1,bal' || 'ance=1' a"],
-        );
-        under_writes(&busy, || {
-            for _ in 0..3 {
-                assert_found(&check(&busy, &[]), &[("two-voters", "cluster")]);
-            }
-            let follower = 1 - cluster.leader();
-            cluster.stop(follower);
-            let changed = change_memory(cluster.pid(follower), b"balance=1", b"balance=9");
-            cluster.cont(follower);
-            assert!(changed > 0);
-            let text = wait_for("the check", DEADLINE, || {
-                Some(figures(&busy, &[])).filter(|text| text.contains("database=\"quiet\"} 1\n"))
-            });
-            assert!(text.contains("level=\"problem\",code=\"behind\""), "{text}");
-            assert!(text.contains("database=\"busy\"} 0\n"), "{text}");
-            assert_eq!(
-                text.contains("quorate_node_lag_entries{"),
-                cluster.has_own_engine()
-            );
+#[test]
+fn writes_raise_no_alarm_and_do_not_hide_a_changed_page_of_another_database() {
+    let cluster = Cluster::start_with(2, &["--network-latency", "200"]);
+    let (busy, quiet) = (url(&cluster, "busy"), url(&cluster, "quiet"));
+    sql(
+        &quiet,
+        &["CREATE TABLE t AS SELECT 'bal' || 'ance=1,bal' || 'ance=1' a"],
+    );
+    under_writes(&busy, || {
+        for _ in 0..3 {
+            assert_found(&check(&busy, &[]), &[("two-voters", "cluster")]);
+        }
+        let follower = 1 - cluster.leader();
+        cluster.stop(follower);
+        let changed = change_memory(cluster.pid(follower), b"balance=1", b"balance=9");
+        cluster.cont(follower);
+        assert!(changed > 0);
+        let text = wait_for("the check", DEADLINE, || {
+            Some(figures(&busy, &[])).filter(|text| text.contains("database=\"quiet\"} 1\n"))
         });
-        let skipped = end(quorate().args(["check", "--no-compare", "--timeout", "10s", &busy])).out;
-        assert!(
-            skipped.contains(" skipped\n") && !skipped.contains("equal"),
-            "{skipped}"
-        );
-    }
+        assert!(text.contains("level=\"problem\",code=\"behind\""), "{text}");
+        assert!(text.contains("database=\"busy\"} 0\n"), "{text}");
+        assert!(text.contains("quorate_node_lag_entries{"), "{text}");
+    });
+    let skipped = end(quorate().args(["check", "--no-compare", "--timeout", "10s", &busy])).out;
+    assert!(
+        skipped.contains(" skipped\n") && !skipped.contains("equal"),
+        "{skipped}"
+    );
 }
 
 #[test]
@@ -153,9 +168,6 @@ fn recover_on_two_nodes_is_found_from_either() {
 #[test]
 fn a_node_that_returns_after_a_recover_is_told_by_its_history() {
     let mut cluster = Cluster::start(2);
-    if !cluster.has_own_engine() {
-        return quorate_testing::not_run("only the engine tells its term");
-    }
     (0..2).for_each(|index| cluster.kill(index));
     let recovered = end(quorate()
         .args(["recover", "--yes"])

@@ -145,19 +145,6 @@ fn the_nodes_end_with_a_killed_demonstration() {
 }
 
 #[test]
-fn a_missing_library_is_named_with_its_package() {
-    let directory = TempDir::new();
-    let output = demo(&directory)
-        .env("QUORATE_LIBDQLITE", directory.path().join("none.so"))
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    assert_eq!(text(&output.stdout), "");
-    assert!(text(&output.stderr).contains("a node needs the engine"));
-    assert_nothing_left(&directory);
-}
-
-#[test]
 fn an_argument_is_refused() {
     let output = Command::new(QUORATE).args(["demo", "--fast"]).output();
     let output = output.unwrap();

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::common::TempDir;
 use crate::common::cluster::{Cluster, DEADLINE};
 use quorate::dqlite::ClusterClient;
-use quorate::dqlite::node::library_version;
 use quorate::{CancelHandle, Outcome, Pool};
 use rusqlite::Connection;
 use rusqlite::types::Value;
@@ -279,23 +278,22 @@ fn values_that_do_not_match_their_declared_type_are_restored() {
 fn a_dump_is_private_and_creates_no_database() {
     let directory = TempDir::new();
     let path = directory.path().display().to_string();
-    let name = match library_version().unwrap() < (1, 15, 0) {
-        true => "x-wal",
-        false => "main",
-    };
-    let url = format!("dqlite://{path}/node/{name}");
+    let url = format!("dqlite://{path}/node/main");
     fails(
         &["dump", &url, &format!("{path}/copy")],
         "no data directory",
     );
     assert_eq!(std::fs::read_dir(&path).unwrap().count(), 0);
-    if name == "main" {
-        let lost = format!("dqlite://{path}/node/x-wal");
-        fails(&["sql", &lost, "CREATE TABLE t (n)"], "another name");
-    }
+    let lost = format!("dqlite://{path}/node/x-wal");
+    fails(&["sql", &lost, "CREATE TABLE t (n)"], "another name");
     // The dump is the first request to a node that has started again.
     succeeds(&["sql", &url, "CREATE TABLE t (n)"]);
     succeeds(&["dump", &url, &format!("{path}/copy")]);
-    let dump = directory.path().join("copy").join(name).metadata().unwrap();
+    let dump = directory
+        .path()
+        .join("copy")
+        .join("main")
+        .metadata()
+        .unwrap();
     assert_eq!(dump.permissions().mode() & 0o777, 0o600);
 }

@@ -12,7 +12,7 @@ use quorate::{Config, ErrorKind, LogLevel, Pool};
 
 use crate::common::apps::{Apps, Certificates};
 use crate::common::cluster::{Cluster, DEADLINE};
-use crate::common::{TempDir, loopback, not_run, wait_for};
+use crate::common::{TempDir, loopback, wait_for};
 
 /// Sends the bytes, and returns the status and the body of the answer.
 fn exchange(address: &str, request: &[u8]) -> Option<(u16, String)> {
@@ -43,14 +43,6 @@ pub(crate) fn wait_metric(address: &str, name: &str, accept: impl Fn(f64) -> boo
         let value = samples.find(|sample| sample.0 == name)?.1.parse().unwrap();
         accept(value).then_some(text)
     })
-}
-
-pub(crate) fn has_engine() -> bool {
-    let has_engine = Cluster::start(1).has_own_engine();
-    if !has_engine {
-        not_run("only the engine reports its state");
-    }
-    has_engine
 }
 
 /// Plain nodes, each with the option `--monitor`.
@@ -111,9 +103,6 @@ impl Watched {
 
 #[test]
 fn changes_of_the_leader_and_of_the_quorum_are_logged_and_served() {
-    if !has_engine() {
-        return;
-    }
     let mut watched = Watched::start(3);
     watched.wait_line(2, 0, " is a voter");
     let old = watched.cluster.leader();
@@ -159,9 +148,6 @@ fn changes_of_the_leader_and_of_the_quorum_are_logged_and_served() {
 
 #[test]
 fn a_node_that_waits_to_join_is_alive_and_not_ready() {
-    if !has_engine() {
-        return;
-    }
     let mut watched = Watched::start(1);
     watched.with_port(1).add();
     wait_answer(&watched.port(1), "/readyz", 503, "joining");
@@ -190,9 +176,6 @@ fn hold(path: &std::path::Path) -> File {
 
 #[test]
 fn a_loop_that_hangs_on_its_disk_is_not_alive() {
-    if !has_engine() {
-        return;
-    }
     // The only election has to be the one below.
     let mut watched = Watched::start_with(3, "150");
     let leader = watched.cluster.leader();
@@ -218,9 +201,6 @@ fn a_loop_that_hangs_on_its_disk_is_not_alive() {
 
 #[test]
 fn no_client_keeps_the_port_from_others() {
-    if !has_engine() {
-        return;
-    }
     let watched = Watched::start(1);
     let port = watched.port(0);
     let mut idle: Vec<_> = (0..40)
@@ -257,9 +237,6 @@ fn no_client_keeps_the_port_from_others() {
 
 #[test]
 fn the_expiry_of_the_certificate_is_a_metric() {
-    if !has_engine() {
-        return;
-    }
     let (port, directory) = (format!("{}:9101", loopback()), TempDir::new());
     let files = Certificates::new(directory.path());
     let [ca, cert, key] = ["ca.crt", "cluster.crt", "cluster.key"].map(|name| files.path(name));
@@ -278,9 +255,6 @@ fn release(listener: TcpListener) {
 
 #[test]
 fn an_embedded_node_serves_its_port_in_either_process() {
-    if !has_engine() {
-        return;
-    }
     let port = format!("{}:9101", loopback());
     for process in ["separate", "caller"] {
         let directory = TempDir::new();
@@ -313,9 +287,6 @@ fn an_embedded_node_serves_its_port_in_either_process() {
 
 #[test]
 fn an_app_that_stays_a_spare_is_ready() {
-    if !has_engine() {
-        return;
-    }
     let mut apps = Apps::new(&["--standbys", "0"]);
     apps.add();
     let (directory, host) = (TempDir::new(), loopback());

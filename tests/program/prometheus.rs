@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::common::cluster::{DEADLINE, spawn};
 use crate::common::{TempDir, loopback, size, wait_for};
-use crate::monitor::{Watched, get, has_engine, wait_metric};
+use crate::monitor::{Watched, get, wait_metric};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const RULES: &str = "scripts/prometheus/alerts.yml";
@@ -52,9 +52,6 @@ fn each_alert_fires_for_its_fault_alone() {
 
 #[test]
 fn the_metrics_are_those_of_the_manual_and_follow_the_node() {
-    if !has_engine() {
-        return;
-    }
     let watched = Watched::start(2);
     let (pool, port) = (watched.pool(), watched.port(watched.cluster.leader()));
     // On a busy machine, the leader may change.
@@ -167,9 +164,6 @@ impl Drop for Prometheus {
 
 #[test]
 fn prometheus_alerts_on_a_lost_node_and_a_held_lock() {
-    if !has_engine() {
-        return;
-    }
     // An election would end the transaction.
     let mut watched = Watched::start_with(3, "400");
     let ports = [0, 1, 2].map(|index| watched.port(index));

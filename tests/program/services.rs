@@ -9,7 +9,6 @@ use crate::backup::sql;
 use crate::common::cluster::spawn;
 use crate::common::shell::end;
 use crate::common::{TempDir, loopback, program_path, wait_for};
-use crate::monitor::has_engine;
 
 const UNITS: [&str; 4] = [
     "quorate-node.service",
@@ -84,21 +83,19 @@ fn the_commands_of_the_units_run_a_node_and_back_it_up() {
     let mut node = spawn(command(UNITS[0], "--die-with-parent 2>/dev/null"));
     sql(&format!("dqlite://{address}/app"), &["CREATE TABLE t (a)"]);
     let ended = end(&mut command(UNITS[1], ""));
-    if has_engine() {
-        let mut archiver = spawn(command(UNITS[2], "2>/dev/null"));
-        let mut list = Command::new(program_path());
-        list.args(["restore", "--list"])
-            .arg(directory.path().join("quorate-archive"));
-        let is_archived = || {
-            end(&mut list)
-                .out
-                .contains("timeline 1 covers")
-                .then_some(())
-        };
-        wait_for("a base backup", Duration::from_secs(60), is_archived);
-        archiver.kill().unwrap();
-        archiver.wait().unwrap();
-    }
+    let mut archiver = spawn(command(UNITS[2], "2>/dev/null"));
+    let mut list = Command::new(program_path());
+    list.args(["restore", "--list"])
+        .arg(directory.path().join("quorate-archive"));
+    let is_archived = || {
+        end(&mut list)
+            .out
+            .contains("timeline 1 covers")
+            .then_some(())
+    };
+    wait_for("a base backup", Duration::from_secs(60), is_archived);
+    archiver.kill().unwrap();
+    archiver.wait().unwrap();
     node.kill().unwrap();
     node.wait().unwrap();
     assert!(

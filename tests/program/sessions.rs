@@ -18,20 +18,16 @@ use crate::common::fake::{self, FakeLeader};
 use crate::common::raw::{Raw, RawError, frame, text};
 use crate::common::scripted::Step;
 use crate::common::shell::{DEADLINE, Ended, Shell, end, quorate, run};
-use crate::common::{TempDir, not_run, wait_for};
+use crate::common::{TempDir, wait_for};
 
 const SETTING: &str = "PRAGMA foreign_keys = ON";
 const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
 
-/// Returns a cluster with the table `t` in the database `app`, if it runs the engine.
-fn cluster(count: usize, options: &[&str]) -> Option<Cluster> {
-    if !Cluster::start(1).has_own_engine() {
-        not_run("only the engine lists its sessions");
-        return None;
-    }
+/// Returns a cluster with the table `t` in the database `app`.
+fn cluster(count: usize, options: &[&str]) -> Cluster {
     let cluster = Cluster::start_with(count, options);
     sql(&url(&cluster, "app"), &["CREATE TABLE t (a)"]);
-    Some(cluster)
+    cluster
 }
 
 fn open(cluster: &Cluster, database: &str) -> Raw {
@@ -74,9 +70,7 @@ fn kill_and_wait(url: &str, session: &Value) {
 
 #[test]
 fn a_forgotten_transaction_is_listed_with_its_client_and_ended() {
-    let Some(cluster) = cluster(1, &[]) else {
-        return;
-    };
+    let cluster = cluster(1, &[]);
     let directory = TempDir::new();
     let certificates = Certificates::new(directory.path());
     let [ca, cert, key] =
@@ -150,9 +144,7 @@ fn a_forgotten_transaction_is_listed_with_its_client_and_ended() {
 
 #[test]
 fn a_session_is_ended_while_it_waits_runs_or_sends_and_no_other_is() {
-    let Some(cluster) = cluster(1, &["--busy-timeout", "60000"]) else {
-        return;
-    };
+    let cluster = cluster(1, &["--busy-timeout", "60000"]);
     let url = url(&cluster, "app");
     let mut bystander = open(&cluster, "other");
     bystander.exec("BEGIN; CREATE TABLE u (a)").unwrap();
@@ -222,9 +214,7 @@ fn a_session_is_ended_while_it_waits_runs_or_sends_and_no_other_is() {
 
 #[test]
 fn a_commit_that_has_begun_is_not_undone_and_its_outcome_is_unknown() {
-    let Some(cluster) = cluster(2, &["--network-latency", "2000"]) else {
-        return;
-    };
+    let cluster = cluster(2, &["--network-latency", "2000"]);
     let (url, leader) = (url(&cluster, "app"), cluster.leader());
     let client = ClusterClient::open(&url)
         .unwrap()
@@ -254,9 +244,7 @@ fn a_commit_that_has_begun_is_not_undone_and_its_outcome_is_unknown() {
 
 #[test]
 fn an_id_names_no_other_session_after_a_restart_and_no_text_is_shown_raw() {
-    let Some(mut cluster) = cluster(1, &[]) else {
-        return;
-    };
+    let mut cluster = cluster(1, &[]);
     let url = url(&cluster, "app");
     let begin = |cluster: &Cluster| {
         let mut raw = open(cluster, "app");
@@ -282,9 +270,7 @@ fn an_id_names_no_other_session_after_a_restart_and_no_text_is_shown_raw() {
 
 #[test]
 fn check_and_top_name_a_lock_of_any_database() {
-    let Some(cluster) = cluster(1, &[]) else {
-        return;
-    };
+    let cluster = cluster(1, &[]);
     let url = url(&cluster, "new");
     let check = |options: &[&str]| end(quorate().args(["check", "--json", &url]).args(options));
     let finding = |checked: &Ended| {

@@ -10,9 +10,9 @@ from typing import NamedTuple
 import selection
 from scheduler import Kind, Stage
 from selection import ROOT
-from stages import BASE, BUILDS, CONFORMANCE, LATER_PROGRAMS, MAKE, ONLINE, alone, build, rust_tests, test
+from stages import BASE, BUILDS, CONFORMANCE, LATER_PROGRAMS, MAKE, OLD, ONLINE, STOCK_DQLITE, alone, build, rust_tests, test
 
-OLD = "QUORATE_LIBDQLITE=libdqlite.so.0"
+UPSTREAM = f"QUORATE_TEST_LIBDQLITE={ROOT}/target/engine-upstream/libdqlite.so.0"
 AS_MACOS = "QUORATE_PORTABLE=calls"
 # With so small a cache, nodes read their pages from files.
 ON_DISK = "QUORATE_TEST_DISK=20000"
@@ -23,7 +23,7 @@ RELEASES = [line.split() for line in (ROOT / "tests/released/releases.txt").read
 
 class Part(NamedTuple):
     stages: list[Stage]
-    # Whether it runs tests on another libdqlite, of which some need the installed engine.
+    # Whether it runs tests on stock nodes, of which some need the engine.
     may_skip: bool = False
 
 
@@ -74,9 +74,9 @@ PARTS = {
         [
             *BUILDS,
             LATER_PROGRAMS,
-            rust_tests("old-dqlite", Kind.TEST, ["dqlite"], selection.depends_on_version, OLD),
+            STOCK_DQLITE,
             rust_tests("old-dqlite-program", Kind.TEST, ["program"], lambda name: selection.is_in(name, "any_engine"), OLD),
-            rust_tests("unpatched-dqlite", Kind.TEST, ["dqlite"], selection.is_around_writes, "QUORATE_PATCHES=off"),
+            rust_tests("unpatched-dqlite", Kind.TEST, ["dqlite"], selection.is_around_writes, UPSTREAM, "stock-dqlite"),
             test("portable", f"{AS_MACOS} {CONFORMANCE} --timed no --language c --database postgres", "runners"),
             rust_tests("portable-lib", Kind.TEST, ["lib"], selection.is_portable, AS_MACOS),
             rust_tests("old-dqlite-alone", Kind.ALONE, ["dqlite"], selection.depends_on_version, OLD),

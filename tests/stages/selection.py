@@ -46,15 +46,15 @@ def is_in(test: str, *modules: str) -> bool:
 
 def depends_on_version(test: str) -> bool:
     """The other tests of tests/dqlite mostly wait for elections, or talk to servers that play a script."""
-    modules = ["abandoned", "batch", "directory", "dump", "files", "functions", "generated", "groups", "guarded_values"]
+    modules = ["batch", "dump", "files", "generated", "groups", "guarded_values"]
     modules += ["hazards", "large_writes", "partial_writes", "statements", "transactions", "values", "writers"]
     needs_engine = any(name in test for name in section("engine"))
     return is_in(test, *modules) and not is_in(test, "ended_transactions", "repeated_transactions") and not needs_engine
 
 
 def is_around_writes(test: str) -> bool:
-    """Those of the savepoint around a write, which neither the engine nor 1.11.1 needs."""
-    return is_in(test, "partial_writes", "ended_transactions")
+    """Those of the workarounds around a write that neither the engine nor 1.11.1 needs."""
+    return is_in(test, "partial_writes", "ended_transactions", "guarded_values")
 
 
 def is_portable(test: str) -> bool:

@@ -27,6 +27,8 @@ GO = f"{MAKE} --assume-old=go-compile go-own"
 # Those that `make test` runs.
 EXAMPLES = "--example picodata --example service --example standin --example conformance_runner"
 CONFORMANCE = "python3 tests/conformance/run.py"
+# Stock nodes on the system's libdqlite, which on Debian 12 is 1.11.1.
+OLD = "QUORATE_TEST_LIBDQLITE=libdqlite.so.0"
 
 
 def build(name: str, command: str, *needs: str) -> Stage:
@@ -48,7 +50,7 @@ def build_programs(name: str, *needs: str) -> Stage:
     return build(name, command, "library", *needs)
 
 
-def rust_tests(name: str, kind: Kind, programs: Iterable[str], is_chosen: Choice, variables: str = "") -> Stage:
+def rust_tests(name: str, kind: Kind, programs: Iterable[str], is_chosen: Choice, variables: str = "", *needs: str) -> Stage:
     """Return a stage for the chosen tests that are timed, if it runs alone, and otherwise for those that are not."""
     builders, is_alone = {program: BUILT_BY[program] for program in programs}, kind == Kind.ALONE
 
@@ -61,7 +63,7 @@ def rust_tests(name: str, kind: Kind, programs: Iterable[str], is_chosen: Choice
             for one in sorted(set(files) - set(BUILT_BY)) if program == "others" else [program]:
                 yield from (f"{variables} {command}" for command in rust.commands(files[one], is_due, 1 if is_alone else 2))
 
-    return Stage(name, kind, commands, ("engine", "library", *builders.values()))
+    return Stage(name, kind, commands, ("engine", "library", *builders.values(), *needs))
 
 
 def rust_stages(programs: Iterable[str]) -> list[Stage]:
@@ -80,6 +82,7 @@ BUILDS = [
     build_programs("unit-programs", "test-programs"),
 ]
 LATER_PROGRAMS = build_programs("later-programs", "unit-programs")
+STOCK_DQLITE = build("stock-dqlite", f"{MAKE} stock-dqlite", "engine")
 
 TEST = [
     *BUILDS,
@@ -102,6 +105,7 @@ REST = [
     # It mostly waits for downloads.
     Stage("python-tools", Kind.TEST, "scripts/install-deps.sh python"),
     build("go-compile", f"{MAKE} go-compile", "library"),
+    STOCK_DQLITE,
     build("sanitizer-engine", "python3 tests/engine/instrumented.py address --parts nodes --no-run", "engine"),
     build("lint", f"{MAKE} lint", "later-programs"),
     build("c-and-shell-lint", f"{MAKE} lint-c-and-shell", "engine"),
@@ -109,7 +113,7 @@ REST = [
     build("go-check", f"{MAKE} go-check", "go-compile"),
     build("conformance-lint", f"{MAKE} conformance-lint", "runners", "go-check", "python-tools"),
     test("python", f"{MAKE} python-own MARKED='not timed'", "python-tools"),
-    test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile"),
+    test("go", f"{GO} GO_SKIP='TestTimed.*'", "go-compile", "stock-dqlite"),
     test("errors", f"{MAKE} --assume-old=conformance-runners test-errors", "runners", "python-tools"),
     test("host-names", f"{MAKE} harmless EVENTS=postgres/name", "go-check"),
     test("limits", f"{MAKE} limits-quick PYTEST=--ignore=tests/limits/test_silence.py", "python-tools"),
@@ -122,7 +126,8 @@ REST = [
         "sanitizer-engine",
     ),
     *rust_stages(PROGRAMS["later-programs"]),
-    rust_tests("rust-later", Kind.TEST, BUILT_BY, selection.is_later),
+    rust_tests("rust-later", Kind.TEST, BUILT_BY, selection.is_later, "", "stock-dqlite"),
+    rust_tests("old-dqlite", Kind.TEST, ["dqlite"], selection.depends_on_version, OLD),
     test("manual", f"{MAKE} manual-test picodata-recordings", "runners"),
     test("released", f"{MAKE} test-released", "runners", "python-tools"),
     test("tools", f"{MAKE} test-tools", "later-programs", "python-tools"),

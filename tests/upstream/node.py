@@ -1,10 +1,7 @@
 """A dqlite node in a process of its own, and a client for it. They use only the public interface and the wire protocol."""
 
-import argparse
-import ctypes
 import os
 import random
-import signal
 import sys
 import tempfile
 import time
@@ -14,9 +11,9 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parent / "../../bindings/testing"))
 
-from dqlite_testing import Node, wire
+from dqlite_testing import STOCK_NODE, Node, stock_library, wire
 
-LIBRARY = os.environ.get("LIBDQLITE", "libdqlite.so.0")
+LIBRARY = stock_library()
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
 
 
@@ -62,7 +59,7 @@ def node(number: int = 1) -> Iterator[Server]:
     """Run the node with this id. SIGTERM makes it call dqlite_node_stop."""
     address = f"127.{random.randint(130, 200)}.{random.randint(1, 250)}.{number}:9001"
     with tempfile.TemporaryDirectory() as directory, tempfile.NamedTemporaryFile() as log:
-        server = Server(address, Path(directory), Path(log.name), node_id=number, prefix=[sys.executable], program=__file__)
+        server = Server(address, Path(directory), Path(log.name), node_id=number, program=STOCK_NODE)
         with server:
             try:
                 server.wait_until_ready()
@@ -80,20 +77,3 @@ def may_fail() -> Iterator[None]:
 
 def report(shows: bool) -> None:
     print("the fault shows" if shows else "the fault does not show")
-
-
-if __name__ == "__main__":
-    # This file takes the place of the program `quorate`.
-    parser = argparse.ArgumentParser()
-    for name in ("--id", "--address", "--dir"):
-        parser.add_argument(name)
-    options, _ = parser.parse_known_args()
-    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-    library, handle = ctypes.CDLL(LIBRARY), ctypes.c_void_p()
-    own, place = options.address.encode(), options.dir.encode()
-    assert library.dqlite_node_create(ctypes.c_uint64(int(options.id)), own, place, ctypes.byref(handle)) == 0
-    assert library.dqlite_node_set_bind_address(handle, own) == 0
-    assert library.dqlite_node_start(handle) == 0
-    print(f"ready id={options.id}", flush=True)
-    signal.sigwait([signal.SIGTERM])
-    os._exit(library.dqlite_node_stop(handle))

@@ -138,11 +138,7 @@ func TestTimedTheBusyTimeoutIsForNodesAndDrivers(t *testing.T) {
 	for _, options := range [][]dqlite.Option{{dqlite.WithBusyTimeout(0), dqlite.WithBlockSize(0)}, {dqlite.WithBusyTimeout(100)}, {dqlite.WithBlockSize(4096)}} {
 		node, err := dqlite.New(1, "@go-busy", t.TempDir(), options...)
 		must(t, err)
-		// libdqlite may be too old for them.
-		var failure *quorate.Error
-		if err := node.Start(); err != nil && (len(options) > 1 || !errors.As(err, &failure) || failure.Kind != quorate.KindUnsupported) {
-			t.Error(err)
-		}
+		must(t, node.Start())
 		must(t, node.Close())
 	}
 }

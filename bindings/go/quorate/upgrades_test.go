@@ -30,10 +30,6 @@ func TestTimedAScanTypeHoldsALateValue(t *testing.T) {
 		must(t, err)
 		columns, err := rows.ColumnTypes()
 		must(t, err)
-		if columns[0].ScanType() == reflect.TypeOf(int64(0)) {
-			must(t, rows.Close())
-			testcluster.Skip(t, "only the engine sends declared types")
-		}
 		var n sql.NullInt64
 		odd, amount := reflect.New(columns[1].ScanType()).Interface(), reflect.New(columns[2].ScanType()).Interface()
 		for wanted := int64(1); rows.Next(); wanted++ {

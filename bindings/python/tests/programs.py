@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import os
-import re
 import subprocess
 import sys
 import textwrap
@@ -30,15 +29,11 @@ def run(program: str, *arguments: object, timeout: float = 30) -> str:
 
 
 def ended(process: subprocess.Popen[str], timeout: float = 30) -> str:
-    """Wait for a program to exit, check that it succeeded and wrote no errors, and return its output.
-
-    The warning about an old libdqlite is no error.
-    """
+    """Wait for a program to exit, check that it succeeded and wrote no errors, and return its output."""
     try:
         output, errors = process.communicate(timeout=timeout)
     finally:
         process.kill()
-    errors = re.sub(r"(?m)^.*this node runs dqlite 1\.11.*\n", "", errors)
     assert (process.returncode, errors) == (0, ""), f"status {process.returncode}: {errors}"
     return output
 

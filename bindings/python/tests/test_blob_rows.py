@@ -7,7 +7,6 @@ have the same bytes, so no comparison can tell them apart. sqlite3 is the judge 
 from __future__ import annotations
 
 import itertools
-import os
 import sqlite3
 import zlib
 from contextlib import closing, suppress
@@ -15,8 +14,6 @@ from operator import setitem
 
 import pytest
 from quorate import sqlite3 as ours
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 SCHEMA = """
     PRAGMA foreign_keys = ON;

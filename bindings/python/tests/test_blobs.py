@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 import sys
 import threading
@@ -13,7 +12,6 @@ from contextlib import closing, nullcontext
 import pytest
 from quorate import sqlite3 as ours
 
-needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 LARGE = random.Random(0).randbytes(12_000_001)
 
 
@@ -41,7 +39,6 @@ def test_a_blob_has_one_version_of_its_value(dqlite, is_native, monkeypatch):
                 access()
 
 
-@needs_engine
 @pytest.mark.parametrize("own", ["SELECT 1", "SELECT count(*) FROM t"])
 def test_a_large_blob_is_received_as_it_is_read(db, tmp_path, own):
     db.execute("CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
@@ -60,7 +57,6 @@ def test_a_large_blob_is_received_as_it_is_read(db, tmp_path, own):
     assert (blob[-3:], blob.read() == LARGE[9:]) == (LARGE[-3:], True)
 
 
-@needs_engine
 def test_any_part_is_read_without_the_others(db, tmp_path):
     db.execute("CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
     blob = db.blobopen("t", "v", 1, readonly=True)
@@ -90,7 +86,6 @@ def test_a_blob_expires_only_through_a_write_that_can_reach_it(db, tmp_path, lin
         assert blob.read() == b"old"
 
 
-@needs_engine
 @pytest.mark.parametrize("check", ["", "CHECK (v NOT NULL)"])
 def test_a_write_leaves_the_counters(db, check):
     db.executescript(f"CREATE TABLE t (v {check}); INSERT INTO t VALUES (x'01'), (x'02')")
@@ -98,7 +93,6 @@ def test_a_write_leaves_the_counters(db, check):
     assert (*db.execute("SELECT changes(), last_insert_rowid()").fetchone(), db.total_changes) == (2, 2, 2)
 
 
-@needs_engine
 @pytest.mark.parametrize("own", ["DROP TABLE u", "VACUUM", "BEGIN; INSERT INTO t VALUES (1); ROLLBACK", "ALTER TABLE t ADD w"])
 def test_a_blob_is_in_the_way_of_no_statement(db, own):
     db.executescript("CREATE TABLE u (v); CREATE TABLE t (v)").execute("INSERT INTO t VALUES (?)", (LARGE,))
@@ -107,7 +101,6 @@ def test_a_blob_is_in_the_way_of_no_statement(db, own):
         assert hash(blob.read()) == hash(LARGE)
 
 
-@needs_engine
 @pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le"])
 def test_a_write_fires_no_trigger_and_follows_its_transaction(db, encoding):
     db.executescript(f"PRAGMA encoding = '{encoding}'; CREATE TABLE t (v); INSERT INTO t VALUES (x'010203')")
@@ -145,7 +138,6 @@ def test_a_write_follows_checks_and_generated_columns(db):
         db.blobopen("u", "v", 1)
 
 
-@needs_engine
 def test_the_functions_of_the_node_check_their_arguments(db):
     db.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (x'01'), (x'02'); BEGIN IMMEDIATE")
     read = "SELECT quorate_blob_read('main', 't', 'v', rowid, 0, ?, ?) FROM t"
@@ -324,7 +316,6 @@ def test_a_row_is_not_taken_for_deleted_without_an_answer(db, record, monkeypatc
     assert record[0].read() == bytes([7, 7, 7])
 
 
-@needs_engine
 def test_the_query_for_a_blobs_row_has_the_time_that_its_statement_has_left(tmp_path, monkeypatch):
     left = []
 
@@ -381,7 +372,6 @@ def test_a_delete_that_rolls_back_gives_the_next_transaction_no_snapshot(db, rec
     assert db.execute("SELECT hex(v) FROM t").fetchall() == [("010203",)]
 
 
-@needs_engine
 def test_a_blob_leaves_the_rows_of_returning_to_their_cursor(tmp_path):
     with closing(ours.connect(f"dqlite://{tmp_path}/db?max_message=1048576")) as db:
         db.execute("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 3000) SELECT x'00' AS v FROM n")

@@ -7,7 +7,6 @@ import shutil
 import signal
 import sqlite3
 import subprocess
-import sys
 import textwrap
 import threading
 import time
@@ -18,8 +17,6 @@ import quorate
 import sqlalchemy as sa
 
 import programs
-
-needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 
 @pytest.fixture
@@ -379,13 +376,6 @@ def test_ctrl_c_in_a_function_that_dials_ends_the_call() -> None:
     assert programs.ended(process, 10) == "interrupted\n"
 
 
-def test_a_missing_library_is_named(own: str) -> None:
-    program = "import quorate, sys; quorate.connect(sys.argv[1])"
-    surroundings = {**os.environ, "QUORATE_LIBDQLITE": "/nowhere/libdqlite.so.0"}
-    done = subprocess.run([sys.executable, "-c", program, own], env=surroundings, capture_output=True, text=True)
-    assert "a node needs the engine" in done.stderr
-
-
 def test_sqlalchemy_has_paths_as_for_sqlite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     metadata = sa.MetaData()
@@ -419,7 +409,6 @@ def test_a_path_of_a_database_on_servers_names_the_dialect_for_it(dialect: str) 
         url.get_dialect()().create_connect_args(url)
 
 
-@needs_engine
 @pytest.mark.parametrize("option", ["storage=disk", "quota=50MiB"])
 def test_a_limit_of_memory_that_comes_too_late_is_told_once(own: str, tmp_path: Path, option: str) -> None:
     program = """

@@ -1,6 +1,5 @@
 """`early_answers`, while a commit cannot become durable. tests/schedules and tests/faults have generated races and faults."""
 
-import os
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 
@@ -11,7 +10,6 @@ from dqlite_testing import DqliteNodes, wire
 
 from clusters import wait_for
 
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 COUNT = "SELECT count(*) FROM t"
 LONG, MOMENT = 30, 0.15
 

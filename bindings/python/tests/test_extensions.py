@@ -22,8 +22,6 @@ from dqlite_testing.cluster import FAST_ELECTIONS
 from dqlite_testing.node import Node, NotReady, default_program
 from processes import wait_for
 
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
-
 SCHEMA = """
     CREATE TABLE word (text TEXT COLLATE by_length PRIMARY KEY, n, doubled AS (twice(n)) STORED) WITHOUT ROWID;
     CREATE INDEX by_twice ON word (twice(n));
@@ -184,12 +182,6 @@ def test_a_file_that_does_not_load_stops_the_start(library: Path, tmp_path: Path
             assert node.wait() != 0
     with Node(f"{loopback()}:9001", tmp_path / "data", tmp_path / "log", arguments=["--extension", library]) as node:
         node.wait_until_ready()
-
-
-def test_a_library_without_the_engine_refuses_the_option(url: str, library: Path) -> None:
-    program = "try: quorate.Pool(sys.argv[1], extensions=sys.argv[2:])\nexcept quorate.NotSupportedError as error: print(error)"
-    for environment in ({"QUORATE_LIBDQLITE": "libdqlite.so.0"}, {"QUORATE_PATCHES": "off"}):
-        assert "need the engine" in python(program, url, library, **environment)
 
 
 def test_a_library_that_another_sqlite_has_loaded_is_refused(url: str, library: Path) -> None:

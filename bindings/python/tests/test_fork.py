@@ -98,7 +98,6 @@ ACTIONS = [
 ]
 
 
-@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 @pytest.mark.parametrize("start", ["", "from gevent import monkey; monkey.patch_all()"], ids=["threads", "gevent"])
 def test_a_child_leaves_its_parent_the_functions(start: str, tmp_path: Path) -> None:
     assert programs.run(f"{start}\nimport select{CHILD}", tmp_path / "db", *ACTIONS, timeout=120) == ""

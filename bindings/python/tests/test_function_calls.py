@@ -1,7 +1,6 @@
 """Calls of a program's functions take a socket or a mailbox. Their judge is sqlite3."""
 
 import itertools
-import os
 import random
 import sqlite3
 import threading
@@ -12,8 +11,6 @@ import pytest
 import quorate.sqlite3
 from quorate import _declarations as c
 from quorate.sqlite3 import _callbacks
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
@@ -149,7 +148,6 @@ with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeou
     assert programs.run(PATCH + IMPORT + program, picodata) == "3000\n"
 
 
-@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 def test_local_reads_need_no_thread_and_still_let_others_run(tmp_path: Path) -> None:
     program = """
 from quorate import _gevent

@@ -12,8 +12,6 @@ from dqlite_testing import Node, wire
 
 import programs
 
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
-
 
 def wait_for(condition):
     end = time.monotonic() + 60

@@ -89,7 +89,6 @@ def test_a_timeout_that_waits_for_the_rest_does_not_end_it(picodata: str) -> Non
         assert [row[0] for row in cursor] == list(range(1, 1001))
 
 
-@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 def test_a_node_whose_file_is_full_says_so_behind_the_rows(tmp_path: Path) -> None:
     nodes = DqliteNodes(tmp_path, loopback(), 1)
     with nodes, quorate.connect(f"dqlite://{nodes.address(0)}/test", autocommit=True) as db:

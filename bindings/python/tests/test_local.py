@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -11,7 +10,6 @@ import pytest
 import quorate
 from quorate import sqlite3 as ours
 
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 ROWS = "SELECT n, 'text' AS s FROM t WHERE n < ?"
 STEPS = [
     "(c := read(3)).fetchone(), c.description, c.rowcount, c.lastrowid, next(c), c.fetchall(), c.fetchone(), c.rowcount",

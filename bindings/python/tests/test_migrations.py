@@ -1,12 +1,9 @@
 """What a connection sees after the migration of another."""
 
-import os
 from contextlib import closing
 
 import pytest
 import quorate
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 SCHEMA = """
 DROP VIEW IF EXISTS v; DROP TABLE IF EXISTS u; DROP TABLE IF EXISTS t;

@@ -4,11 +4,9 @@ import contextlib
 import os
 import socket
 
-import pytest
 import quorate
 
 
-@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 def test_no_answer_waits_for_an_acknowledgement(tmp_path):
     with socket.create_server((f"127.78.{os.getpid() >> 8 & 255}.{os.getpid() & 255}", 0)) as free:
         host, port = free.getsockname()

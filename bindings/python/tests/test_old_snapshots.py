@@ -1,12 +1,9 @@
 """A local read that has missed a page of its transaction's snapshot leaves nothing behind."""
 
-import os
 from contextlib import closing
 
 import pytest
 import quorate
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 SCHEMA = """
 CREATE TABLE t (a, b, c); CREATE INDEX ta ON t (a); CREATE INDEX tb ON t (b, c DESC);

@@ -84,8 +84,6 @@ def test_the_wheel_has_the_program(clean: Path, tmp_path: Path) -> None:
 def test_the_wheel_has_an_engine_that_needs_only_libc(clean: Path, tmp_path: Path) -> None:
     (package,) = clean.parents[1].glob("lib/*/site-packages/quorate")
     engine = package / "engine"
-    if os.environ.get("ENGINE") == "system":
-        pytest.skip("ENGINE=system leaves it out")
     assert "LGPL" in (engine / "licenses/dqlite").read_text("utf-8")
     assert (engine / "licenses/GPL-3").exists()
     assert list(engine.glob("licenses/source/dqlite_*.orig.tar.*"))
@@ -101,7 +99,7 @@ def test_the_wheel_has_an_engine_that_needs_only_libc(clean: Path, tmp_path: Pat
     command = [str(clean), "-I", "-c", program, f"dqlite://{tmp_path}/main"]
     mapped = subprocess.run(command, env={}, stdout=subprocess.PIPE, text=True, check=True).stdout.split()
     files = {Path(word) for word in mapped if Path(word).name.startswith(("libdqlite", "libraft", "libsqlite3"))}
-    assert files == {engine.resolve() / "libdqlite.so.0"}
+    assert files == set()
 
 
 def test_the_wheel_has_its_tags_and_files(wheel: Path) -> None:

@@ -1,17 +1,13 @@
 """Writers go on while the node's loop applies an entry, at whichever step that loses its processor."""
 
-import os
 import random
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
 import quorate
 
 import programs
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 # It takes about as long as a pause, and is never true.
 SLOW = "(WITH c (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT 8000) SELECT max(i) FROM c) < 0"

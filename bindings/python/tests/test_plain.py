@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-import os
 import random
 import sqlite3
 import uuid
@@ -39,10 +38,8 @@ STATEMENTS = [
     "SELECT id FROM t WHERE ? BETWEEN a AND b OR {c} NOT IN (?) ORDER BY id",
     "SELECT CASE {c} WHEN ? THEN 1 END, typeof(?), hex(?) FROM t ORDER BY id",
 ]
-ON_THE_ENGINE = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 
-@ON_THE_ENGINE
 @pytest.mark.parametrize("seed", range(3))
 def test_sqlite_judges_the_rows_the_bytes_and_the_texts(dqlite: str, seed: int) -> None:
     chance, sent, found = random.Random(seed), set(), 0
@@ -70,7 +67,6 @@ def test_sqlite_judges_the_rows_the_bytes_and_the_texts(dqlite: str, seed: int) 
         assert len(prepared) > 20 and prepared <= sent
 
 
-@ON_THE_ENGINE
 def test_a_plain_pool_reads_dates_and_remembers_nothing(dqlite: str) -> None:
     with quorate.Pool(dqlite) as usual, quorate.Pool(dqlite, rewrite="off") as plain, plain.connection() as db:
         usual.exec("CREATE TABLE t (day DATE, at DATETIME, odd DATETIME)")

@@ -28,8 +28,6 @@ from dqlite_testing import DqliteNodes
 from dqlite_testing.cluster import FAST_ELECTIONS
 from dqlite_testing.node import ROOT, default_program
 
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
-
 STEPS = int(os.environ.get("QUORATE_EXTENSION_STEPS", "150"))
 Statement = tuple[str, tuple[Any, ...]]
 

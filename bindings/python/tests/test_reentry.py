@@ -21,11 +21,9 @@ from quorate._decode import Buffer
 import programs
 
 STRIDE = 3 if os.environ.get("QUORATE_TEST_LONG") else 181
-needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 with_both = pytest.mark.parametrize("module", [sqlite3, ours])
 
 
-@needs_engine
 @pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
 def test_a_guest_at_any_step_harms_nothing(module, database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
@@ -73,7 +71,6 @@ other.execute("DROP TABLE waits")
 """
 
 
-@needs_engine
 @pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
 @pytest.mark.timed
 def test_a_handler_can_close_during_an_endless_wait(module, database, request, tmp_path):
@@ -120,7 +117,6 @@ for call, rows in CALLS.items():
 """
 
 
-@needs_engine
 @pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
 def test_a_handler_writes_during_a_wait_for_a_lock(module, database, request, tmp_path, table):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app?busy_timeout=100s"
@@ -182,14 +178,12 @@ print(*other.execute("SELECT count(*) FROM outer_rows").fetchone())
 """
 
 
-@needs_engine
 @pytest.mark.parametrize("module", ["quorate.sqlite3", "quorate"])
 @pytest.mark.timed
 def test_a_handler_completes_the_statement_that_it_has_interrupted(module, tmp_path):
     assert programs.run(COMPLETES, module, f"dqlite://{tmp_path}/app", timeout=300) == "3\n"
 
 
-@needs_engine
 @pytest.mark.parametrize(("rows", "first"), [(0, "db.interrupt()"), (3000, "None")])
 @pytest.mark.timed
 def test_a_handler_commits_beside_an_endless_query(rows, first, tmp_path):
@@ -246,7 +240,6 @@ def test_rows_join_no_transaction_of_their_generator(dqlite, table, autocommit):
         assert db.execute(f"SELECT n FROM {table}").fetchall() == [(1,), (2,)]
 
 
-@needs_engine
 def test_rows_that_a_guest_has_set_aside_keep_their_timeout():
     endless = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT zeroblob(1000) FROM n WHERE i < 5000"
     with quorate.connect(":memory:", timeout=100) as db:
@@ -276,7 +269,6 @@ def test_an_adapter_finds_the_rows_before_written(module, level):
 
 
 @pytest.mark.parametrize("level", ["", None])
-@needs_engine
 def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch):
     def is_locked():
         with suppress(quorate.OperationalError):
@@ -304,7 +296,6 @@ def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch)
         assert db.execute("SELECT n FROM t").fetchall() == [(1,), (2,), (0,)]
 
 
-@needs_engine
 @pytest.mark.parametrize("is_interrupted", [False, True])
 def test_a_handler_writes_after_the_statement_that_ends_their_transaction(is_interrupted, monkeypatch):
     def handle():
@@ -344,7 +335,6 @@ def long_list(db):
     assert db.in_transaction
 
 
-@needs_engine
 @pytest.mark.parametrize("end", ["commit", "rollback"])
 @pytest.mark.parametrize(
     ("module", "call", "rows"),
@@ -373,7 +363,6 @@ def test_a_handler_splits_no_call(module, call, rows, end, monkeypatch):
         assert db.execute("SELECT count(*) FROM t").fetchone() == (rows,)
 
 
-@needs_engine
 def test_the_commit_of_a_handler_includes_the_write_that_waits_for_the_lock(tmp_path, monkeypatch):
     with closing(ours.connect(tmp_path / "db", timeout=100)) as db, closing(ours.connect(tmp_path / "db")) as other:
         other.execute("CREATE TABLE t (n)").execute("BEGIN IMMEDIATE")
@@ -412,8 +401,7 @@ def test_an_iterator_is_asked_for_a_row_after_the_one_before_has_run(module):
 
     with closing(module.connect(":memory:", check_same_thread=False)) as db, ThreadPoolExecutor(1) as workers, db:
         db.execute("CREATE TABLE t (n UNIQUE, before)")
-        if os.environ.get("QUORATE_LIBDQLITE") != "libdqlite.so.0":
-            db.create_function("unused", 1, abs)
+        db.create_function("unused", 1, abs)
         rest = rows()
         with pytest.raises(module.IntegrityError):
             db.executemany("INSERT INTO t VALUES (?, ?)", rest)
@@ -431,7 +419,6 @@ def test_rows_after_an_error_are_not_counted(module, level):
         assert db.total_changes == 2
 
 
-@needs_engine
 @with_both
 @pytest.mark.parametrize("level", ["", None])
 def test_rows_after_an_error_leave_no_row_id(module, level):
@@ -503,7 +490,6 @@ def test_a_failed_list_undoes_no_write_of_another_thread():
         assert db.execute("SELECT count(*) FROM t WHERE n > 0").fetchone() == (300,)
 
 
-@needs_engine
 @pytest.mark.timed
 def test_an_interrupted_list_keeps_the_rows_before():
     counted = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?) INSERT INTO t SELECT count(*) FROM n"

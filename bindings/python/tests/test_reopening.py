@@ -55,5 +55,4 @@ def test_the_end_of_an_unchanged_log_is_not_recorded_again(tmp_path: Path) -> No
     before = record.read_text()
     os.utime(record, (0, 0))
     request(tmp_path, "0")
-    # A system's libdqlite may add an entry at each start.
-    assert record.stat().st_mtime == 0 or record.read_text() != before
+    assert record.stat().st_mtime == 0 and record.read_text() == before

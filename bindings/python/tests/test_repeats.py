@@ -2,7 +2,6 @@
 through the module. Their judge is sqlite3."""
 
 import itertools
-import os
 import random
 import signal
 import sqlite3
@@ -12,8 +11,6 @@ from pathlib import Path
 
 import pytest
 import quorate.sqlite3
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 STATEMENTS = (
     "INSERT INTO t VALUES (:n, :v)",

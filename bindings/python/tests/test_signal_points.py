@@ -4,13 +4,10 @@ Random signals (test_signals.py) seldom meet a rare path. Here a trace function 
 call, and in a loop.
 """
 
-import os
 
 import pytest
 
 import programs
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 PROGRAM = """
 import dis, inspect, os, sys, quorate

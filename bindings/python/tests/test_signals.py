@@ -136,7 +136,6 @@ def test_the_session_and_its_transaction_stay(connect: str, database: str, reque
     assert programs.run(program, url, SIGNALS, timeout=300 + SIGNALS) == "usable\n"
 
 
-@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 def test_a_thread_that_a_handler_joins_does_not_wait_for_its_connection() -> None:
     code = """
         import signal, threading

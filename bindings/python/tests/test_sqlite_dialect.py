@@ -17,7 +17,6 @@ from alembic.operations import Operations
 import programs
 from clusters import ROOT, Cluster
 
-needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 FAMILY = [
     "CREATE TABLE author (id INTEGER PRIMARY KEY)",
     "CREATE TABLE book (author REFERENCES author ON DELETE CASCADE)",
@@ -71,7 +70,6 @@ def habits(engine):
         yield attempt(db, "SELECT * FROM book"), db.connection.isolation_level
 
 
-@needs_engine
 @pytest.mark.parametrize(
     "place",
     ["", "/:memory:", "/shop.db", "/{}/shop.db", "/file:shop.db?uri=true&mode=rwc&timeout=1", "/file::memory:?uri=true", None],
@@ -87,7 +85,6 @@ def test_beside_sqlite3(place, tmp_path, monkeypatch, request):
     assert found[1] == found[0]
 
 
-@needs_engine
 def test_an_embedded_database_has_functions_threads_and_forks(tmp_path):
     def twice(number):
         with engine.connect() as db:
@@ -165,7 +162,6 @@ def test_a_failover_invalidates_the_connections():
         cluster.end()
 
 
-@needs_engine
 @pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
 @pytest.mark.parametrize("name", ["a b%?", ":memory:"])
 def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
@@ -178,7 +174,6 @@ def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
     assert os.listdir(tmp_path) == [name] * (name != ":memory:")
 
 
-@needs_engine
 @pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
 def test_the_folder_of_a_path_with_options_may_come_after_the_engine(tmp_path):
     with engine_at(f"sqlite+quorate:///{tmp_path}/later/db?storage=disk&uri=false") as engine:

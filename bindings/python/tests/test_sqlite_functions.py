@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextvars
 import gc
-import os
 import signal
 import socket
 import sqlite3
@@ -18,8 +17,6 @@ from typing import Any
 
 import pytest
 from quorate import sqlite3 as ours
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 NUMBERS = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
 

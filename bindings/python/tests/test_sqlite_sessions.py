@@ -3,7 +3,6 @@ programs of the same kind."""
 
 from __future__ import annotations
 
-import os
 import sqlite3
 import threading
 from collections.abc import Iterator
@@ -15,8 +14,6 @@ import quorate
 from quorate import sqlite3 as ours
 
 from clusters import Cluster
-
-pytestmark = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 
 ENDLESS = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
 SETUP = "PRAGMA foreign_keys = ON; CREATE TEMP TABLE own (n); CREATE TABLE t (n marked)"
@@ -135,7 +132,7 @@ def test_declared_types_need_no_other_statement(dqlite: str, module: Any, monkey
 
 @pytest.mark.usefixtures("marked")
 def test_declared_types_are_found_on_another_server(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("QUORATE_PATCHES", "off")
+    monkeypatch.setenv("QUORATE_TEST_LIBDQLITE", "libdqlite.so.0")
     node = Cluster("dqlite", 1)
     try:
         with quorate.connect(node.url, detect_types=quorate.PARSE_DECLTYPES) as db:

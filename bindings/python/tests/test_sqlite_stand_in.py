@@ -30,7 +30,6 @@ with sa.create_engine("sqlite:///" + sys.argv[1]).connect() as connection:
 """
 
 
-@pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="SQLAlchemy's functions need the engine")
 @pytest.mark.parametrize("module", ['sys.modules["quorate.sqlite3"]', 'sys.modules.pop("quorate.sqlite3")'])
 def test_libraries_get_the_module_from_sys_modules(module: str, tmp_path: Path) -> None:
     swap = f'import sys, quorate.sqlite3; sys.modules["sqlite3"] = {module}'

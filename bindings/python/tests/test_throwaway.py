@@ -13,9 +13,7 @@ from pathlib import Path
 import pytest
 import quorate
 
-pytestmark = pytest.mark.skipif(
-    os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0" or sys.platform != "linux", reason="needs the engine"
-)
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the engine")
 
 
 def open_segments(folder: Path) -> set[tuple[int, bool]]:

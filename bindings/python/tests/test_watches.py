@@ -17,7 +17,6 @@ from quorate import sqlite3
 import programs
 from clusters import wait_for
 
-needs_engine = pytest.mark.skipif(os.environ.get("QUORATE_LIBDQLITE") == "libdqlite.so.0", reason="needs the engine")
 LONG = 30
 SCHEMA = """
     CREATE TABLE job (id INTEGER PRIMARY KEY, parent REFERENCES other ON DELETE CASCADE, name UNIQUE, bytes);
@@ -58,7 +57,6 @@ def restore(pool, folder):
     command("restore", folder / "backup", pool.url, "--replace")
 
 
-@needs_engine
 @pytest.mark.parametrize(
     "write",
     [
@@ -91,7 +89,6 @@ def test_the_leader_answers_a_held_question_by_itself(pool, dqlite_cluster, tmp_
         assert position >= max(of_all, of_job) > before + 1
 
 
-@needs_engine
 @pytest.mark.parametrize("once", ["on", "off"])
 def test_what_changes_no_row_of_a_table_does_not_wake_its_watch(pool, threads, once):
     with quorate.Pool(pool.url, exactly_once=once) as writer:
@@ -153,7 +150,6 @@ def test_names_are_text_and_bad_ones_are_refused(pool):
             watch.wait(-1)
 
 
-@needs_engine
 def test_many_watches_share_one_connection_and_wake_apart(pool, threads):
     with quorate.Pool(pool.url) as watching:
         watches = {name: [watching.watch([name]) for _ in range(4)] for name in ("job", "empty")}
@@ -205,7 +201,6 @@ def test_a_leader_that_goes_silent_before_the_tables_are_looked_up_is_left(tmp_p
             assert watch.wait(0)
 
 
-@needs_engine
 def test_a_view_that_needs_a_function_of_the_program_can_be_watched(tmp_path):
     with closing(sqlite3.connect(f"dqlite://{tmp_path}/main", isolation_level=None)) as connection:
         connection.create_function("twice", 1, lambda value: 2 * value)
@@ -215,7 +210,6 @@ def test_a_view_that_needs_a_function_of_the_program_can_be_watched(tmp_path):
             assert watch.wait(LONG)
 
 
-@needs_engine
 def test_the_next_read_of_a_follower_sees_the_change(tmp_path):
     first = programs.address()
     with quorate.Pool(f"dqlite://{tmp_path}/leader/main", address=first) as leader:

@@ -2,6 +2,6 @@
 
 from . import wire
 from .cluster import DqliteNodes
-from .node import ROOT, Node, NotReady, default_program
+from .node import ROOT, STOCK_NODE, Node, NotReady, default_program, is_stock, stock_library
 
-__all__ = ["ROOT", "DqliteNodes", "Node", "NotReady", "default_program", "wire"]
+__all__ = ["ROOT", "STOCK_NODE", "DqliteNodes", "Node", "NotReady", "default_program", "is_stock", "stock_library", "wire"]

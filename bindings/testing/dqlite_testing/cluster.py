@@ -9,7 +9,7 @@ from typing import TypeVar
 from processes import DEADLINE, Processes, wait_for
 
 from . import wire
-from .node import Node, default_program
+from .node import STOCK_NODE, Node, default_program, is_stock
 
 # A follower starts an election after 15 times as many milliseconds.
 FAST_ELECTIONS = ("--network-latency", "30")
@@ -36,7 +36,8 @@ class DqliteNodes(Processes[Node]):
     ) -> None:
         super().__init__(directory, host, count)
         directory.mkdir(exist_ok=True)
-        self.arguments, self.program, self.environment = list(arguments), program or default_program(), environment
+        self.arguments, self.environment = list(arguments), environment
+        self.program = program or (STOCK_NODE if is_stock() else default_program())
 
     def __enter__(self: Self) -> Self:
         try:

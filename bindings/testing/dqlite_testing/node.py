@@ -10,10 +10,22 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
+# As the `program` of a node, this runs a stock libdqlite.
+STOCK_NODE = ROOT / "bindings/testing/stock_node.py"
+STOCK_VARIABLE = "QUORATE_TEST_LIBDQLITE"
 
 
 def default_program() -> str:
     return os.environ.get("QUORATE_PROGRAM", str(ROOT / "target/debug/quorate"))
+
+
+def stock_library() -> str:
+    return os.environ.get(STOCK_VARIABLE) or "libdqlite.so.0"
+
+
+def is_stock() -> bool:
+    """Report whether the clusters that name no program consist of stock nodes."""
+    return bool(os.environ.get(STOCK_VARIABLE))
 
 
 class NotReady(RuntimeError):

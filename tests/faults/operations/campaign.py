@@ -20,7 +20,6 @@ from one_run import SIZES, Result, live, plan
 
 # isort: split
 # `machines` has made this one importable.
-from causes import has_engine
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -88,7 +87,7 @@ def parse() -> argparse.Namespace:
 def main() -> int:
     arguments = parse()
     programs, libraries = (arguments.prefix / name if arguments.prefix else ROOT / "target/debug" for name in ("bin", "lib"))
-    shares = has_engine() and not arguments.prefix
+    shares = not arguments.prefix
     build = Build(programs.absolute() / "quorate", libraries.absolute() / "libquorate.so", arguments.package.absolute(), shares)
     began, seeds = time.monotonic(), itertools.count(arguments.seed)
     results: list[Result] = []

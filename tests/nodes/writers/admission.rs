@@ -13,7 +13,7 @@ const NOT_FOUND: u64 = 12;
 #[test]
 fn an_unknown_statement_ends_no_transaction() {
     let begins_whole = 0x4e33;
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let mut client = connect(&cluster);
     assert_eq!(client.run_with("BEGIN", begins_whole), Answer::Changes(0));
     client.send_request(FINALIZE, 0, &[77 << 32]);
@@ -24,7 +24,7 @@ fn an_unknown_statement_ends_no_transaction() {
 #[test]
 fn the_end_of_a_turn_refuses_only_statements() {
     let (begins_turn, continues_turn, counters) = (0x5431, 0x5432, 5);
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let mut client = connect(&cluster);
     client.run_with("SELECT 1", begins_turn);
     // A turn lasts 25 ms.
@@ -38,7 +38,7 @@ fn the_end_of_a_turn_refuses_only_statements() {
 
 #[test]
 fn a_leader_does_not_deny_that_it_leads() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let mut client = Raw::connect(cluster.address(0)).unwrap();
     let load_of_one_page = [4u64, 0, 1, 0].map(u64::to_le_bytes).concat();
     let error = client.ask(COPY, &load_of_one_page, COPY).unwrap_err();

@@ -8,7 +8,7 @@ use fastrand::Rng;
 
 use super::client::{Answer, Client};
 use super::{connect, start};
-use crate::common::cluster::{Cluster, DEADLINE};
+use crate::common::cluster::{Cluster, DEADLINE, Server};
 use crate::common::raw::{Cell, Raw};
 use crate::common::wait_for;
 
@@ -130,20 +130,17 @@ const PATIENT: &[&str] = &["--network-latency", "300"];
 
 #[test]
 fn shared_commits_leave_what_sqlite_leaves() {
-    if let Some(cluster) = start(2, PATIENT) {
-        compare(&cluster, true);
-    }
+    compare(&start(2, PATIENT), true);
 }
 
 /// VACUUM can stop a follower on 1.11.1, whoever leads.
 #[test]
 fn other_servers_follow_shared_commits() {
-    if let Some(mut cluster) = start(1, PATIENT) {
-        cluster.use_system_library();
-        let other = cluster.add();
-        cluster.join(other);
-        compare(&cluster, false);
-    }
+    let mut cluster = start(1, PATIENT);
+    cluster.set_server(Server::stock());
+    let other = cluster.add();
+    cluster.join(other);
+    compare(&cluster, false);
 }
 
 /// The cluster has two nodes.

@@ -82,9 +82,7 @@ fn until_reached(scene: impl FnMut() -> bool) {
 
 #[test]
 fn no_answer_leaves_before_what_it_has_seen_is_committed() {
-    let Some(cluster) = start(2, PATIENT) else {
-        return;
-    };
+    let cluster = start(2, PATIENT);
     until_reached(|| {
         let mut stall = Stall::begin(&cluster, WRITERS);
         let is_reached = stall.all_have_run();
@@ -117,9 +115,7 @@ fn no_answer_leaves_before_what_it_has_seen_is_committed() {
 
 #[test]
 fn no_reader_sees_a_commit_that_is_not_applied() {
-    let Some(cluster) = start(2, PATIENT) else {
-        return;
-    };
+    let cluster = start(2, PATIENT);
     until_reached(|| {
         let mut stall = Stall::begin(&cluster, &WRITERS[..6]);
         let have_run = stall.all_have_run();
@@ -138,9 +134,7 @@ fn no_reader_sees_a_commit_that_is_not_applied() {
 
 #[test]
 fn no_reader_waits_for_snapshots_that_lie_ahead() {
-    let Some(cluster) = start(2, PATIENT) else {
-        return;
-    };
+    let cluster = start(2, PATIENT);
     let address = cluster.address(cluster.leader());
     // Each pair leaves another snapshot, and SQLite has read marks for four.
     let writers = [WRITERS[0], &["BEGIN; CREATE TABLE IF NOT EXISTS t (x)"]].repeat(6);
@@ -166,7 +160,7 @@ fn no_reader_waits_for_snapshots_that_lie_ahead() {
 
 #[test]
 fn a_lost_entry_takes_all_along_that_was_built_on_it() {
-    let Some(cluster) = start(2, &[]) else { return };
+    let cluster = start(2, &[]);
     until_reached(|| {
         let mut stall = Stall::begin(&cluster, WRITERS);
         let is_reached = stall.all_have_run() && !stall.first.has_answer();
@@ -205,7 +199,7 @@ fn a_lost_entry_takes_all_along_that_was_built_on_it() {
 
 #[test]
 fn a_writer_that_fails_is_slow_or_is_stopped_changes_no_other() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let mut owner = connect(&cluster);
     owner.exec("BEGIN IMMEDIATE; INSERT INTO t (x) VALUES (0)");
     let slow = format!("INSERT INTO t (x) SELECT 10 UNION ALL SELECT * FROM ({ENDLESS})");
@@ -240,9 +234,7 @@ fn a_writer_that_fails_is_slow_or_is_stopped_changes_no_other() {
 
 #[test]
 fn no_writer_begins_behind_an_entry_that_is_stalled() {
-    let Some(cluster) = start(2, PATIENT) else {
-        return;
-    };
+    let cluster = start(2, PATIENT);
     let slow = format!("INSERT INTO t (x) SELECT * FROM ({ENDLESS})");
     let mut stall = Stall::begin(&cluster, &[&[&slow], &["INSERT INTO t (x) VALUES (1)"]]);
     wait_for("the commit is proposed", DEADLINE, || {

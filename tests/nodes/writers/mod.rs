@@ -7,20 +7,16 @@ mod invariants;
 mod queue;
 
 use crate::common::cluster::{Cluster, DEADLINE};
-use crate::common::{not_run, wait_for};
+use crate::common::wait_for;
 use client::{Client, WAITING};
 
 const ENDLESS: &str =
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
 
-fn start(count: usize, options: &[&str]) -> Option<Cluster> {
+fn start(count: usize, options: &[&str]) -> Cluster {
     let cluster = Cluster::start_with(count, options);
-    if !cluster.has_own_engine() {
-        not_run("it needs the engine");
-        return None;
-    }
     connect(&cluster).exec("CREATE TABLE t (id INTEGER PRIMARY KEY, x UNIQUE)");
-    Some(cluster)
+    cluster
 }
 
 fn connect(cluster: &Cluster) -> Client {

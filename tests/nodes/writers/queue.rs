@@ -13,7 +13,7 @@ const BUSY_AMID_TEXT: u64 = 0x4e05;
 
 #[test]
 fn writers_run_in_the_order_of_their_arrival() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let mut owner = connect(&cluster);
     owner.exec("BEGIN IMMEDIATE");
     let insert: &[&str] = &["INSERT INTO t (x) VALUES (random()) RETURNING id"];
@@ -26,7 +26,7 @@ fn writers_run_in_the_order_of_their_arrival() {
 
 #[test]
 fn a_writer_that_has_given_up_never_runs() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     for waits_for_node in [true, false] {
         let mut owner = connect(&cluster);
         owner.exec("DELETE FROM t; BEGIN IMMEDIATE");
@@ -51,7 +51,7 @@ fn a_writer_that_has_given_up_never_runs() {
 #[test]
 fn the_turn_of_a_released_pool_begins_with_the_lock() {
     let (begins_turn, continues_turn) = (0x5431, 0x5432);
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let (mut owner, mut writer) = (connect(&cluster), connect(&cluster));
     // A busy machine may end a turn too.
     let has_run = (0..30).any(|_| {
@@ -69,7 +69,7 @@ fn the_turn_of_a_released_pool_begins_with_the_lock() {
 
 #[test]
 fn a_writer_waits_for_its_limit() {
-    let Some(cluster) = start(1, &[]) else { return };
+    let cluster = start(1, &[]);
     let (mut owner, mut writer) = (connect(&cluster), connect(&cluster));
     owner.exec("BEGIN IMMEDIATE");
     let insert = "INSERT INTO t (x) VALUES (1)";

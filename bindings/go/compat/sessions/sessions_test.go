@@ -49,9 +49,6 @@ func init() {
 }
 
 func openBoth(t *testing.T) map[string]*sql.DB {
-	if os.Getenv("QUORATE_LIBDQLITE") != "" || os.Getenv("QUORATE_PATCHES") == "off" {
-		testcluster.Skip(t, "only the engine speaks the native protocol")
-	}
 	return map[string]*sql.DB{
 		"embedded": open(t, "quorate", "dqlite://"+filepath.Join(t.TempDir(), "data", "own")),
 		"TCP":      open(t, "quorate", testcluster.Single(t, "dqlite").URL),

@@ -19,7 +19,6 @@ var seed = flag.Int64("seed", 1, "the seed of the calls that are made with go-dq
 
 const (
 	module = "github.com/canonical/go-dqlite/v3"
-	engine = "../../../../target/engine/libdqlite.so.0"
 	// margin is how much longer a call may take with this module than with go-dqlite: less than the library's wait for a lock.
 	margin = 4 * time.Second
 )
@@ -43,13 +42,15 @@ func originalSource(t *testing.T) string {
 	return run(t, "testdata/calls", "go", "list", "-m", "-f", "{{.Dir}}", module)
 }
 
-// engineHeaders returns the directory that has the header of the engine's dqlite, or says that there is none.
-func engineHeaders(t *testing.T) string {
-	if _, err := os.Stat(engine); err != nil {
-		run(t, ".", "../../../../scripts/not-run.sh", t.Name(), "the part with apps needs the engine; `make engine` builds it")
-		return ""
+// stockDqlite returns the library of the engine's dqlite without our changes, and the directory of its header.
+func stockDqlite(t *testing.T) (library, headers string) {
+	root, err := filepath.Abs("../../../..")
+	must(t, err)
+	library = filepath.Join(root, "target/engine-upstream/libdqlite.so.0")
+	if _, err := os.Stat(library); err != nil {
+		run(t, root, "make", "stock-dqlite")
 	}
-	return filepath.Join(run(t, ".", "../../../../engine/sources.sh"), "dqlite/include")
+	return library, filepath.Join(run(t, root, "engine/sources.sh"), "dqlite/include")
 }
 
 // answer is a line of testdata/calls.
@@ -73,17 +74,13 @@ func answers(t *testing.T, isOriginal bool) []answer {
 	}
 	// With this tag, go-dqlite's store uses the system's SQLite, which need not be compiled.
 	command := []string{"go", "build", "-mod=mod", "-o", "calls", "-tags", "libsqlite3"}
-	if headers := engineHeaders(t); headers != "" {
-		command[len(command)-1] += ",apps"
-		if isOriginal {
-			// go-dqlite's nodes run on the engine too. A flag for the compiler would keep Go from using its cache.
-			library, err := filepath.Abs(engine)
-			must(t, err)
-			for _, name := range []string{"libdqlite.so", "libquorate-engine.so.0"} {
-				must(t, os.Symlink(library, filepath.Join(dir, name)))
-			}
-			command = append([]string{"env", "C_INCLUDE_PATH=" + headers, "LIBRARY_PATH=" + dir, "LD_RUN_PATH=" + dir}, command...)
+	if isOriginal {
+		// Debian 12's libdqlite is too old for go-dqlite's nodes. A flag for the compiler would keep Go from using its cache.
+		library, headers := stockDqlite(t)
+		for _, name := range []string{"libdqlite.so", "libdqlite.so.0"} {
+			must(t, os.Symlink(library, filepath.Join(dir, name)))
 		}
+		command = append([]string{"env", "C_INCLUDE_PATH=" + headers, "LIBRARY_PATH=" + dir, "LD_RUN_PATH=" + dir}, command...)
 	}
 	run(t, dir, command...)
 
@@ -168,7 +165,7 @@ func TestTheSameCallsGiveTheSameAnswersButForThoseInTheManual(t *testing.T) {
 			t.Errorf("the manual has a difference that there is not: %s", both)
 		}
 	}
-	if len(expected) > 0 && engineHeaders(t) != "" {
+	if len(expected) > 0 {
 		t.Errorf("the manual has calls that are not made: %v", expected)
 	}
 	t.Logf("%d of %d calls differ", different, len(ours))

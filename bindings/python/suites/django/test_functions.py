@@ -246,9 +246,7 @@ def test_a_search_that_would_not_end_is_given_up(node):
         node.execute(r"SELECT ? REGEXP '^(a|aa)+\1b'", ("a" * 60 + "cb",))
 
 
-def test_the_programs_own_sqlite_has_none_of_them(tmp_path, monkeypatch):
-    """The system's libdqlite and Python's sqlite3 share one SQLite."""
-    monkeypatch.setenv("QUORATE_LIBDQLITE", "libdqlite.so.0")
+def test_the_programs_own_sqlite_has_none_of_them(tmp_path):
     program = """
         import sqlite3, sys, quorate
         with quorate.connect(f"dqlite://{sys.argv[1]}/node/main?node_process=caller") as node:

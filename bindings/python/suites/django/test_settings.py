@@ -153,6 +153,6 @@ def test_the_settings_of_the_manual_open_a_database(tmp_path, monkeypatch):
 
 def test_the_node_of_a_site_and_of_its_shell_gets_the_extensions():
     database = backend(NAME="db", OPTIONS={"extensions": [Path("/no,such.so")]})
-    with pytest.raises(Exception, match=r"/no,such\.so|need the engine"):
+    with pytest.raises(Exception, match=r"/no,such\.so"):
         database.ensure_connection()
     assert database.client.settings_to_cmd_args_env(database.settings_dict, [])[0][2].endswith("?extensions=/no%5C%2Csuch.so")
