@@ -5632,9 +5632,7 @@ void quorate_cluster_free(struct quorate_cluster *cluster);
  * Nodes
  * =====
  *
- * A node is a dqlite server that runs inside this process, using libdqlite. That library is loaded at run time, so a
- * program that is only a client does not need it. It is the file named by the option `library` or the environment
- * variable `QUORATE_LIBDQLITE`, or else quorate's engine, or else the system's `libdqlite.so.0`. Configure a node with
+ * A node is a dqlite server that runs inside this process, on the engine that is linked into this library. Configure a node with
  * a `quorate_node_config`, then start it. Its threads run with all signals blocked, except those for faults. Any
  * thread may use a node.
  */
@@ -5919,7 +5917,7 @@ quorate_status quorate_app_config_set_roles(const struct quorate_app_config *con
 
 /**
  * Sets the callback that receives the app's log messages. Without one they are discarded, except for a few important
- * warnings, which go to standard error, for example about an old libdqlite. `user_data` and `destroy` may be NULL.
+ * warnings, which go to standard error. `user_data` and `destroy` may be NULL.
  *
  * Since 0.2.0.
  */

@@ -170,7 +170,7 @@ pub unsafe extern "C" fn quorate_app_config_set_roles(
 }
 
 /// Sets the callback that receives the app's log messages. Without one they are discarded, except for a few important
-/// warnings, which go to standard error, for example about an old libdqlite. `user_data` and `destroy` may be NULL.
+/// warnings, which go to standard error. `user_data` and `destroy` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_app_config_set_log(
     config: *const quorate_app_config,

@@ -1,8 +1,6 @@
 //! Nodes
 //!
-//! A node is a dqlite server that runs inside this process, using libdqlite. That library is loaded at run time, so a
-//! program that is only a client does not need it. It is the file named by the option `library` or the environment
-//! variable `QUORATE_LIBDQLITE`, or else quorate's engine, or else the system's `libdqlite.so.0`. Configure a node with
+//! A node is a dqlite server that runs inside this process, on the engine that is linked into this library. Configure a node with
 //! a `quorate_node_config`, then start it. Its threads run with all signals blocked, except those for faults. Any
 //! thread may use a node.
 

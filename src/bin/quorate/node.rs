@@ -451,7 +451,7 @@ impl Options {
     }
 }
 
-/// Calls a setter only for an option that was given: an older libdqlite refuses those that it does not have.
+/// Calls a setter only for an option that was given.
 fn set<B, T>(builder: B, value: Option<T>, setter: impl FnOnce(B, T) -> B) -> B {
     match value {
         Some(value) => setter(builder, value),
