@@ -129,7 +129,7 @@ pub(crate) struct Options {
     /// The flags that a node refuses, each with its cure.
     #[arg(long, hide = true, value_parser = refuse("library"))]
     library: Option<String>,
-    #[arg(long, hide = true, num_args = 0, default_missing_value = "on", value_parser = refuse("role_management"))]
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = refuse("role_management"))]
     role_management: Option<String>,
     #[arg(long, hide = true, value_parser = refuse("target_voters"))]
     target_voters: Option<String>,
