@@ -36,7 +36,8 @@ flags_of() {
     dqlite/test/*) echo -O0 -g1 -w -Idqlite $DQLITE_FLAGS ;;
     dqlite/*) echo -g -Wall -Wextra $([ ! -e quorate ] || echo -include quorate/hooks.h) $DQLITE_FLAGS ;;
     quorate/*) echo -g -Wall -Wextra -iquote quorate -isystem dqlite $DQLITE_FLAGS ;;
-    libuv/*) echo -g1 -std=gnu11 -Ilibuv/include -Ilibuv/src ;;
+    # Its destructors would destroy the locks of the pool at the exit of a program, under a node that still runs.
+    libuv/*) echo -g1 -Ddestructor=unused -std=gnu11 -Ilibuv/include -Ilibuv/src ;;
     # SSE2 lacks the multiplication of XXH32, so its vectorised loop is the slower one.
     lz4/lib/xxhash.c) echo -g1 -fno-tree-vectorize ;;
     lz4/*) echo -g1 ;;
