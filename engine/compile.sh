@@ -85,6 +85,16 @@ common="-fPIC -fno-strict-aliasing -fno-semantic-interposition -ffunction-sectio
     -D_FILE_OFFSET_BITS=64 -fstack-protector-strong -fstack-clash-protection $branches -fasynchronous-unwind-tables
     -Werror=implicit-function-declaration -U_FORTIFY_SOURCE ${instrument:--O2 -D_FORTIFY_SOURCE=2}"
 
+# Debian's musl-gcc sees none of the system's headers. Those of the kernel are the same for each C library.
+if ! $cc -E -include linux/futex.h -x c /dev/null >/dev/null 2>&1; then
+    machine=$($cc -dumpmachine)
+    asm=/usr/include/${machine%%-*}-linux-gnu/asm
+    [ -d "$asm" ] || fail "$cc finds no headers of the kernel; install linux-headers on Alpine, or linux-libc-dev on Debian"
+    mkdir -p kernel
+    ln -sf /usr/include/linux /usr/include/asm-generic "$asm" kernel
+    common="$common -idirafter kernel"
+fi
+
 own=$([ ! -e quorate ] || find quorate/ -name '*.c' | sort)
 # SQLite is first because it takes longer than all the others. dqlite's own Makefile lists the files of its library.
 files="sqlite/sqlite3.c

@@ -25,10 +25,13 @@ ar=${ENGINE_AR:-$($cc -print-prog-name=ar)}
 for tool in "${ld%% *}" "$objcopy" "$ar"; do
     command -v "$tool" >/dev/null || fail "its build needs the program $tool; install binutils"
 done
+unfit() {
+    fail "$1 has failed; for another processor, name its binutils in ENGINE_LD, ENGINE_OBJCOPY and ENGINE_AR"
+}
 flags=$(tr ' ' '\n' <link.flags)
-$ld -r -o engine.o $(echo "$flags" | sed -n '/\.o$/p; s/^-Wl,--wrap=/--wrap=/p')
+$ld -r -o engine.o $(echo "$flags" | sed -n '/\.o$/p; s/^-Wl,--wrap=/--wrap=/p') || unfit "$ld"
 sed -n 's/^[a-z].*/& quorate_engine_&/p' "$here/exports" >renamed
-"$objcopy" --redefine-syms=renamed engine.o
+"$objcopy" --redefine-syms=renamed engine.o || unfit "$objcopy"
 case $1 in
 *.a)
     "$objcopy" --wildcard --keep-global-symbol='quorate_engine_*' engine.o
