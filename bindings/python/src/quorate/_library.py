@@ -56,8 +56,8 @@ def _load(path: str) -> Any:
         function.restype = answer
         function.argtypes = None if name in _UNCHECKED else arguments
     version = library.quorate_version()
-    # A newer library with the same soname has everything that an older one had.
-    if version // 1_000_000 != VERSION_MAJOR or version // 1_000 % 1_000 < VERSION_MINOR:
+    # The library is opened by its path, not by its soname, and a later release may have changed a function.
+    if divmod(version // 1_000, 1_000) != (VERSION_MAJOR, VERSION_MINOR):
         raise ImportError(f"{path} is version {version}, whose ABI is incompatible with this package")
     return library
 
