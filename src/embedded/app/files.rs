@@ -222,7 +222,6 @@ fn find_self(log: &[NodeInfo], address: Option<&str>) -> Option<NodeInfo> {
     }
 }
 
-/// libdqlite could make one, but the node may be about to load another than the default.
 fn random_id() -> Result<u64> {
     let random = ring::rand::generate(&ring::rand::SystemRandom::new());
     let none = |_| {

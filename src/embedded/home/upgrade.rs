@@ -141,7 +141,7 @@ impl Home {
             }
             let is_other_ready = |user: &u32| *user == std::process::id() || marks.is_ready(*user);
             let obstacle = if !can_start {
-                "this release's engine or its program `quorate` is missing"
+                "this release's program `quorate` is missing"
             } else if !is_ready || seats.has_hurried() {
                 "a connection keeps a transaction, a result, functions or a temporary table, or has read total_changes() or \
                  data_version, or calls have short timeouts"

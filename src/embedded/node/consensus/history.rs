@@ -9,7 +9,6 @@
 //!    does not start again. The outsider's cluster has a node at this address, and clients would write to both.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -114,10 +113,7 @@ impl Gate {
     }
 
     /// Returns a function that connects with `dial` where that is allowed.
-    pub(crate) fn around(
-        self: &Arc<Self>,
-        dial: impl Fn(&str, Deadline) -> io::Result<OwnedFd> + Send + Sync + 'static,
-    ) -> Arc<DialFn> {
+    pub(crate) fn around(self: &Arc<Self>, dial: Arc<DialFn>) -> Arc<DialFn> {
         let gate = Arc::clone(self);
         Arc::new(move |address, deadline| {
             gate.admit(address, deadline).map_err(io::Error::other)?;

@@ -23,7 +23,6 @@ use crate::embedded::node::storage::format::{FORMAT, LZ4};
 use crate::error::{Error, ErrorKind, Result};
 
 const SQLITE: &[u8] = b"SQLite format 3\0";
-/// The first bytes of SQLite's write-ahead log.
 /// The number of bytes of a file that are examined.
 const HEAD: u64 = 4096;
 /// raft's limit for the name of a file, in bytes, with its NUL.

@@ -31,7 +31,6 @@ use crate::embedded::node::transport;
 use crate::embedded::node::transport::address::Bindable;
 use crate::embedded::thread::start_thread;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::lock::Mutex;
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::net::socket::Keepalive;
@@ -110,18 +109,14 @@ impl RawNode {
         dial: Option<Arc<DialFn>>,
         stop_timeout: Duration,
     ) -> Result<RawNode> {
-        /// dqlite numbers the file systems of its nodes without a lock.
-        static CREATING: Mutex<()> = Mutex::new(());
         hold_locks_at_forks();
         add_to_nodes()?;
-        let creating = CREATING.lock();
         let mut handle = ptr::null_mut();
         // SAFETY: both texts end with a NUL and are copied before the call returns; `handle` is valid for writes.
         let code = unsafe {
             calls::on_warning(patches::warn);
             calls::dqlite_node_create(id, address.as_ptr(), directory.as_ptr(), &raw mut handle)
         };
-        drop(creating);
         let handle = NonNull::new(handle).ok_or_else(|| failed("create the node", code, ""))?;
         if code != 0 {
             // The object is not destroyed but leaked. Whenever a create fails, libdqlite leaves a VFS inside the

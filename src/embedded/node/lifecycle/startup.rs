@@ -216,8 +216,7 @@ impl Startup {
 
     /// Returns the function with which the node connects to others. `own` is that of its transport.
     pub(crate) fn dial(&self, own: Arc<DialFn>) -> Arc<DialFn> {
-        self.gate
-            .around(move |address, deadline| own(address, deadline))
+        self.gate.around(own)
     }
 
     /// Returns where the engine reports a failure from which the node cannot go on.
