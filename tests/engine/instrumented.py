@@ -96,11 +96,12 @@ def main() -> int:
         "large": [sys.executable, "tests/surface/large.py", "--megabytes", "40", "--untimed"],
     }
     commands = {part: [programs.get(first, first), *rest] for part, (first, *rest) in commands.items()}
-    lists = (subprocess.check_output([*commands[part], "--list"]) for part in {"nodes", "dqlite"} & set(options.parts))
-    if options.only and not any(b": test" in listed for listed in lists):
-        parser.error(f"no test has {' or '.join(options.only)} in its name")
     # The sanitizers' map of memory does not go with every layout that the kernel chooses.
     start = ["setarch", "--addr-no-randomize", "env", f"LD_PRELOAD={preload}"]
+    in_rust = {"nodes", "dqlite"} & set(options.parts)
+    lists = (subprocess.check_output([*start, *commands[part], "--list"], env=variables) for part in in_rust)
+    if options.only and not any(b": test" in listed for listed in lists):
+        parser.error(f"no test has {' or '.join(options.only)} in its name")
     parts = [part for part in options.parts if part not in left_out(options.variant)]
     failed = [part for part in parts if subprocess.run([*start, *commands[part]], cwd=ROOT, env=variables).returncode]
     found = sorted(reports.glob("report.*"))

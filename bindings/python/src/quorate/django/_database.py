@@ -89,7 +89,7 @@ def _ask(connection: quorate.Connection) -> Server:
     if value("django_date_extract('year', '2000-01-01')") is None:
         raise quorate.NotSupportedError(
             f"the node {connection.node} lacks the SQL functions that Django needs: run every node of the cluster with "
-            "quorate 0.3 or later, as `quorate node` or as an embedded database"
+            "quorate, as `quorate node` or as an embedded database"
         )
     if value("power(2, 2)") is None:
         raise quorate.NotSupportedError(
