@@ -11,6 +11,7 @@ mod node;
 mod options;
 pub(crate) mod postgres;
 mod quota;
+mod removed;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -22,8 +23,8 @@ pub(crate) use crate::config::dqlite::{DqliteConfig, LookupConfig, NodeOptions, 
 pub(crate) use crate::config::duration::parse_duration;
 pub(crate) use crate::config::entry::{parse_switch, word};
 pub(crate) use crate::config::extensions::{EXTENSIONS_FORM, locate_extension, parse_extensions};
-pub(crate) use crate::config::options::{ONE_ENGINE, removed};
 pub(crate) use crate::config::quota::{QUOTA_FORM, Quota, parse_quota};
+pub(crate) use crate::config::removed::{ONE_ENGINE, removed};
 pub(crate) use crate::config::storage::{STORAGE_FORM, Storage, cache_of_tests, parse_storage};
 
 use std::fmt;

@@ -12,6 +12,7 @@ use crate::config::entry::{
     positive_count, switch, text, word, words,
 };
 use crate::config::postgres::Scheme;
+use crate::config::removed::removed;
 use crate::config::{
     Config, Consistency, Database, Multiplexing, SessionReset, bad, dqlite, node, postgres,
 };
@@ -207,26 +208,6 @@ pub(super) const FREE_TEXT_OPTIONS: [&str; 6] = [
     "failure_domain",
     "service_url",
 ];
-
-/// The cure for whoever names another libdqlite.
-pub(crate) const ONE_ENGINE: &str = "every node runs the engine that is linked into quorate, which opens the directory of any dqlite; \
-    remove this, or run another dqlite by its own program and connect to that";
-
-/// Returns the error for an option that was removed, with its cure.
-pub(crate) fn removed(name: &str) -> Option<Error> {
-    let cure = match name {
-        "compatibility" => {
-            "leave it out, after the steps for it under \"Upgrading\" in CHANGELOG.md; without those, a program may miss its rows"
-        }
-        "library" => ONE_ENGINE,
-        "disk_mode" => "use storage=disk, with which the directory opens as it is",
-        "role_management" | "target_voters" | "target_standbys" => {
-            "an app, an embedded database and `quorate node` assign roles by themselves; set their options voters and standbys"
-        }
-        _ => return None,
-    };
-    Some(bad(format!("the option {name} was removed: {cure}")))
-}
 
 /// Reports whether a connection string for `database` has the word `name`.
 pub(super) fn is_known(database: Database, name: &str) -> bool {

@@ -211,7 +211,6 @@ impl Feed {
 }
 
 fn unsupported(link: &Link) -> Error {
-    let message =
-        "the leader cannot send its log: run all nodes on the engine of quorate 0.4.0 or later";
+    let message = "the leader cannot send its log: run all nodes on the engine of quorate";
     Error::new(ErrorKind::Unsupported, message).with_node(&*link.address)
 }
