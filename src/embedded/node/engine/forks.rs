@@ -41,7 +41,8 @@ extern "C" fn release() {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     use std::ffi::c_void;
     use std::sync::mpsc;
