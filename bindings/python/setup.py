@@ -57,6 +57,9 @@ class WithLicenses(build_py):
         super().run()
         if not BUILT or platform.system() != "Linux":
             return
+        if not shutil.which("rustc"):
+            # setuptools-rust says so next, and the user need not wait for the sources first.
+            return
         assert CRATE
         folder = Path(HERE / "src" if self.editable_mode else self.build_lib, "quorate/engine/licenses")
         shutil.rmtree(folder, ignore_errors=True)
