@@ -134,7 +134,7 @@ def test_a_command_runs_while_the_engine_is_built_and_either_can_fail(packed, en
 def test_the_engine_exports_only_what_rust_calls():
     archive = ROOT / "target/engine/libquorate-engine.a"
     listed = subprocess.check_output(["nm", "-g", "--defined-only", "-j", archive], text=True)
-    called = re.findall(r"^    (\w+)\(", (ROOT / "src/embedded/node/engine/calls.rs").read_text(), re.M)
+    called = re.findall(r"^    (?!pub\()(\w+)\(", (ROOT / "src/embedded/node/engine/calls.rs").read_text(), re.M)
     assert sorted(listed.split()) == sorted(f"quorate_engine_{name}" for name in [*called, "sqlite3_randomness"])
 
 
