@@ -57,12 +57,13 @@ const SHARED: &[OptionEntry] = &[
         positive
     ),
     field!("statement_cache", statement_cache, count),
-    words!("placeholders", placeholders, "native, question, named, numbered or pyformat", [
+    words!("placeholders", placeholders, "native, question, named, numbered, pyformat or sqlite", [
         "native" => Placeholders::Native,
         "question" => Placeholders::Question,
         "named" => Placeholders::Named,
         "numbered" => Placeholders::Numbered,
-        "pyformat" => Placeholders::Pyformat
+        "pyformat" => Placeholders::Pyformat,
+        "sqlite" => Placeholders::Sqlite
     ]),
     entry(
         "sslmode",

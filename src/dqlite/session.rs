@@ -382,7 +382,6 @@ impl Session for DqliteSession {
                 if kind.pragma {
                     self.setup.note_sent(&facts);
                 }
-                self.check_numbers(text);
                 let prepared = self.prepare_text(sql, kind, call)?;
                 // Whether it cascades is decided when it is prepared (`connection/dropped_settings`).
                 if facts.drops_table {

@@ -97,7 +97,7 @@ pub(crate) use crate::sql::parameters::literals::literals_as_parameters;
 pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
 pub(crate) use crate::sql::parameters::terms::Comparison;
 pub(crate) use crate::sql::placeholder::{
-    Placeholders, Rewritten, has_numbered, misplaced_number, original_position, placeholders,
+    Placeholders, Rewritten, has_numbered, may_have_numbered, original_position, placeholders,
     pyformat_placeholders, rewrite,
 };
 pub(crate) use crate::sql::redact::{command_and_table, redacted};

@@ -7,7 +7,7 @@
 mod numbered;
 mod pyformat;
 
-pub(crate) use numbered::{has_numbered, misplaced_number};
+pub(crate) use numbered::{has_numbered, may_have_numbered};
 pub(crate) use pyformat::pyformat_placeholders;
 
 use std::borrow::Cow;
@@ -30,15 +30,18 @@ pub(crate) enum Placeholders {
     Named,
     /// psycopg's `%s` or `%(name)s`. A text that has neither may have the server's own.
     Pyformat,
-    /// PostgreSQL's `$n`, which is the n-th value on dqlite too. A text without one may have the server's own.
+    /// PostgreSQL's `$n`. A text without one may have the server's own. On dqlite, a text with one is read in this style
+    /// whichever the pool has, except for [`Sqlite`](Placeholders::Sqlite).
     Numbered,
+    /// As in SQLite's other drivers, `$1` is a name, which takes its value by its first place in the statement.
+    Sqlite,
 }
 
 impl Placeholders {
     /// Returns the name of the style in error messages.
     fn as_str(self) -> &'static str {
         match self {
-            Placeholders::Native => "the server's own",
+            Placeholders::Native | Placeholders::Sqlite => "the server's own",
             Placeholders::Question => "`?`",
             Placeholders::Named => "`:name`",
             Placeholders::Pyformat => "`%s`, or every one as `%(name)s`",
@@ -49,7 +52,7 @@ impl Placeholders {
     /// Returns the style for PostgreSQL's protocol, where numbers are the server's own.
     pub(crate) fn of_postgres(self) -> Self {
         match self {
-            Placeholders::Numbered => Placeholders::Native,
+            Placeholders::Numbered | Placeholders::Sqlite => Placeholders::Native,
             style => style,
         }
     }
@@ -83,7 +86,9 @@ pub(crate) fn rewrite<'a>(
     from: Placeholders,
     dialect: Dialect,
 ) -> Result<Rewritten<'a>> {
-    if from == Placeholders::Native || from == Placeholders::Numbered && dialect.is_postgres() {
+    if matches!(from, Placeholders::Native | Placeholders::Sqlite)
+        || from == Placeholders::Numbered && dialect.is_postgres()
+    {
         return Ok(Rewritten {
             sql: Cow::Borrowed(sql),
             parameters: parameters(sql, dialect)?,

@@ -1,5 +1,6 @@
 //! A text on its way through a call, and what a pool remembers of the texts that it has seen.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::ops::Deref;
 use std::sync::atomic::AtomicU8;
@@ -14,7 +15,7 @@ use crate::sql::dialect::Dialect;
 use crate::sql::facts::Facts;
 use crate::sql::parameter::{ParameterList, parameters};
 use crate::sql::parameters::flow::{Flow, flows};
-use crate::sql::placeholder::{Placeholders, rewrite};
+use crate::sql::placeholder::{Placeholders, has_numbered, rewrite};
 use crate::sql::sharing::Names;
 
 /// The most texts that a pool remembers, and the most bytes in all of them.
@@ -115,7 +116,7 @@ pub(crate) struct Scanned {
     facts: Facts,
     parameters: OnceLock<Arc<ParameterList>>,
     flows: OnceLock<Vec<Flow>>,
-    native: OnceLock<Box<str>>,
+    native: OnceLock<Option<Box<str>>>,
     names: OnceLock<Names>,
     /// How many of its last runs in a row were answered quickly, up to a limit. Only sessions with Picodata count them.
     pub(crate) quick_runs: AtomicU8,
@@ -147,10 +148,24 @@ impl Scanned {
         self.flows.get_or_init(|| flows(&self.sql, self.dialect))
     }
 
-    /// Returns the text with the server's own placeholders. `from` is the style of the pool, and so the same in each call.
-    pub(crate) fn native(&self, from: Placeholders) -> Result<&str> {
-        let find = || Ok(rewrite(&self.sql, from, self.dialect)?.sql.into());
-        get_or_try(&self.native, find).map(|sql| &**sql)
+    /// Returns the text with SQLite's own placeholders, unless it has only those. `from` is the style of the pool, and so the same in
+    /// each call.
+    pub(crate) fn native(&self, from: Placeholders) -> Result<Option<&str>> {
+        let find = || {
+            let sql = match from {
+                Placeholders::Pyformat => rewrite(&self.sql, from, self.dialect)?.sql,
+                _ => Cow::Borrowed(&*self.sql),
+            };
+            Ok(match has_numbered(&sql) {
+                true => Some(
+                    rewrite(&sql, Placeholders::Numbered, self.dialect)?
+                        .sql
+                        .into(),
+                ),
+                false => (*sql != *self.sql).then(|| sql.into()),
+            })
+        };
+        get_or_try(&self.native, find).map(Option::as_deref)
     }
 
     /// Returns the names in the text, if it is one write of SQLite without rows. No other can share a transaction.

@@ -30,11 +30,6 @@ impl DqliteSession {
         call: &Call<'_>,
         then: impl FnOnce(&mut Self, &[BatchItem]) -> Result<()>,
     ) -> Result<()> {
-        for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
-            if self.statements.get(&equal[0].sql).is_none() {
-                self.check_numbers(&equal[0].sql);
-            }
-        }
         let items = self.native_items(items)?;
         let items = self.answered_items(&items);
         if self.has_old_schema() {

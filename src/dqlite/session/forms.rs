@@ -5,12 +5,9 @@ use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
 use crate::error::{Error, ErrorKind, Result};
-use crate::sql::{self, Dialect, Flow, Placeholders, Text};
+use crate::sql::{self, Flow, Placeholders, Text};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef, by_position, is_list, list_as_member};
-
-/// The most bytes of a statement that a warning shows.
-const SHOWN_SQL: usize = 200;
 
 /// Refuses a list that is a member of `IN (…)`.
 pub(super) fn check_lists(flows: &[Flow], values: &[ValueRef<'_>]) -> Result<()> {
@@ -58,54 +55,33 @@ impl DqliteSession {
     /// Returns a text with SQLite's own placeholders.
     #[inline]
     pub(super) fn native<'a>(&self, sql: &Text<'a>) -> Result<Cow<'a, str>> {
-        match self
-            .foreign_sigil()
-            .is_some_and(|sigil| !sql.is_own() && sql.contains(sigil))
-        {
-            true => {
-                let scanned = self.texts.get(sql);
-                Ok(scanned.native(self.setup.placeholders())?.to_owned().into())
-            }
-            false => Ok(Cow::Borrowed(sql.as_str())),
+        if sql.is_own() || !self.may_be_foreign(sql) {
+            return Ok(Cow::Borrowed(sql.as_str()));
         }
+        let scanned = self.texts.get(sql);
+        let native = scanned.native(self.setup.placeholders())?;
+        Ok(native.map_or(Cow::Borrowed(sql.as_str()), |sql| sql.to_owned().into()))
     }
 
-    /// Returns what the placeholders of the pool's style begin with, unless SQLite reads them as they are meant.
+    /// Returns false if SQLite is sure to read the placeholders of a text as they are meant.
     #[inline]
-    fn foreign_sigil(&self) -> Option<char> {
+    fn may_be_foreign(&self, sql: &str) -> bool {
         match self.setup.placeholders() {
-            Placeholders::Pyformat => Some('%'),
-            Placeholders::Numbered => Some('$'),
-            Placeholders::Native | Placeholders::Question | Placeholders::Named => None,
+            Placeholders::Sqlite => false,
+            Placeholders::Pyformat if sql.contains('%') => true,
+            _ => sql::may_have_numbered(sql),
         }
     }
 
     /// Reports whether the parameters of a text count from the first value of the call, in each of its statements.
     pub(super) fn is_numbered(&self, sql: &str) -> bool {
-        self.setup.placeholders() == Placeholders::Numbered && sql::has_numbered(sql)
-    }
-
-    /// Warns if SQLite gives the `$n` of a text other values than PostgreSQL would. Released programs rely on that order.
-    pub(super) fn check_numbers(&self, sql: &str) {
-        if self.setup.placeholders() != Placeholders::Numbered
-            && sql.contains('$')
-            && let Some((later, earlier)) = sql::misplaced_number(sql)
-        {
-            let shown = sql::redacted(sql, Dialect::Sqlite, SHOWN_SQL);
-            self.logger.warn_once(
-                &shown,
-                format_args!(
-                    "`${earlier}` takes a value before `${later}`, since dqlite numbers such parameters by their order in the \
-                     statement: set the option placeholders=numbered, with which `$n` is the n-th value; the statement is `{}`",
-                    shown.replace(char::is_control, " ")
-                ),
-            );
-        }
+        self.setup.placeholders() != Placeholders::Sqlite && sql::has_numbered(sql)
     }
 
     /// Like [`native`](Self::native), for the statements of a batch.
     pub(super) fn native_items<'a>(&self, items: &'a [BatchItem]) -> Result<Cow<'a, [BatchItem]>> {
-        if self.foreign_sigil().is_none() {
+        let mut texts = items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
+        if !texts.any(|equal| self.may_be_foreign(&equal[0].sql)) {
             return Ok(Cow::Borrowed(items));
         }
         let mut all = items.to_vec();

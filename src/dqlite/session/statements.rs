@@ -218,9 +218,6 @@ impl DqliteSession {
         {
             return Statement::new(sql, prepared.kind, Some(prepared), params, &self.texts);
         }
-        if matches!(params, ParamsRef::Positional(_)) {
-            self.check_numbers(text);
-        }
         let facts = self.facts_of(text, &sql);
         self.look_up_new(sql, facts, params, call)
     }

@@ -3,7 +3,7 @@
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::sql::dialect::Dialect;
-use crate::sql::parameter::{Position, excerpt, number_in};
+use crate::sql::parameter::{Position, excerpt};
 use crate::sql::placeholder::Rewriter;
 use crate::sql::token::{Token, TokenKind, Tokens};
 
@@ -18,25 +18,15 @@ fn behind_dollar(token: Token, sql: &str) -> Option<&str> {
         .then_some(name)
 }
 
-/// Reports whether a text of SQLite has a parameter `$n`.
-pub(crate) fn has_numbered(sql: &str) -> bool {
-    parameters_of(sql).any(|token| behind_dollar(token, sql).is_some())
+/// Reports whether a digit follows a `$` anywhere in a text. That is far quicker to find than a parameter.
+#[inline]
+pub(crate) fn may_have_numbered(sql: &str) -> bool {
+    (sql.split('$').skip(1)).any(|rest| rest.starts_with(|first: char| first.is_ascii_digit()))
 }
 
-/// Returns a `$n` that first appears behind one with a greater number, and that one. SQLite gives each of them
-/// the value that PostgreSQL gives another.
-pub(crate) fn misplaced_number(sql: &str) -> Option<(u32, u32)> {
-    // In ascending order, as long as none is misplaced.
-    let mut seen: Vec<u32> = Vec::new();
-    for name in parameters_of(sql).filter_map(|token| behind_dollar(token, sql)) {
-        let number = number_in(name.as_bytes());
-        match seen.binary_search(&number) {
-            Ok(_) => {}
-            Err(place) if place == seen.len() => seen.push(number),
-            Err(place) => return Some((number, seen[place])),
-        }
-    }
-    None
+/// Reports whether a text of SQLite has a parameter `$n`.
+pub(crate) fn has_numbered(sql: &str) -> bool {
+    may_have_numbered(sql) && parameters_of(sql).any(|token| behind_dollar(token, sql).is_some())
 }
 
 impl Rewriter<'_> {
@@ -101,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn sqlite_gives_each_number_its_value_unless_it_is_misplaced() {
+    fn sqlite_gives_each_rewritten_number_its_value() {
         let db = rusqlite::Connection::open_in_memory().unwrap();
         let (mut random, mut misplaced) = (fastrand::Rng::with_seed(103), 0);
         for _ in 0..2000 {
@@ -119,12 +109,7 @@ mod tests {
                     .unwrap()
             };
             assert_eq!(values(&rewritten(&sql).unwrap()), numbers, "{sql}");
-            assert_eq!(
-                misplaced_number(&sql).is_some(),
-                values(&sql) != numbers,
-                "{sql}"
-            );
-            misplaced += usize::from(misplaced_number(&sql).is_some());
+            misplaced += usize::from(values(&sql) != numbers);
         }
         assert!((200..1800).contains(&misplaced), "{misplaced}");
     }

@@ -31,7 +31,7 @@ const (
 // ClientDefaults are the options of the library that give a client or a driver go-dqlite's defaults, as names and values.
 var ClientDefaults = [][2]string{
 	{"timeout", "0"},
-	{"max_message", "4294967295"},
+	{"placeholders", "sqlite"},
 	{"backoff_factor", BackoffFactor.String()},
 	{"backoff_cap", BackoffCap.String()},
 	// A node that is slow to connect to gets the whole time of an attempt.
