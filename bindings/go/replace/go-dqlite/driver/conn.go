@@ -65,7 +65,7 @@ func positional(args []driver.NamedValue) []driver.NamedValue {
 }
 
 // fitted returns as many arguments as query has parameters, if the library has refused it for another number. As dqlite does,
-// it takes NULL for the missing ones and ignores the others.
+// it ignores surplus ones, and takes NULL for those that a SELECT misses. In any other statement, that NULL could overwrite a value.
 func (c *Conn) fitted(ctx context.Context, query string, args []driver.NamedValue, refused error) ([]driver.NamedValue, bool) {
 	if refused == nil {
 		return nil, false
@@ -74,7 +74,7 @@ func (c *Conn) fitted(ctx context.Context, query string, args []driver.NamedValu
 		return nil, false
 	}
 	prepared, err := c.conn.PrepareContext(ctx, query)
-	if err != nil || prepared.NumInput() == len(args) {
+	if err != nil || prepared.NumInput() == len(args) || prepared.NumInput() > len(args) && !core.IsSelect(query) {
 		return nil, false
 	}
 	all := numbered(make([]driver.Value, prepared.NumInput()))
