@@ -2363,7 +2363,7 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_max_conn_idle_time` (default 30m): the idle time after which a connection is closed (checked every 30 s); 0 is never
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
- * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `numbered` ([`$1`, also on dqlite](sql.md#numbered-parameters)), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
+ * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `numbered` (`$1`), `sqlite` ([`$1` is a name](sql.md#numbered-parameters)), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
  * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
@@ -2390,7 +2390,7 @@ quorate_status quorate_config_new(const char *url,
  * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones have run
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `early_answers` (default off): whether the statements of a write transaction may show commits that are not durable yet, so that concurrent transactions share their commits. Its COMMIT waits for them. See docs/dqlite.md
- * - `max_message` (default 67108864): the largest response that is accepted, in bytes
+ * - `max_message` (default 4294967295): the largest response that is accepted, in bytes
  * - `refresh` (default on): whether the nodes are learned from the leader, and written to the store; `off` asks only the given hosts or those of the store, and the leader that they name.
  * - `refresh_interval` (default 30s): how often the list of nodes is read; after an error, it is read at once
  * - `store`: the file for the list of nodes, which is kept up to date: `….yaml`, or SQLite for any other name

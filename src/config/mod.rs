@@ -259,7 +259,8 @@ impl Config {
                 read_ahead: false,
                 convert_types: true,
                 early_answers: false,
-                max_message: 64 * 1024 * 1024,
+                // The server has accepted each row that it sends, and a declared length allocates no memory.
+                max_message: u32::MAX,
                 refresh: true,
                 store_path: None,
                 directory: None,

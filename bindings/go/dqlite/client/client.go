@@ -91,7 +91,7 @@ func WithConcurrentLeaderConns(count int64) Option {
 }
 
 // WithMaxMessage sets the maximum size of a reply in bytes, which limits the size of a database for Dump. The default
-// is 64 MiB.
+// is 4 GiB.
 func WithMaxMessage(size uint32) Option {
 	return func(o *options) {
 		o.values = append(o.values, [2]string{"max_message", strconv.FormatUint(uint64(size), 10)})

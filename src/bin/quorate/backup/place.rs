@@ -110,17 +110,13 @@ pub(crate) fn two_arguments(places: Vec<OsString>) -> Result<[OsString; 2], Stop
     places.map_err(|_| Stop::Usage("expected two arguments; see --help".into()))
 }
 
-/// Returns the configuration of a client of a dqlite database that accepts replies of any size. For another database,
-/// fails with the message `otherwise`.
+/// Returns the configuration of a client of a dqlite database. For another database, fails with the message `otherwise`.
 pub(crate) fn dqlite_config(url: &OsStr, otherwise: &str) -> Result<Config, Stop> {
     let usage = |error: Error| Stop::Usage(error.to_string());
-    let mut config = Config::parse(utf8(url)?).map_err(usage)?;
+    let config = Config::parse(utf8(url)?).map_err(usage)?;
     if config.database() != Database::Dqlite {
         return Err(Stop::Usage(otherwise.into()));
     }
-    config
-        .set("max_message", &u32::MAX.to_string())
-        .map_err(usage)?;
     Ok(config)
 }
 
