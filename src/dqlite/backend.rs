@@ -332,7 +332,6 @@ impl Backend for DqliteBackend {
     }
 
     fn close(&self, deadline: Deadline) -> Result<()> {
-        self.lookup.close();
         let node = self.local_node.lock().take();
         node.map_or(Ok(()), |mut node| node.leave(deadline))
     }

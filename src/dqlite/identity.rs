@@ -1,22 +1,15 @@
-//! What tells two clusters apart, for a node that was reached at an address which its cluster does not list.
+//! What tells two clusters apart: their terms, or else their members.
 //!
 //! The protocol has no id of a cluster. Two clusters with the same ids at the same addresses differ only in their terms,
 //! which only this project's engine tells.
 
-use std::time::Duration;
-
 use crate::dqlite::channel::Channel;
-use crate::dqlite::wire::extensions::{COPY_STATE, REQUEST_COPY, WITHOUT_NAMES};
+use crate::dqlite::wire::extensions::{COPY_STATE, OTHER_HISTORY, REQUEST_COPY, WITHOUT_NAMES};
 use crate::dqlite::wire::request::Request;
 use crate::error::Result;
 use crate::lock::Mutex;
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::node_store::NodeInfo;
-
-/// How long a name may lead to another cluster, while no node of this one responds, before that counts as intended. The DNS of
-/// Kubernetes keeps a record for 30 s.
-const STALE_DNS: Duration = Duration::from_secs(60);
 
 /// A cluster, as one of its nodes knows it.
 pub(super) struct Identity {
@@ -38,42 +31,47 @@ impl Identity {
             && shared.len() >= self.nodes.len().max(other.nodes.len()).min(2)
             && (self.term.zip(other.term)).is_none_or(|(one, other)| one == other)
     }
+
+    /// Reports whether it is proven that `other` is another cluster. A node that lists no members is in none yet.
+    pub(super) fn differs_from(&self, other: &Identity) -> bool {
+        if self.nodes.is_empty() || other.nodes.is_empty() {
+            return false;
+        }
+        match (self.named_term(), other.named_term()) {
+            (Some(one), Some(other)) => one.abs_diff(other) >= OTHER_HISTORY,
+            _ => !(self.nodes.iter())
+                .any(|one| other.nodes.iter().any(|node| node.address == one.address)),
+        }
+    }
+
+    fn named_term(&self) -> Option<u64> {
+        self.term.filter(|term| names_cluster(*term))
+    }
 }
 
-/// The addresses that the cluster has listed. A name among them may lead to another cluster, while DNS is stale.
-#[derive(Default)]
-pub(super) struct Members(Mutex<Listed>);
-
-#[derive(Default)]
-struct Listed {
-    addresses: Vec<String>,
-    /// From the first stranger on, until when the list holds unless the cluster confirms it.
-    trusted_until: Option<Deadline>,
+/// Reports whether a term tells its cluster from all others. Those that other programs have founded all begin at 1.
+pub(super) fn names_cluster(term: u64) -> bool {
+    term >= OTHER_HISTORY
 }
+
+/// The nodes that the pool's cluster has listed last.
+#[derive(Default)]
+pub(super) struct Members(Mutex<Vec<NodeInfo>>);
 
 impl Members {
     pub(super) fn learn(&self, nodes: &[NodeInfo]) {
-        *self.0.lock() = Listed {
-            addresses: nodes.iter().map(|node| node.address.clone()).collect(),
-            trusted_until: None,
-        };
+        *self.0.lock() = nodes.to_vec();
     }
 
     pub(super) fn has(&self, address: &str) -> bool {
-        self.0.lock().addresses.iter().any(|one| one == address)
+        self.0.lock().iter().any(|one| one.address == address)
     }
 
-    /// Reports whether the node that was reached at `address`, and lists `nodes`, is in another cluster than the one that has
-    /// that address. A cluster of one node has nobody else to ask, and is not preferred.
-    pub(super) fn is_stranger(&self, address: &str, nodes: &[NodeInfo]) -> bool {
-        let mut listed = self.0.lock();
-        let is_ours = |address: &str| listed.addresses.iter().any(|one| one == address);
-        let differs = listed.addresses.len() > 1
-            && is_ours(address)
-            && !nodes.is_empty()
-            && !nodes.iter().any(|node| is_ours(&node.address));
-        let trust = || Deadline::after(STALE_DNS);
-        differs && !listed.trusted_until.get_or_insert_with(trust).has_passed()
+    /// Returns the nodes, if some are known and none has this address.
+    pub(super) fn without(&self, address: &str) -> Option<Vec<NodeInfo>> {
+        let nodes = self.0.lock();
+        let lacks = !nodes.is_empty() && nodes.iter().all(|one| one.address != address);
+        lacks.then(|| nodes.clone())
     }
 }
 

@@ -5,9 +5,11 @@
 //! first, and up to 250 ms later (`backoff_factor`, `backoff_cap`), because go-dqlite's pauses of up to a second add
 //! half a second to an election on average. A node that others name as the leader has `probe_delay` to answer in the
 //! first round, and twice as long in each further round.
+//!
+//! The first lookup gives the pool its cluster. It waits for all answers, and fails if they are those of two clusters.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::LookupConfig;
@@ -28,8 +30,8 @@ use crate::thread;
 /// would be reached too early.
 const ELECTION: Duration = Duration::from_secs(2);
 
-/// How long the first lookup waits for the other answers, once it has a leader: this, or twice as long as that has taken.
-const SECOND_OPINIONS: Duration = Duration::from_millis(25);
+/// How long the first lookup waits for nodes that are silent, once it has a leader: this, or twice as long as that has taken.
+const SECOND_OPINIONS: Duration = Duration::from_millis(250);
 
 /// A lookup of the leader among the nodes of a store.
 pub(crate) struct Lookup {
@@ -39,8 +41,8 @@ pub(crate) struct Lookup {
     hosts: Vec<String>,
     /// The nodes of the cluster, if the store could not be written or is only read.
     unsaved: Mutex<Vec<NodeInfo>>,
-    /// The hosts and the addresses of the store, as they were first read for the present cluster.
-    first_given: Mutex<Vec<String>>,
+    /// The hosts and the addresses of the store, as they were last read.
+    given: Mutex<Vec<String>>,
     config: LookupConfig,
     /// The error of the last round that found no leader, for callers that wait for another thread's lookup.
     failure: Mutex<Option<Error>>,
@@ -48,8 +50,6 @@ pub(crate) struct Lookup {
     /// The nodes that the last rounds have asked in vain, the latest last. Others come first, so that with a `probe_limit`, nodes that
     /// hang do not take all probes each time.
     asked: Mutex<Vec<String>>,
-    /// Set by the first round of several nodes that has found a leader. Its probes go on, since they may find a second cluster.
-    first_round: OnceLock<EndOfRound>,
 }
 
 impl Lookup {
@@ -65,12 +65,11 @@ impl Lookup {
             store,
             hosts,
             unsaved: Mutex::default(),
-            first_given: Mutex::default(),
+            given: Mutex::default(),
             config,
             failure: Mutex::default(),
             lookout,
             asked: Mutex::default(),
-            first_round: OnceLock::new(),
         }
     }
 
@@ -186,10 +185,13 @@ impl Lookup {
         if let Some(hint) = hint {
             let bounded = call.at_most(Deadline::after(answer_timeout));
             match self.prober.probe(hint, answer_timeout, &bounded) {
-                Ok(leader) => return Ok(leader),
+                Ok(leader) => {
+                    self.prober.allegiance().settle(&leader.0);
+                    return Ok(leader);
+                }
                 Err(error) if call.check().is_err() => {
                     let mut causes = vec![cause(hint, error)];
-                    let (others, _) = self.nodes(call.deadline).unwrap_or_default();
+                    let others = self.nodes(call.deadline).unwrap_or_default();
                     causes.extend(others.iter().filter(|node| *node != hint).map(|node| {
                         let text = "the call ended before it was asked";
                         cause(node, Error::new(ErrorKind::Connect, text))
@@ -200,9 +202,7 @@ impl Lookup {
                 Err(error) => self.prober.logger().debug(format_args!("{hint}: {error}")),
             }
         }
-        let (nodes, given) = self
-            .nodes(call.deadline)
-            .map_err(|error| vec![cause("store", error)])?;
+        let nodes = (self.nodes(call.deadline)).map_err(|error| vec![cause("store", error)])?;
         let found = match nodes.as_slice() {
             [] => Err(vec![cause(
                 "store",
@@ -214,18 +214,7 @@ impl Lookup {
                 .map_err(|error| vec![cause(node, error)]),
             _ => self.probe_all(nodes, answer_timeout, call),
         };
-        found.or_else(|causes| {
-            let asked: Vec<_> = causes.iter().map(|cause| cause.node.as_str()).collect();
-            self.prober
-                .move_on(&asked, &given, answer_timeout, call)
-                .inspect(|_| *self.first_given.lock() = given)
-                .ok_or(causes)
-        })
-    }
-
-    /// Ends the probes that have outlived the first lookup.
-    pub(crate) fn close(&self) {
-        self.first_round.get().inspect(|end| end.0.cancel());
+        found.inspect(|leader| self.prober.allegiance().settle(&leader.0))
     }
 
     /// Keeps the nodes of the cluster in memory, if they cannot be stored. Returns false if it has them already.
@@ -236,25 +225,16 @@ impl Lookup {
         is_new
     }
 
-    /// Returns the addresses to ask, voters first, and those that the program gives, if it has replaced all of its first ones.
-    fn nodes(&self, deadline: Deadline) -> Result<(Vec<String>, Vec<String>)> {
-        let mut given = Vec::new();
+    /// Returns the addresses to ask, voters first.
+    fn nodes(&self, deadline: Deadline) -> Result<Vec<String>> {
         let mut nodes = self.unsaved.lock().clone();
         match self.store.get_within(deadline) {
             Ok(stored) => {
-                given.extend(
-                    stored
-                        .iter()
-                        .map(|node| &node.address)
-                        .chain(&self.hosts)
-                        .cloned(),
-                );
-                let mut first = self.first_given.lock();
-                if first.is_empty() {
-                    first.clone_from(&given);
-                }
-                if first.iter().any(|address| given.contains(address)) {
-                    given.clear();
+                if self.is_replaced(&stored) {
+                    self.prober.allegiance().release();
+                    self.prober.members().learn(&[]);
+                    self.keep_unsaved(Vec::new());
+                    nodes.clear();
                 }
                 nodes.extend(stored);
             }
@@ -271,7 +251,20 @@ impl Lookup {
         if addresses.len() > 1 {
             self.lookout.turn_on();
         }
-        Ok((addresses, given))
+        Ok(addresses)
+    }
+
+    /// Reports whether the program has put other addresses into the store, none of which it had before or the cluster lists. It has
+    /// then chosen the cluster anew, as when its node joins another.
+    fn is_replaced(&self, stored: &[NodeInfo]) -> bool {
+        let given = stored.iter().map(|node| &node.address).chain(&self.hosts);
+        let given: Vec<_> = given.cloned().collect();
+        if given.is_empty() {
+            return false;
+        }
+        let before = std::mem::replace(&mut *self.given.lock(), given.clone());
+        let is_known = |one: &String| before.contains(one) || self.prober.members().has(one);
+        !before.is_empty() && !given.iter().any(is_known)
     }
 
     /// Asks several nodes at once, on threads of their own, until one answer leads to the leader.
@@ -293,8 +286,8 @@ impl Lookup {
             waker: Arc::clone(&waker),
             cancel: CancelHandle::new(),
         });
-        let (end, began) = (EndOfRound(round.cancel.clone()), Moment::now());
-        let mut causes = Vec::new();
+        let (_end, began) = (EndOfRound(round.cancel.clone()), Moment::now());
+        let mut causes: Vec<NodeCause> = Vec::new();
         let mut threads = 0;
         for _ in 0..self.config.probe_limit.min(nodes.len()) {
             let (prober, round) = (self.prober.clone(), Arc::clone(&round));
@@ -324,17 +317,19 @@ impl Lookup {
         while causes.len() < nodes.len() {
             let answers = std::mem::take(&mut *round.answers.lock());
             let outstanding = nodes.len() - causes.len() - answers.len();
-            for (node, answer) in answers {
+            let mut answers = answers.into_iter();
+            while let Some((node, answer)) = answers.next() {
                 match answer {
+                    Ok(leader) if self.prober.allegiance().is_settled() => return Ok(leader),
                     Ok(leader) => {
-                        if self.first_round.set(end).is_ok() {
-                            let time = SECOND_OPINIONS.max(2 * Moment::now().since(began));
-                            let time = time
-                                .min(answer_timeout)
-                                .min(call.deadline.remaining().map_or(time, |left| left / 4));
-                            round.await_answers(outstanding, &call.at_most(Deadline::after(time)));
-                        }
-                        return Ok(leader);
+                        let time = SECOND_OPINIONS.max(2 * Moment::now().since(began));
+                        let time =
+                            time.min(call.deadline.remaining().map_or(time, |left| left / 4));
+                        round.await_answers(outstanding, &call.at_most(Deadline::after(time)));
+                        let later = std::mem::take(&mut *round.answers.lock());
+                        let earlier = causes.into_iter().map(|one| (one.node, Err(one.error)));
+                        let others = earlier.chain(answers).chain(later);
+                        return self.unless_split((node, leader), others, time, call);
                     }
                     Err(error) => causes.push(cause(&node, error)),
                 }
@@ -361,6 +356,45 @@ impl Lookup {
             *self.asked.lock() = [&before, asked].concat();
         }
         Err(causes)
+    }
+
+    /// Returns the leader to which the address `through` has led, unless one of the `others` is in another cluster. Those that have
+    /// named another leader, or none, have `limit` to tell.
+    fn unless_split(
+        &self,
+        (through, leader): (String, Leader),
+        others: impl Iterator<Item = (String, Result<Leader>)>,
+        limit: Duration,
+        call: &Call<'_>,
+    ) -> Result<Leader, Vec<NodeCause>> {
+        let identify = |node: &str| {
+            (self.prober.identify(node, limit, call)).map_err(|error| vec![cause(node, error)])
+        };
+        let mut own = None;
+        for (node, answer) in others {
+            let differs = match &answer {
+                Ok(other) => other.0 != leader.0,
+                Err(error) => matches!(error.kind(), ErrorKind::NoLeader | ErrorKind::NotLeader),
+            };
+            if !differs {
+                continue;
+            }
+            if own.is_none() {
+                own = identify(&leader.0)?;
+            }
+            let Some(own) = &own else {
+                let error = Error::new(ErrorKind::Connect, "the leader no longer answers");
+                return Err(vec![cause(&leader.0, error)]);
+            };
+            if identify(&node)?.is_some_and(|other| own.differs_from(&other)) {
+                let text = format!(
+                    "the addresses lead to two clusters, since this node and {through} are not in the same one: name the nodes of \
+                     one only, or stop those of the other, and join them to it with empty directories"
+                );
+                return Err(vec![cause(&node, Error::new(ErrorKind::Config, text))]);
+            }
+        }
+        Ok(leader)
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::config::{Config, Consistency};
 use crate::dqlite::channel::{Channel, as_not_sent};
 use crate::dqlite::confirmation::Confirmations;
-use crate::dqlite::history::Allegiance;
+use crate::dqlite::history::{Allegiance, leads_another};
 use crate::dqlite::identity::{self, Identity, Members};
 use crate::dqlite::session::local_state::LocalReads;
 use crate::dqlite::session::{DqliteSession, Reads};
@@ -126,6 +126,10 @@ impl Prober {
         &self.members
     }
 
+    pub(super) fn allegiance(&self) -> &Allegiance {
+        &self.allegiance
+    }
+
     pub(crate) fn logger(&self) -> &Logger {
         &self.logger
     }
@@ -139,7 +143,7 @@ impl Prober {
     /// | is a stand-by | as for the first of its voters that names a leader |
     /// | is the leader | a session on it |
     /// | is the leader, and its advertised address does not lead to it | a session on it, at `address` |
-    /// | has the address of a member, and lists none of the members | [`ErrorKind::Connect`] |
+    /// | leads to the leader of another cluster than the pool's | [`ErrorKind::NotLeader`] |
     /// | names another node, which is in another cluster | [`ErrorKind::Connect`] |
     /// | names another node, which is the leader | a session on that node |
     /// | names another node, which is not the leader | [`ErrorKind::NotLeader`] |
@@ -172,22 +176,17 @@ impl Prober {
                     )
                 }
             };
-            if self.members.is_stranger(address, &nodes) {
-                let text = "the address leads to a node of another cluster, as with stale DNS";
-                return Err(Error::new(ErrorKind::Connect, text));
-            }
             let lists = |address: &str| nodes.iter().any(|node| node.address == address);
             if lists(address) || !lists(&leader) {
                 drop(channel);
-                return self.follow(address, (id, &leader), None, answer_timeout, call);
+                return self.follow((id, &leader), None, answer_timeout, call);
             }
             let term = match is_named {
                 true => identity::term(&mut channel, call)?,
                 false => None,
             };
             let own = Identity { nodes, term };
-            let error = match self.follow(address, (id, &leader), Some(&own), answer_timeout, call)
-            {
+            let error = match self.follow((id, &leader), Some(&own), answer_timeout, call) {
                 Err(error) if call.check().is_ok() => error,
                 done => return done,
             };
@@ -197,7 +196,7 @@ impl Prober {
                      voter and give them all as hosts",
                 ));
             }
-            let opened = self.open(channel, address, address, call)?;
+            let opened = self.open(channel, address, &leader, call)?;
             let before = self.mapped.lock().insert(address.to_owned(), leader);
             if before.is_none() {
                 self.logger.warn(format_args!(
@@ -209,11 +208,10 @@ impl Prober {
         })
     }
 
-    /// Opens a session on the node that the one at `through` has named as the leader. It must have `id`, unless that is 0, and belong
+    /// Opens a session on the node that another has named as the leader. It must have `id`, unless that is 0, and belong
     /// to `cluster`.
     fn follow(
         &self,
-        through: &str,
         (id, leader): (u64, &str),
         cluster: Option<&Identity>,
         answer_timeout: Duration,
@@ -239,7 +237,7 @@ impl Prober {
                 return Err(Error::new(ErrorKind::Connect, text));
             }
             within(answer_timeout, call, |call| {
-                self.open(channel, leader, through, call)
+                self.open(channel, leader, leader, call)
             })
         };
         follow().map_err(|error| match error.kind() {
@@ -265,37 +263,18 @@ impl Prober {
         address: &str,
         call: &Call<'_>,
     ) -> Result<()> {
-        if !self.allegiance.is_known() {
+        if self.allegiance.term().is_none() {
             return Ok(());
         }
         let term = within(self.attempt_timeout, call, |call| {
             identity::term(channel, call)
         });
-        let check = |term| self.allegiance.check(address, term, address, &|_| Ok(None));
+        let check = |term| self.allegiance.check(address, term, &|_| Ok(None));
         term.map_err(as_not_sent)?.map_or(Ok(()), check)
     }
 
-    /// Returns the leader of another cluster, if the pool [moves there](Allegiance) since the nodes at `addresses` have led to no other.
-    pub(super) fn move_on(
-        &self,
-        addresses: &[&str],
-        given: &[String],
-        answer_timeout: Duration,
-        call: &Call<'_>,
-    ) -> Option<Leader> {
-        let ask = |node: &str| self.identify(node, answer_timeout, call);
-        let through = self
-            .allegiance
-            .reconsider(addresses, given, &self.members, &ask)?;
-        self.logger.warn_anyway(&format!(
-            "this client's cluster is gone from its addresses, and it now uses another one at {through}, which may lack its earlier writes"
-        ));
-        // After a failure, the next round asks again.
-        self.probe(&through, answer_timeout, call).ok()
-    }
-
     /// Returns what a node says of its cluster, or `None` if it does not answer. Fails only if the call has ended.
-    fn identify(
+    pub(super) fn identify(
         &self,
         address: &str,
         limit: Duration,
@@ -322,7 +301,7 @@ impl Prober {
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
         within(self.attempt_timeout, call, |call| {
-            self.open_session(channel, address, address, call)
+            self.open_session(channel, address, call)
         })
     }
 
@@ -392,26 +371,41 @@ impl Prober {
         Ok(answer.2)
     }
 
-    /// A leader that has too many sessions is still the one to ask for their list.
+    /// Opens a session on the leader at `address`, which its cluster lists as `advertised`. A leader that has too many sessions is
+    /// still the one to ask for their list.
     fn open(
         &self,
-        channel: Channel,
+        mut channel: Channel,
         address: &str,
-        through: &str,
+        advertised: &str,
         call: &Call<'_>,
     ) -> Result<Leader> {
-        match self.open_session(channel, address, through, call) {
+        // An embedded database may get an address, and goes by its own node.
+        if !self.is_embedded
+            && let Some(nodes) = self.members.without(advertised)
+        {
+            let term = (self.allegiance.term()).filter(|term| identity::names_cluster(*term));
+            let seen = Identity {
+                nodes: listed(&mut channel, call)?,
+                term: identity::term(&mut channel, call)?,
+            };
+            // Where both have a term, the session is judged by that, and by the pool's own node.
+            let has_terms = term.is_some() && seen.term.is_some();
+            if !has_terms && (Identity { nodes, term }).differs_from(&seen) {
+                return Err(leads_another());
+            }
+        }
+        match self.open_session(channel, address, call) {
             Err(error) if error.code() == Some(CONNECT_AGAIN) => Ok((address.into(), None)),
             opened => Ok((address.into(), Some(opened?))),
         }
     }
 
-    /// Opens the database over a channel to the leader, to which the address `through` has led.
+    /// Opens the database over a channel to the leader.
     fn open_session(
         &self,
         channel: Channel,
         address: &str,
-        through: &str,
         call: &Call<'_>,
     ) -> Result<Box<dyn Session>> {
         let (name, cache) = (&self.name, self.statement_cache);
@@ -459,21 +453,7 @@ impl Prober {
             && let Some(term) = session.term(call)?
         {
             let ask = |node: &str| self.identify(node, self.attempt_timeout, call);
-            let checked = self.allegiance.check(address, term, through, &ask);
-            let rival = checked
-                .as_ref()
-                .err()
-                .and_then(|_| self.allegiance.rival_of(term, self.attempt_timeout));
-            if let Some(own) = rival.filter(|own| own != through) {
-                self.logger.warn_once(
-                    ("two clusters", term),
-                    format_args!(
-                        "this client's addresses lead to two clusters, and each accepts writes that the other never gets: it has \
-                         found its own through {own}, and another through {through}; stop the nodes of the one that is not wanted"
-                    ),
-                );
-            }
-            checked?;
+            self.allegiance.check(address, term, &ask)?;
         }
         session.rest();
         Ok(Box::new(session))

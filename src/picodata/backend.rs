@@ -168,8 +168,7 @@ impl PicodataBackend {
 
     fn read_topology(&self, call: &Call<'_>) -> Result<()> {
         match self.watch.read(call)? {
-            Found::Cluster { is_other: false } => {}
-            Found::Cluster { is_other: true } => self.misfits.lock().clear(),
+            Found::Cluster => {}
             Found::Postgres(session) => {
                 if let Some(session) = session {
                     self.postgres.hosts.keep_first(*session);

@@ -78,6 +78,18 @@ def test_an_address_that_another_cluster_has_taken_is_followed_though_the_first_
     assert numbers(archive) == [2]
 
 
+def test_a_cluster_that_replaces_a_lost_one_is_followed(tmp_path, archive):
+    with Nodes(tmp_path / "old") as old, Archiver(f"dqlite://{old.address(0)}", archive) as archiver:
+        run("sql", old.url(), TABLE)
+        archiver.catch_up()
+        old.kill(0)
+        run("sql", f"dqlite://{tmp_path}/new/app", f"{TABLE}; INSERT INTO t (n) VALUES (2)")
+        with serving(tmp_path / "new", old.address(0)):
+            archiver.await_log("another history")
+            archiver.catch_up()
+    assert numbers(archive) == [2]
+
+
 def test_a_second_cluster_among_the_addresses_is_reported(node, tmp_path, archive):
     other = f"{HOST}:{next(PORTS)}"
     with Archiver(f"dqlite://{other},{node.address(0)}", archive) as archiver, serving(tmp_path / "other", other):

@@ -22,6 +22,7 @@ mod lookup;
 mod malformed;
 mod mapped;
 mod native;
+mod one_cluster;
 mod owed;
 mod partial_writes;
 mod pool;

@@ -1,6 +1,5 @@
 """States of a cluster that only its nodes know of: `check` names each with its cure, and a metric shows it."""
 
-import logging
 import re
 import subprocess
 from contextlib import ExitStack
@@ -69,20 +68,14 @@ def two_clusters(tmp_path):
         yield hosts
 
 
-def warnings_of(url):
-    log = []
-    with quorate.Pool(url, log=lambda level, text: level >= logging.WARNING and log.append(text)) as pool:
-        pool.query_row("SELECT 1")
-        until("a warning", lambda: log)
-    return log
-
-
 def test_two_clusters_behind_one_list(two_clusters):
     addresses = [f"{at}:9001" for at in two_clusters]
     for order in (1, -1):
-        (warning,) = warnings_of(url := f"dqlite://{','.join(addresses[::order])}/shop")
-        assert "lead to two clusters" in warning and all(address in warning for address in addresses)
-    until("the warning of the shell", lambda: "lead to two clusters" in cli("sql", url, "SELECT 1"))
+        url = f"dqlite://{','.join(addresses[::order])}/shop"
+        with pytest.raises(quorate.Error, match="lead to two clusters") as refusal, quorate.Pool(url) as pool:
+            pool.exec("CREATE TABLE t (n)")
+        assert all(address in str(refusal.value) for address in addresses)
+    assert "lead to two clusters" in cli("sql", url, "SELECT 1", status=1)
     assert "two-clusters" in [code for _, code, _ in findings(url)]
     assert len({re.search(r"quorate_cluster_info\{.*", get(at, "/metrics"))[0] for at in two_clusters}) == 2
 

@@ -174,30 +174,27 @@ fn an_address_that_passes_to_another_cluster_is_left() {
 }
 
 #[test]
-fn a_cluster_that_is_made_anew_at_the_given_host_is_used() {
-    let (old, new) = (newest(2).start(), with_table(newest(2).start()));
+fn a_cluster_that_is_made_anew_at_the_given_host_needs_a_new_pool() {
+    let [old, new] = [(); 2].map(|()| with_table(newest(2).start()));
     let port = Proxy::start(&old.address(0));
     old.advertise(0, port.address());
     new.advertise(0, port.address());
-    let (pool, warnings) = open(&url(USER, port.address(), ""));
-    pool.exec(
-        "CREATE TABLE setting (id INT PRIMARY KEY) DISTRIBUTED GLOBALLY",
-        (),
-    )
-    .unwrap();
-    (0..5).for_each(|id| _ = pool.exec("INSERT INTO setting VALUES ($1)", [id]).unwrap());
+    let (pool, _) = open(&url(USER, port.address(), ""));
+    pool.exec(INSERT, [0]).unwrap();
     port.set_target(&new.address(0));
     drop(old);
-    wait_for("the new cluster to be found", SOON, || {
-        (warnings("another cluster than before") == 1).then_some(())
+    let insert = || pool.within(SOON / 10).exec(INSERT, [1]).unwrap_err();
+    wait_for("the new cluster to be refused", SOON, || {
+        (format!("{:?}", insert()).contains("open the pool again")).then_some(())
     });
-    comes_to_use(&new, &pool, &[0, 1]);
-    pool.exec(
-        "CREATE TABLE setting (id INT PRIMARY KEY) DISTRIBUTED GLOBALLY",
-        (),
-    )
-    .unwrap();
-    pool.exec("SELECT id FROM setting", ()).unwrap();
+    for _ in 0..3 {
+        read_again(&pool, 1);
+        insert();
+    }
+    assert_eq!(rows(&new), 0);
+    let (pool, _) = open(&url(USER, port.address(), ""));
+    pool.exec(INSERT, [1]).unwrap();
+    assert_eq!(rows(&new), 1);
 }
 
 #[test]

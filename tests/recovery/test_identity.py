@@ -142,27 +142,44 @@ def test_only_a_node_that_nobody_has_joined_gives_way_to_the_lost_cluster(site):
     assert ask(site.url(1), SIDES) == [("b", 1)]
 
 
-def test_an_open_pool_moves_to_a_restored_cluster_and_not_back(site):
+@pytest.mark.parametrize("sides", ["ab", "ba"])
+def test_an_open_pool_never_moves_to_another_cluster(site, sides):
+    """The other one is later or earlier, and has taken the very address."""
     site.restore("a1")
     site.restore("b1")
-    old = site.cluster("a", 1, 2, 3)
-    with quorate.Pool(site.url(1, 2, 3), exactly_once=True) as pool:
-        pool.exec("INSERT INTO t VALUES ('a')")
-        kill(*old.values())
-        restored = site.start("b", 1)
-        pool.exec("INSERT INTO t VALUES ('b')")
-        kill(restored)
-        site.launch("a", 2)
-        site.launch("a", 3)
-        site.leader(2, 3)
-        with pytest.raises(quorate.Error, match="leads another cluster"):
-            pool.exec("INSERT INTO t VALUES ('b')", timeout=3)
-        restored = site.start("b", 1)
-        assert [tuple(row) for row in pool.query(SIDES)] == [("b", 1)]
-        # The operator takes the restore back.
-        kill(restored)
-        site.start("a", 1)
-        assert [tuple(row) for row in pool.query(SIDES)] == [("a", 1)]
+    for side in "ab":
+        kill(site.start(side, 1))
+    own, other = sides
+    node = site.start(own, 1)
+    with quorate.Pool(site.url(1), exactly_once=True) as pool:
+        pool.exec(f"INSERT INTO t VALUES ('{own}')")
+        kill(node)
+        node = site.start(other, 1)
+        with pytest.raises(quorate.Error, match="leads another cluster.*open the pool again"):
+            pool.exec("INSERT INTO t VALUES ('stray')", timeout=2)
+        assert ask(site.url(1), SIDES) == []
+        kill(node)
+        site.start(own, 1)
+        assert [tuple(row) for row in pool.query(SIDES)] == [(own, 1)]
+
+
+def test_a_new_pool_is_refused_although_one_of_two_clusters_has_no_leader(site):
+    site.restore("a1")
+    site.restore("b4")
+    own = site.cluster("a", 1, 2, 3)
+    kill(*own.values())
+    survivor = site.launch("a", 2)
+    site.start("b", 4)
+
+    def is_refused():
+        try:
+            run(site.url(2, 4), "SELECT 1")
+        except quorate.Error as error:
+            return "two clusters" in str(error)
+
+    until("the survivor to listen", is_refused)
+    kill(survivor)
+    run(site.url(2, 4), "SELECT 1")
 
 
 @pytest.mark.parametrize("refresh", ["on", "off"])

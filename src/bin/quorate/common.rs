@@ -244,7 +244,6 @@ impl Warnings {
             let shown = [
                 "slow statement: ",
                 "this node runs dqlite ",
-                "this client's addresses lead to two clusters",
                 "`PRAGMA foreign_keys",
             ];
             if shown.iter().any(|start| text.starts_with(start)) {

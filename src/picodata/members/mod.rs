@@ -34,7 +34,7 @@ use crate::postgres::session::PostgresSession;
 use crate::topology::{Filter, Instance, InstanceState};
 
 const FOREIGN: &str = "the address leads to a server that is not an instance of this cluster, so nothing is sent there; set \
-    pgproto.advertise on the instance to an address that this machine can reach";
+    pgproto.advertise on the instance to an address that this machine can reach, or to use another cluster, open the pool again";
 /// How long an address that leads to another cluster is not dialled. Each login is a record in that cluster's audit log.
 const FOREIGN_PAUSE: Duration = Duration::from_secs(10);
 /// How many of the known uuids a server is asked for, if its own is not among them.
@@ -105,14 +105,18 @@ impl Members {
         }
     }
 
-    /// Records the instances that the cluster lists. Returns true if they are those of another cluster than before.
-    pub(super) fn learn(&self, instances: &[Instance]) -> bool {
-        let mut state = self.state.lock();
-        let is_known = |one: &Instance| state.listed.contains_key(&one.uuid);
-        let is_other = !state.listed.is_empty() && !instances.iter().any(is_known);
-        if is_other {
-            *state = State::default();
+    /// Fails if these are the instances of another cluster than the pool's.
+    pub(super) fn check_cluster(&self, instances: &[Instance]) -> Result<()> {
+        let listed = &self.state.lock().listed;
+        match listed.is_empty() || instances.iter().any(|one| listed.contains_key(&one.uuid)) {
+            true => Ok(()),
+            false => Err(Error::new(ErrorKind::Connect, FOREIGN)),
         }
+    }
+
+    /// Records the instances that the cluster lists.
+    pub(super) fn learn(&self, instances: &[Instance]) {
+        let mut state = self.state.lock();
         let listed = instances
             .iter()
             .map(|one| (Arc::clone(&one.uuid), one.clone()));
@@ -144,7 +148,6 @@ impl Members {
         entrances.retain(|uuid, _| {
             (listed.get(uuid)).is_some_and(|one| one.state != InstanceState::Expelled)
         });
-        is_other
     }
 
     pub(super) fn instance(&self, uuid: &str) -> Option<Instance> {

@@ -378,13 +378,6 @@ impl Sharding {
         })
     }
 
-    /// Forgets everything, which was about another cluster.
-    pub(super) fn clear(&self) {
-        self.tiers.write().clear();
-        self.settling.lock().clear();
-        self.tables.lock().keys.clear();
-    }
-
     fn forget_outdated(&self) {
         if self.keys.as_ref().is_some_and(|keys| keys.take_outdated()) {
             self.tables.lock().keys.clear();

@@ -99,8 +99,7 @@ struct Reading {
 
 /// The kind of servers that a pool has.
 pub(super) enum Found {
-    /// `is_other` says that it is not the cluster of the last reading.
-    Cluster { is_other: bool },
+    Cluster,
     /// They have no topology. The session is with one of the pool's hosts.
     Postgres(Option<Box<PostgresSession>>),
 }
@@ -212,10 +211,7 @@ impl Watch {
             Ok(reading) => reading,
             Err(plain) => return Ok(plain),
         };
-        let is_other = self.members.learn(&reading.instances);
-        if is_other {
-            self.start_over(memory, &reading.visit.address);
-        }
+        self.members.learn(&reading.instances);
         memory.origin = Some(self.origin(memory, &reading.visit.address));
         if let Some(login_time) = reading.login_time {
             *self.login_time.lock() = login_time;
@@ -250,20 +246,7 @@ impl Watch {
             self.apply(memory);
             self.survey(&source, has_leader, has_changed, memory, call);
         }
-        Ok(Found::Cluster { is_other })
-    }
-
-    /// Forgets what was known of a cluster, since the configuration leads to another one now.
-    fn start_over(&self, memory: &mut Memory, address: &Arc<str>) {
-        self.logger.warn(format_args!(
-            "{address} leads to another cluster than before, and no instance of the earlier one responds; the pool uses the new one"
-        ));
-        *memory = Memory::default();
-        self.sessions.lock().clear();
-        self.all_rights().for_each(Rights::forget);
-        self.sharding.clear();
-        self.login.bucket_counts().clear();
-        self.login.own_writes().clear();
+        Ok(Found::Cluster)
     }
 
     /// Finds the hosts through which the cluster must be reached, if the address of a new source is not the listed one. A first

@@ -1,6 +1,5 @@
 //! Finds an instance that tells the topology: the one that did last time, or else the first that responds.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +11,8 @@ use crate::net::deadline::Deadline;
 use crate::picodata::discovery::{
     INSTANCES_BRIEF, discover, has_topology, read_leader, read_peers,
 };
+use crate::picodata::members::Visit;
 use crate::picodata::members::wildcards::{resolve_wildcards, wildcard_port};
-use crate::picodata::members::{Visit, is_foreign};
 use crate::picodata::refusals::{is_final, is_permanent_refusal};
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Found, Memory, Reading, Watch};
@@ -117,37 +116,19 @@ impl Watch {
             true => "the topology of the cluster cannot be read from any instance",
             false => NO_HOST,
         };
-        let (other_cluster, unasked) = (RefCell::new(None), RefCell::new(self.sources()));
-        let found = self.try_each(self.sources(), causes, fault, call, |address, call| {
-            unasked.borrow_mut().retain(|other| other != address);
+        self.try_each(self.sources(), causes, fault, call, |address, call| {
             if !self.cluster.is_known() {
                 return self.meet(address, call);
             }
             let began = system::now();
-            let visit = self.visit(address, call).inspect_err(|error| {
-                if is_foreign(error) && self.given().contains(address) {
-                    other_cluster
-                        .borrow_mut()
-                        .get_or_insert(Arc::clone(address));
-                }
-            })?;
+            let visit = self.visit(address, call)?;
             let login_time = Some(system::elapsed(began));
             let answer = self.read_from(visit, memory, call)?;
             Ok(answer.map(|reading| Reading {
                 login_time,
                 ..reading
             }))
-        });
-        let has_failed = |address: &Arc<str>| self.cluster.is_left_out(address);
-        let is_gone = |error: &Error| !is_final(error) && unasked.borrow().iter().all(has_failed);
-        match (found, other_cluster.into_inner()) {
-            // The configuration names that cluster now, as after a container was made anew. A new pool would use it too.
-            (Err(error), Some(host)) if is_gone(&error) => {
-                let deadline = Deadline::after(SOURCE_TIMEOUT);
-                self.meet(&host, &Call { deadline, ..*call })
-            }
-            (found, _) => found,
-        }
+        })
     }
 
     /// Reads the topology of whichever cluster a given host leads to.
@@ -183,6 +164,7 @@ impl Watch {
         let Some(mut instances) = discover(session, leader, rights, &self.logger, call)? else {
             return Ok(Err(self.plain(visit.session)));
         };
+        self.members.check_cluster(&instances)?;
         if instances.iter().any(|one| wildcard_port(one).is_some()) {
             let origin = self.origin(memory, &visit.address);
             resolve_wildcards(&mut instances, &read_peers(session, call)?, &origin);

@@ -16,9 +16,4 @@ impl BucketCounts {
     pub(super) fn set(&self, tier: &Arc<str>, count: u64) {
         self.0.lock().insert(Arc::clone(tier), count);
     }
-
-    /// Forgets the counts, which were those of another cluster.
-    pub(crate) fn clear(&self) {
-        self.0.lock().clear();
-    }
 }

@@ -134,11 +134,6 @@ impl OwnWrites {
         named.fold(Writes::default(), |all, (_, writes)| all.and(*writes))
     }
 
-    /// Forgets the writes, whose indexes are those of another cluster's log.
-    pub(crate) fn clear(&self) {
-        self.tables.write().clear();
-    }
-
     /// Takes back the indexes that the log has lost. `applied` is that of a session just after a barrier.
     pub(super) fn rewind(&self, applied: &Applied) {
         for (_, writes) in self.tables.write().iter_mut() {

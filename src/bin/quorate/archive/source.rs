@@ -18,6 +18,8 @@ use crate::common::tell;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The time between two checks of the cluster that the addresses lead to.
 const PROBE_INTERVAL: Duration = Duration::from_secs(3);
+/// How long the cluster must be gone before another one at its addresses is archived. An election takes less.
+const GONE: Duration = Duration::from_secs(5);
 /// A node that may run only for archivers is left at each tick of the clock, by all of them at once, and for so long.
 const TICK: Duration = Duration::from_secs(3);
 const ABSENCE: Duration = Duration::from_millis(150);
@@ -35,6 +37,8 @@ pub(super) struct Source {
     /// Whether the addresses lead to two clusters.
     is_split: bool,
     probed: Instant,
+    /// Set while the client finds no leader.
+    lost: Option<Instant>,
 }
 
 impl Source {
@@ -48,6 +52,7 @@ impl Source {
             probe: None,
             is_split: false,
             probed: Instant::now(),
+            lost: None,
         }
     }
 
@@ -62,13 +67,25 @@ impl Source {
                 self.client.insert(client)
             }
         };
-        let mut feed = feed_of(client)?;
+        let mut feed = feed_of(client).or_else(|error| self.successor().ok_or(error))?;
+        self.lost = None;
         (self.term, self.tick) = (feed.read(0, 0, false)?.term, tick());
         self.guest
             .iter()
             .try_for_each(|guest| guest.check_term(self.term))
             .inspect_err(|_| self.client = None)?;
         Ok(feed)
+    }
+
+    /// Returns the feed of the cluster that has taken the place of a lost one, as after a recovery. A client stays with its own.
+    fn successor(&mut self) -> Option<Feed> {
+        if self.guest.is_some() || self.lost.get_or_insert_with(Instant::now).elapsed() < GONE {
+            return None;
+        }
+        let client = ClusterClient::with_config(self.config.clone()).ok()?;
+        let feed = feed_of(&client).ok()?;
+        self.client = Some(client);
+        Some(feed)
     }
 
     /// Follows the end of a connection. The node of a directory then stops, unless it has other users.
@@ -78,7 +95,6 @@ impl Source {
             self.client = None;
             self.guest = None;
         }
-        // Whether a cluster that does not answer is given up, its client decides.
         self.probe = None;
         if outstays {
             thread::sleep(ABSENCE);
