@@ -85,18 +85,45 @@ pub(super) fn describe(whole: &quorate_error) -> Value {
     })
 }
 
+/// Returns the class that psycopg gives an SQLSTATE, so that a program's `except` clauses keep their meaning. The codes are in
+/// PostgreSQL's manual, appendix A.
+fn class_of_sqlstate(sqlstate: &str) -> &'static str {
+    match sqlstate.as_bytes() {
+        [b'0', b'A', ..] => "NotSupportedError",
+        [b'2', b'2', ..] => "DataError",
+        [b'2', b'3', ..] => "IntegrityError",
+        [b'2', b'4' | b'5' | b'B' | b'D', ..] | [b'X', ..] => "InternalError",
+        [b'1', b'0', ..]
+        | [b'2', b'0' | b'1' | b'6', ..]
+        | [b'3', b'4' | b'D' | b'F', ..]
+        | [b'4', b'2' | b'4', ..]
+        | [b'P', ..] => "ProgrammingError",
+        [b'0', b'8', ..]
+        | [b'2', b'7' | b'8' | b'F', ..]
+        | [b'3', b'8' | b'9' | b'B', ..]
+        | [b'4', b'0', ..]
+        | [b'5', b'3' | b'4' | b'5' | b'7' | b'8', ..]
+        | [b'F' | b'H', ..] => "OperationalError",
+        _ => "DatabaseError",
+    }
+}
+
 fn class(whole: &quorate_error) -> &'static str {
     use quorate_status::*;
-    match (whole.status, whole.error.sqlstate(), whole.error.code()) {
-        // PostgreSQL's manual, appendix A. Picodata uses XX000 for nearly everything.
-        (Database, Some(sqlstate), _) => match sqlstate.get(..2) {
-            Some("0A") => "NotSupportedError",
-            Some("22") => "DataError",
-            Some("23") => "IntegrityError",
-            Some("42") => "ProgrammingError",
-            Some("XX") => "DatabaseError",
-            _ => "OperationalError",
-        },
+    let field = |field| whole.error.field(field);
+    // Picodata uses this code for nearly everything, and names no routine.
+    let says_nothing = |code: &&str| *code == "XX000" && field(ErrorField::Routine).is_none();
+    let sqlstate = whole.error.sqlstate().filter(|code| !says_nothing(code));
+    let is_fatal = field(ErrorField::Severity) == Some("FATAL");
+    match (whole.status, sqlstate, whole.error.code()) {
+        // A login that is refused, as for an unknown database. Class 25 has the timeouts of a transaction.
+        (Database, Some(code), _) if is_fatal && !code.starts_with("25") => "OperationalError",
+        (
+            Database | Constraint | Busy | Unsupported | Protocol | Disconnected | Connect
+            | Authentication,
+            Some(code),
+            _,
+        ) => class_of_sqlstate(code),
         // SQLite's primary codes: error, range; internal, corrupt, not a database; too big, mismatch.
         (Database, None, Some(code)) => match code & 0xff {
             1 | 25 => "ProgrammingError",
