@@ -54,6 +54,14 @@ static void rows_in_memory(quorate_pool *pool, const quorate_connection *connect
     OK(quorate_rows_close(rows, &error));
     quorate_rows_free(rows);
 
+    OK(quorate_connection_query(connection, TEXT(COUNT), NULL, 0, DEFAULT, &rows, &error));
+    read_numbers(rows, 1, 10);
+    OK(quorate_rows_receive_all(rows, DEFAULT, &error));
+    OK(quorate_rows_poll(rows, 0, &ready, &error));
+    CHECK(ready == SIZE_MAX && current(rows) == 10);
+    read_numbers(rows, 11, 3000);
+    quorate_rows_free(rows);
+
     OK(quorate_pool_query_first(pool, TEXT(COUNT), NULL, 0, DEFAULT, &rows, &error));
     read_numbers(rows, 1, 1);
     OK(quorate_rows_next(rows, &more, &error));

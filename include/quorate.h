@@ -3967,6 +3967,21 @@ quorate_status quorate_rows_read_ahead(const struct quorate_rows *rows,
                                        struct quorate_error **out_error);
 
 /**
+ * Lets the statement run to its end, and returns its error. The rows are then read as usual, and the current row stays
+ * current. Up to 16 MiB of them are in memory, and the rest is in a file without a name in `TMPDIR`. A rest that was set
+ * aside on a node is received into memory.
+ *
+ * If that file cannot be written, discards the rows as `quorate_rows_close` does, and returns `QUORATE_STATUS_STORE`. The
+ * timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel handle applies.
+ *
+ * Since 0.7.0.
+ */
+quorate_status quorate_rows_receive_all(const struct quorate_rows *rows,
+                                        int64_t timeout_ms,
+                                        const struct quorate_cancel *cancel,
+                                        struct quorate_error **out_error);
+
+/**
  * Sets `out_ready` to the number of rows that can be read without waiting, or to `SIZE_MAX` if that holds for all. If there
  * are none, first buffers up to 256 KiB of them, unless they belong to a batch or were set aside. Reaching the timeout is
  * no error, and the query goes on.
@@ -4290,6 +4305,8 @@ quorate_status quorate_session_step(const struct quorate_connection *connection,
  * Runs one statement, and writes its first rows to `query->buffer` as a pickle: those that arrived with the reply, up to
  * `query->max_rows`, as many as fit. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
  *
+ * A statement that may write or lock has ended on return, as after `quorate_rows_receive_all`. On PostgreSQL, any may.
+ *
  * If `query->sql` is NULL, the buffer begins with what Python's `marshal.dumps((sql, parameters), 2)` returns. The parameters
  * are a tuple of None, bool, int of up to 64 bits, float, str or bytes. Returns `QUORATE_STATUS_MISUSE` for any other bytes, and
  * if the buffer is too small for any result. In that case nothing was run.
@@ -4305,6 +4322,18 @@ quorate_status quorate_session_query(const struct quorate_connection *connection
                                      int32_t begin,
                                      struct quorate_cursor **out_cursor,
                                      struct quorate_error **out_error);
+
+/**
+ * Like `quorate_session_query`, but returns with the first rows, and the others arrive as they are fetched. Only an INSERT,
+ * UPDATE or DELETE has ended on return.
+ *
+ * Since 0.7.0.
+ */
+quorate_status quorate_session_stream(const struct quorate_connection *connection,
+                                      const struct quorate_pickled_query *query,
+                                      int32_t begin,
+                                      struct quorate_cursor **out_cursor,
+                                      struct quorate_error **out_error);
 
 /**
  * Like `quorate_session_query`, for an event loop: it waits for nothing, and calls no callback. It runs only a query that the

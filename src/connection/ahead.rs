@@ -29,6 +29,12 @@ impl Connection {
         Call::within(deadline, self.cancel.get()).check().is_err()
     }
 
+    /// Has the rows in progress end by `deadline`, or by their own if that is earlier.
+    pub(crate) fn limit_rows(&mut self, deadline: Option<Deadline>) {
+        let deadlines = self.reading.or(self.deadline).into_iter().chain(deadline);
+        self.reading = deadlines.reduce(Deadline::min);
+    }
+
     /// Passes rows to `take`, until it returns false or the other call ends. If that has no `cancel`, that of the rows applies.
     ///
     /// # Errors

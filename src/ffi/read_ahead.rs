@@ -65,6 +65,26 @@ pub unsafe extern "C" fn quorate_rows_read_ahead(
     })
 }
 
+/// Lets the statement run to its end, and returns its error. The rows are then read as usual, and the current row stays
+/// current. Up to 16 MiB of them are in memory, and the rest is in a file without a name in `TMPDIR`. A rest that was set
+/// aside on a node is received into memory.
+///
+/// If that file cannot be written, discards the rows as `quorate_rows_close` does, and returns `QUORATE_STATUS_STORE`. The
+/// timeout of the query applies too. `cancel` may be NULL, in which case the query's cancel handle applies.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rows_receive_all(
+    rows: *const quorate_rows,
+    timeout_ms: i64,
+    cancel: *const quorate_cancel,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || {
+        let rows = borrow(rows, "rows")?;
+        rows.enter()?
+            .receive_all(rows.columns(), &bounds(timeout_ms, cancel)?)
+    })
+}
+
 /// Sets `out_ready` to the number of rows that can be read without waiting, or to `SIZE_MAX` if that holds for all. If there
 /// are none, first buffers up to 256 KiB of them, unless they belong to a batch or were set aside. Reaching the timeout is
 /// no error, and the query goes on.

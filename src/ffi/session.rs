@@ -23,7 +23,7 @@ use crate::ffi::pickle::sets::Sets;
 use crate::ffi::pickle::{quorate_pickled_query, whole, with_query, write_first_rows};
 use crate::ffi::session::types::{quorate_session_state, quorate_step};
 use crate::ffi::shared_connection::session::Unread;
-use crate::ffi::status::{Failure, quorate_outcome, quorate_status};
+use crate::ffi::status::{Failure, FfiResult, quorate_outcome, quorate_status};
 use crate::ffi::steps::quorate_many;
 use crate::ffi::suspended::completable;
 use crate::ffi::view::{put, slice, slice_mut, text};
@@ -78,6 +78,8 @@ pub unsafe extern "C" fn quorate_session_step(
 /// Runs one statement, and writes its first rows to `query->buffer` as a pickle: those that arrived with the reply, up to
 /// `query->max_rows`, as many as fit. `begin` is a `quorate_begin`. `out_cursor` gets NULL if no rows remain.
 ///
+/// A statement that may write or lock has ended on return, as after `quorate_rows_receive_all`. On PostgreSQL, any may.
+///
 /// If `query->sql` is NULL, the buffer begins with what Python's `marshal.dumps((sql, parameters), 2)` returns. The parameters
 /// are a tuple of None, bool, int of up to 64 bits, float, str or bytes. Returns `QUORATE_STATUS_MISUSE` for any other bytes, and
 /// if the buffer is too small for any result. In that case nothing was run.
@@ -97,29 +99,60 @@ pub unsafe extern "C" fn quorate_session_query(
         whole(query).map_or(null(), |one| one.cancel),
         out_error,
         Out(out_cursor, "out_cursor"),
-        move || {
-            let mut inside = borrow(connection, "connection")?.enter()?;
-            inside.last_query = query.addr();
-            let query = whole(query)?;
-            let buffer = || slice_mut(query.buffer, query.buffer_len, "buffer");
-            Pickle::new(buffer()?)?;
-            inside.turn(&bounds(query.timeout_ms, query.cancel)?, |turn| {
-                let started = with_query(query, |sql, params| Ok(turn.start(sql, params, begin)?))?;
-                let Some(started) = started else {
-                    let mut pickle = Pickle::new(buffer()?)?;
-                    pickle.begin(&Columns::default());
-                    pickle.end(true, ExecResult::default());
-                    return Ok(null_mut());
-                };
-                let max_rows = turn.first_rows(query.max_rows);
-                if write_first_rows(turn.inside(), max_rows, buffer()?)?.is_none() {
-                    return Ok(null_mut());
-                }
-                let unread = turn.open_rows(started)?;
-                Ok(give(quorate_cursor { unread }))
-            })
-        },
+        move || run_query(connection, query, begin, false),
     )
+}
+
+/// Like `quorate_session_query`, but returns with the first rows, and the others arrive as they are fetched. Only an INSERT,
+/// UPDATE or DELETE has ended on return.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_session_stream(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    begin: i32,
+    out_cursor: *mut *mut quorate_cursor,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    completable(
+        whole(query).map_or(null(), |one| one.cancel),
+        out_error,
+        Out(out_cursor, "out_cursor"),
+        move || run_query(connection, query, begin, true),
+    )
+}
+
+/// # Safety
+///
+/// As for `quorate_session_query`.
+unsafe fn run_query(
+    connection: *const quorate_connection,
+    query: *const quorate_pickled_query,
+    begin: i32,
+    is_stream: bool,
+) -> FfiResult<*mut quorate_cursor> {
+    // SAFETY: guaranteed by the caller.
+    unsafe {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        inside.last_query = query.addr();
+        let query = whole(query)?;
+        let buffer = || slice_mut(query.buffer, query.buffer_len, "buffer");
+        Pickle::new(buffer()?)?;
+        inside.turn(&bounds(query.timeout_ms, query.cancel)?, |turn| {
+            let started = with_query(query, |sql, params| Ok(turn.start(sql, params, begin)?))?;
+            let Some(started) = started else {
+                let mut pickle = Pickle::new(buffer()?)?;
+                pickle.begin(&Columns::default());
+                pickle.end(true, ExecResult::default());
+                return Ok(null_mut());
+            };
+            let max_rows = turn.first_rows(query.max_rows);
+            if write_first_rows(turn.inside(), max_rows, buffer()?)?.is_none() {
+                return Ok(null_mut());
+            }
+            let unread = turn.open_rows(started, is_stream)?;
+            Ok(give(quorate_cursor { unread }))
+        })
+    }
 }
 
 /// Like `quorate_session_query`, for an event loop: it waits for nothing, and calls no callback. It runs only a query that the

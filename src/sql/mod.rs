@@ -121,7 +121,5 @@ pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 pub(crate) use crate::sql::token::SCANNED;
 pub use crate::sql::transaction::TransactionMode;
 pub(crate) use crate::sql::transaction::{Effect, may_end_transaction};
-pub(crate) use crate::sql::words::{
-    index_condition, locks_rows, names, names_present, sets_by_its_words,
-};
+pub(crate) use crate::sql::words::{index_condition, names, names_present, sets_by_its_words};
 pub(crate) use crate::sql::work::Work;

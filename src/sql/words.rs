@@ -62,16 +62,6 @@ pub(crate) fn sets_by_its_words(sql: &str, dialect: Dialect) -> bool {
     one.is_word(0, &["set"]) && one.is_word(1, &["local"]) || (0..one.tokens.len()).all(is_plain)
 }
 
-/// Reports whether a text of PostgreSQL has a locking clause, such as FOR UPDATE.
-pub(crate) fn locks_rows(sql: &str, dialect: Dialect) -> bool {
-    let is_clause = |one: &Statement<'_>, at| {
-        one.is_word(at, &["for"]) && one.is_word(at + 1, &["update", "no", "share", "key"])
-    };
-    names(sql, "for")
-        && each_statement(sql, dialect)
-            .any(|one| (0..one.tokens.len()).any(|at| is_clause(&one, at)))
-}
-
 /// The tokens of one statement.
 pub(super) struct Statement<'a> {
     pub(super) sql: &'a str,

@@ -617,6 +617,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "the model has no rows in memory: steps.c",
     ),
     (
+        "quorate_rows_receive_all",
+        "the model has no rows in memory: steps.c",
+    ),
+    (
         "quorate_pool_query_first",
         "the model has no rows in memory: steps.c",
     ),

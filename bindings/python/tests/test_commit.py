@@ -11,7 +11,9 @@ import quorate
 import sqlalchemy as sa
 from quorate import Outcome
 
-# More rows of this size than are received at once.
+from streams import streaming
+
+# More rows of this size than come with the answer.
 MANY = 3000
 WIDE = "repeat('x', 1000)"
 
@@ -38,6 +40,7 @@ def count(url: str, table: str) -> int:
         "INSERT INTO {t} (parent) VALUES (-1) RETURNING id",
         f"INSERT INTO {{t}} (parent) SELECT -1 FROM generate_series(1, {MANY}) RETURNING id, {WIDE}",
         "SELECT {t}_add(-1) FROM generate_series(1, 500)",
+        f"SELECT {{t}}_add(-1), {WIDE} FROM generate_series(1, {MANY})",
         "TABLE {t}_view",
     ],
 )
@@ -67,14 +70,14 @@ ENDINGS: dict[str, Callable[[quorate.Cursor], object]] = {
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
-def test_a_large_result_is_committed_or_its_error_is_raised(picodata: str, child: str, ending: str) -> None:
+def test_a_stream_is_committed_or_its_error_is_raised(picodata: str, child: str, ending: str) -> None:
     text = f"SELECT {child}_add(?), {WIDE} FROM generate_series(1, {MANY})"
     with quorate.connect(picodata, autocommit=True) as connection:
-        cursor = connection.execute(text, (-1,))
+        cursor = streaming(connection).execute(text, (-1,))
         with pytest.raises(quorate.IntegrityError):
             ENDINGS[ending](cursor)
     with quorate.connect(picodata, autocommit=True) as connection:
-        ENDINGS[ending](connection.execute(text, (None,)))
+        ENDINGS[ending](streaming(connection).execute(text, (None,)))
         assert count(picodata, child) == MANY
 
 
@@ -82,7 +85,7 @@ def test_a_large_result_is_committed_or_its_error_is_raised(picodata: str, child
 @pytest.mark.parametrize("ending", ["another cursor", "close"])
 def test_the_error_of_an_unread_arrow_stream_is_raised(picodata: str, child: str, ending: str, is_released: bool) -> None:
     with quorate.connect(picodata, autocommit=True) as connection:
-        cursor = connection.execute(f"SELECT {child}_add(-1), {WIDE} FROM generate_series(1, {MANY})")
+        cursor = streaming(connection).execute(f"SELECT {child}_add(-1), {WIDE} FROM generate_series(1, {MANY})")
         streams = [cursor.__arrow_c_stream__()]
         if is_released:
             streams.clear()
@@ -96,8 +99,9 @@ def test_rows_that_are_dropped_do_not_undo_their_statement(picodata: str, child:
     with quorate.Pool(picodata) as pool:
         pool.query(text)
         quorate.connect(picodata, autocommit=True).execute(text)
+        next(quorate.connect(picodata, autocommit=True).cursor().stream(text))
         gc.collect()
-    assert count(picodata, child) == 2 * MANY
+    assert count(picodata, child) == 3 * MANY
 
 
 @pytest.mark.parametrize("rows", [100, MANY])

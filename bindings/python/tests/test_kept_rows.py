@@ -13,6 +13,8 @@ import quorate
 from cluster import loopback
 from dqlite_testing import DqliteNodes
 
+from streams import streaming
+
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc and prlimit")
 
 # 24 MB, with each type that the library decodes.
@@ -47,19 +49,38 @@ def test_a_large_rest_is_in_a_file_without_a_name(picodata: str, folder: Path, e
         assert open_files(folder) == 0
 
 
-def test_a_process_without_a_temporary_folder_uses_memory(picodata: str, folder: Path) -> None:
+@pytest.mark.parametrize("fault", ["missing", "full"])
+@pytest.mark.parametrize("way", ["transaction", "autocommit", "pool"])
+def test_a_result_without_room_fails_and_does_not_deny_its_write(
+    picodata: str, table: str, folder: Path, fault: str, way: str
+) -> None:
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    with quorate.Pool(picodata) as pool, pool.connection(autocommit=way != "transaction") as db:
+        pool.exec(f"CREATE TABLE {table} (n int)")
+        run = pool.query if way == "pool" else db.execute
+        try:
+            folder.rmdir() if fault == "missing" else resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
+            with pytest.raises(quorate.OperationalError, match=f"temporary file in {folder}.*set TMPDIR") as caught:
+                run(f"WITH w AS (INSERT INTO {table} VALUES (1)) {LARGE}")
+        finally:
+            resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+        db.commit()
+        assert (caught.value.outcome, list(run(f"TABLE {table}")), open_files(folder)) == (quorate.Outcome.UNKNOWN, [(1,)], 0)
+
+
+def test_a_process_without_a_temporary_folder_streams_and_has_results_that_fit(picodata: str, folder: Path) -> None:
     folder.rmdir()
     with quorate.connect(picodata) as db:
-        cursor = db.execute(LARGE)
-        assert db.execute(LARGE).fetchall() == cursor.fetchall()
+        cursors = [db.execute(LARGE.replace("600", "100")) for _ in range(4)]
+        assert [len(cursor.fetchall()) for cursor in cursors] == [100] * 4
+        assert sum(db.execute("SELECT 1").fetchone()[0] for _ in db.cursor().stream(LARGE)) == 600
 
 
 @pytest.mark.parametrize("tries_again", [False, True])
 def test_a_full_file_fails_the_other_statement(picodata: str, folder: Path, tries_again: bool) -> None:
     with quorate.connect(picodata) as db:
-        # More than `execute` receives.
         larger = LARGE.replace("600", "1800")
-        wanted, cursor = db.execute(larger).fetchall(), db.execute(larger)
+        wanted, cursor = db.execute(larger).fetchall(), streaming(db).execute(larger)
         limits = resource.getrlimit(resource.RLIMIT_FSIZE)
         resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, limits[1]))
         try:
@@ -77,7 +98,7 @@ def test_a_timeout_that_waits_for_the_rest_does_not_end_it(picodata: str) -> Non
     with quorate.connect(picodata) as db, quorate.connect(picodata) as other:
         other.execute("SELECT pg_advisory_xact_lock(900)")
         db.begin()
-        cursor = db.execute(
+        cursor = streaming(db).execute(
             "SELECT n, repeat('x', 1000), pg_advisory_xact_lock(n / 900 * 900) FROM generate_series(1, 1000) AS n"
         )
         db.timeout = 0.1

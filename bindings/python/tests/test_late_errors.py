@@ -1,8 +1,7 @@
-"""A query of PostgreSQL that fails after its first row. tests/errors has generated programs."""
+"""A stream of PostgreSQL that fails after its first row. tests/errors has generated programs."""
 
 from __future__ import annotations
 
-import logging
 import subprocess
 import sys
 import time
@@ -12,9 +11,10 @@ import quorate
 import sqlalchemy as sa
 
 import programs
+from streams import streaming
 
 SMALL = "SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i"
-# It fails after more than `execute` receives.
+# It fails after more than the sockets hold.
 LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 20) FROM generate_series(1, 90) i"
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, {} FROM n"
 
@@ -35,7 +35,7 @@ def test_an_unseen_error_undoes_only_a_savepoint_of_sqlalchemy(picodata: str, ta
     with sa.create_engine(picodata.replace("postgres:", "postgresql+quorate:", 1), poolclass=sa.NullPool).connect() as db:
         db.exec_driver_sql(f"CREATE TABLE {table} (id int)")
         with pytest.raises(sa.exc.DataError), db.begin_nested():
-            db.exec_driver_sql(SMALL).first()
+            db.exec_driver_sql(SMALL, execution_options={"stream_results": True}).first()
         db.commit()
         assert db.exec_driver_sql(f"TABLE {table}").all() == []
 
@@ -43,11 +43,12 @@ def test_an_unseen_error_undoes_only_a_savepoint_of_sqlalchemy(picodata: str, ta
 @pytest.mark.parametrize("query", [SMALL, LARGE])
 def test_the_fetch_that_reaches_an_error_raises_it(picodata: str, query: str) -> None:
     with quorate.connect(picodata) as db:
-        cursor = db.execute(query)
+        cursor = streaming(db).execute(query)
         assert len(cursor.fetchmany(79)) == 79
         with pytest.raises(quorate.DataError):
             cursor.fetchall()
         assert cursor.fetchall() == []
+        db.rollback()
         assert db.execute("SELECT 1").fetchall() == [(1,)]
 
 
@@ -61,7 +62,7 @@ def test_an_unseen_error_fails_the_transaction(
         db.execute(f"CREATE TABLE {table} (id int)")
         if is_first:
             db.commit()
-        cursors, insert = [db.execute(query)], f"INSERT INTO {table} VALUES (?)"
+        cursors, insert = [streaming(db).execute(query)], f"INSERT INTO {table} VALUES (?)"
         if rows == "closed":
             cursors[0].close()
         elif rows == "dropped":
@@ -86,22 +87,9 @@ def test_an_unseen_error_undoes_only_its_nested_block(picodata: str, table: str)
     with quorate.connect(picodata) as db:
         db.execute(f"CREATE TABLE {table} (id int)")
         with pytest.raises(quorate.DataError), db.transaction():
-            db.execute(SMALL)
+            next(db.cursor().stream(SMALL))
         db.commit()
         assert db.execute(f"TABLE {table}").fetchall() == []
-
-
-@pytest.mark.parametrize("as_arrow", [False, True])
-def test_the_error_of_dropped_rows_is_logged(picodata: str, table: str, as_arrow: bool) -> None:
-    said: list[tuple[int, str]] = []
-    with quorate.Pool(picodata, log=lambda *message: said.append(message)) as pool:
-        pool.exec(f"CREATE TABLE {table} AS SELECT generate_series(1, 4) AS i")
-        rows = [pool.query(f"SELECT 1 / (i - 4), repeat('x', 1 << 20) FROM {table} FOR UPDATE")]
-        if as_arrow:
-            rows[0].__arrow_c_stream__()
-        rows.clear()
-        pool.ping()
-    assert [level for level, text in said if "division by zero" in text] == [logging.WARNING]
 
 
 def test_without_a_log_the_warning_is_printed(picodata: str) -> None:
@@ -119,29 +107,32 @@ def test_a_slow_loop_does_not_meet_the_statement_timeout(picodata: str) -> None:
         assert len(cursor.fetchall()) == 3000
 
 
-@pytest.mark.parametrize(("rows", "autocommit"), [(2000, False), (5000, True), (50000, False)])
-def test_a_cancel_ends_a_loop_over_rows_that_have_all_arrived(picodata: str, rows: int, autocommit: bool) -> None:
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_a_cancel_ends_a_stream_but_no_statement_that_has_ended(picodata: str, autocommit: bool) -> None:
+    query = "SELECT repeat('x', 500) FROM generate_series(1, 50000)"
     with quorate.connect(picodata, autocommit=autocommit) as db:
-        cursor = db.execute(f"SELECT repeat('x', 500) FROM generate_series(1, {rows})")
-        cursor.fetchone()
+        cursor = db.execute(query)
+        db.cancel()
+        assert len(list(cursor)) == 50000
+        rows = cursor.stream(query)
+        next(rows)
         db.cancel()
         with pytest.raises(quorate.OperationalError, match="cancel"):
-            list(cursor)
+            list(rows)
         db.rollback()
         assert db.execute("SELECT 1").fetchall() == [(1,)]
 
 
-def test_a_cancel_of_rows_that_have_all_arrived_does_not_deny_their_write(picodata: str) -> None:
+def test_a_cancel_of_a_stream_does_not_deny_its_write(picodata: str) -> None:
     with quorate.connect(picodata, autocommit=True) as db:
         db.execute("CREATE TEMP TABLE t (n int)")
-        write = "INSERT INTO t SELECT generate_series(1, 5000) RETURNING n"
-        cursor = db.execute(f"WITH w AS ({write}) SELECT repeat('x', 500) FROM w")
-        cursor.fetchone()
+        write = "INSERT INTO t SELECT generate_series(1, 500) RETURNING n"
+        rows = db.cursor().stream(f"WITH w AS ({write}) SELECT repeat('x', 500) FROM w")
+        next(rows)
         db.cancel()
         with pytest.raises(quorate.OperationalError, match="cancel") as raised:
-            list(cursor)
-        assert db.execute("SELECT count(*) FROM t").fetchall() == [(5000,)]
-        assert raised.value.outcome == quorate.Outcome.UNKNOWN
+            list(rows)
+        assert raised.value.outcome == quorate.Outcome.UNKNOWN or db.execute("TABLE t").fetchall() == []
 
 
 def test_many_open_results_take_little_memory(picodata: str) -> None:
@@ -160,9 +151,9 @@ def test_many_open_results_take_little_memory(picodata: str) -> None:
 
 
 @pytest.mark.parametrize("column", ["repeat('x', 100000)", "repeat('x', 10000), pg_sleep(0.01)"])
-def test_an_endless_result_still_streams(picodata: str, column: str) -> None:
+def test_an_endless_result_streams(picodata: str, column: str) -> None:
     db = quorate.connect(picodata, autocommit=True)
-    cursor = db.execute(ENDLESS.format(column))
+    cursor = streaming(db).execute(ENDLESS.format(column))
     assert [cursor.fetchone()[0] for _ in range(3)] == [1, 2, 3]
     db.cancel()
     with pytest.raises(quorate.OperationalError, match="cancel"):

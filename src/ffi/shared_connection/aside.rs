@@ -18,9 +18,6 @@ use crate::value::row::{Columns, Row};
 
 /// A rest of up to so many bytes is received, which frees the server of it.
 const SMALL_REST: usize = 1024 * 1024;
-/// Rows come slowly if fewer bytes arrive in this time. The program then wants the first ones now.
-const SLOW_BYTES: usize = 64 << 10;
-const SLOW_TIME: Duration = Duration::from_millis(500);
 /// The longest wait for it.
 const SMALL_REST_TIME: Duration = Duration::from_secs(1);
 /// How long a call that is cancelled waits for the server to park the rows, which may share its cancel handle.
@@ -102,36 +99,37 @@ impl State {
         })
     }
 
-    /// Receives rows until they end, take `max_bytes`, come slowly unless the call `is_patient`, or `deadline` passes. They take
-    /// little memory, and can be read on afterwards, unless the call was cancelled.
-    pub(super) fn receive_early(
+    /// Lets the statement end, and keeps its rows in bounded memory and a file. After an error, none can be read.
+    pub(in crate::ffi) fn receive_all(
         &mut self,
         columns: &Columns,
-        max_bytes: usize,
-        deadline: Deadline,
-        is_patient: bool,
         bounds: &Bounds<'_>,
     ) -> FfiResult<()> {
-        if self.has_received_all() {
-            return Ok(());
+        let mut unstored = None;
+        if self.rest.is_some() {
+            self.receive_rest(usize::MAX, bounds)?;
+        } else if !self.has_received_all() {
+            self.begin_keeping(columns)?;
+            self.kept.bound_memory();
+            self.receive_while(bounds, |kept, row| {
+                unstored = kept.store(row).err();
+                unstored.is_none()
+            })?;
         }
-        self.begin_keeping(columns)?;
-        self.kept.be_sparing();
-        loop {
-            let (before, soon) = (self.kept.stored(), deadline.min(Deadline::after(SLOW_TIME)));
-            let stop = self.store_rows(max_bytes.saturating_sub(before), soon, bounds.cancel)?;
-            let is_quick = self.kept.stored() >= before + SLOW_BYTES;
-            match stop.map(|error| error.kind()) {
-                Some(ErrorKind::Timeout) if (is_quick || is_patient) && !deadline.has_passed() => {}
-                // The read fails, and knows what that means for the statement.
-                Some(ErrorKind::Cancelled) => return self.read_ahead(columns, SMALL_REST, bounds),
-                // Without room for the file, too, the rest stays with the server.
-                _ => return Ok(()),
-            }
-        }
+        let Some(error) = unstored else {
+            return match self.cursor.failure {
+                Some(_) => self.close_rows(),
+                None => Ok(()),
+            };
+        };
+        // To cancel the statement would leave open whether it was applied, and fail its transaction.
+        self.connection()?.limit_rows(bounds.deadline);
+        self.close_rows()?;
+        let error = error.and("the rows were discarded, and the statement was not undone");
+        Err(error.with_outcome(self.rows_outcome()).into())
     }
 
-    /// Drops what was received early of rows that a cancel has ended, so that the next read fails.
+    /// Drops what was received of rows that a cancel has ended, so that the next read fails.
     pub(super) fn skip_to_cancel(
         &mut self,
         columns: &Columns,

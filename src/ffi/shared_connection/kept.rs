@@ -51,8 +51,8 @@ pub(super) struct KeptRows {
     overflow: Option<Box<Overflow>>,
     /// Whether there is no file to be had for them.
     lacks_file: bool,
-    /// Whether they need `large` to take more memory than [`SMALL_RESULT`].
-    is_sparing: bool,
+    /// Whether they need `large` to take more memory than [`SMALL_RESULT`], and a file for more than [`MOST_IN_MEMORY`].
+    is_bounded: bool,
     large: Option<LargeResult>,
 }
 
@@ -70,7 +70,7 @@ impl KeptRows {
         self.data.clear();
         self.starts.clear();
         (self.overflow, self.lacks_file) = (None, false);
-        (self.large, self.is_sparing) = (None, false);
+        (self.large, self.is_bounded) = (None, false);
         (self.before, self.next, self.is_current) = (0, 0, false);
         if self.data.capacity() > KEEP_SIZE {
             self.data.shrink_to(KEEP_SIZE);
@@ -126,23 +126,30 @@ impl KeptRows {
         row.copy_to(&mut self.cells, &mut self.data);
     }
 
-    /// Has [`store`](Self::store) use its file sooner while other results take much memory, until the rows are removed.
-    pub(super) fn be_sparing(&mut self) {
-        self.is_sparing = true;
+    /// Has [`store`](Self::store) use its file sooner while other results take much memory, and fail if it needs one and has
+    /// none. That lasts until the rows are removed.
+    pub(super) fn bound_memory(&mut self) {
+        self.is_bounded = true;
     }
 
-    fn is_full(&mut self) -> bool {
-        if self.is_sparing && self.large.is_none() && self.size() >= SMALL_RESULT {
+    fn wants_file(&mut self) -> bool {
+        let is_full = self.size() >= MOST_IN_MEMORY;
+        if self.lacks_file {
+            return is_full && self.is_bounded;
+        }
+        if self.is_bounded && self.large.is_none() && self.size() >= SMALL_RESULT {
             self.large = LargeResult::claim();
             return self.large.is_none();
         }
-        self.size() >= MOST_IN_MEMORY
+        is_full
     }
 
     /// Like [`push`](Self::push), with a file for what exceeds [`MOST_IN_MEMORY`]. After an error, the row is kept too.
     pub(super) fn store(&mut self, row: &Row<'_>) -> Result<()> {
-        if self.overflow.is_none() && !self.lacks_file && self.is_full() {
-            let created = Overflow::create().inspect_err(|_| self.push(row))?;
+        if self.overflow.is_none() && self.wants_file() {
+            // Other results must not decide whether this one fails for the lack of a file.
+            let is_needed = self.is_bounded && self.size() >= MOST_IN_MEMORY;
+            let created = Overflow::create(is_needed).inspect_err(|_| self.push(row))?;
             (self.lacks_file, self.overflow) = (created.is_none(), created.map(Box::new));
         }
         self.push(row);

@@ -27,15 +27,16 @@ pub(super) struct Overflow {
 }
 
 impl Overflow {
-    /// Returns `None` if the process can have no temporary file at all, as in a container that is read-only.
-    pub(super) fn create() -> Result<Option<Overflow>> {
+    /// Unless the file `is_needed`, returns `None` if the process can have none at all, as in a container that is read-only.
+    pub(super) fn create(is_needed: bool) -> Result<Option<Overflow>> {
         let path = std::env::temp_dir().join(format!("quorate-rows-{:016x}", fastrand::u64(..)));
         let mut options = File::options();
         options.read(true).write(true).create_new(true).mode(0o600);
         let file = match options.open(&path) {
-            Ok(file) => file,
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => return Err(failed(error)),
-            Err(_) => return Ok(None),
+            Err(error) if !is_needed && error.kind() != io::ErrorKind::StorageFull => {
+                return Ok(None);
+            }
+            opened => opened.map_err(failed)?,
         };
         fs::remove_file(path).map_err(failed)?;
         Ok(Some(Overflow {
@@ -165,8 +166,8 @@ fn decode(tag: u8, word: u64) -> Option<Cell> {
 
 fn failed(error: io::Error) -> Error {
     let message = format!(
-        "cannot keep the rest of an open result in a temporary file in {}: {error}; \
-         read or close that result first, or set TMPDIR",
+        "cannot keep the rows of an open result in a temporary file in {}: {error}; \
+         set TMPDIR to a folder with room, or stream the rows and read them before the next statement",
         std::env::temp_dir().display()
     );
     Error::new(ErrorKind::Store, message).with_source(error)

@@ -7,6 +7,7 @@ use crate::connection::Connection;
 use crate::error::{Error, Outcome, Result};
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::aside::Rest;
+use crate::ffi::shared_connection::kept::KeptRows;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State, closed};
 use crate::ffi::status::{Failure, FfiResult};
 use crate::pool::driver::NextRow;
@@ -104,12 +105,23 @@ impl State {
             return Ok(());
         }
         let limit = self.begin_keeping(columns)?.saturating_add(max_bytes);
+        self.receive_while(bounds, |kept, row| {
+            kept.push(row);
+            kept.size() < limit
+        })
+    }
+
+    /// Has `keep` keep rows until they end or it returns false. An error that ends them is kept for the call that reaches it.
+    pub(super) fn receive_while(
+        &mut self,
+        bounds: &Bounds<'_>,
+        mut keep: impl FnMut(&mut KeptRows, &Row<'_>) -> bool,
+    ) -> FfiResult<()> {
         let (cursor, kept) = (&mut self.cursor, &mut self.kept);
         let connection = self.connection.as_mut().ok_or_else(closed)?;
         let mut step = |row: &Row<'_>| {
             cursor.row += 1;
-            kept.push(row);
-            kept.size() < limit
+            keep(kept, row)
         };
         let batch = &mut self.batch;
         let read =

@@ -48,8 +48,16 @@ class Many:
         """What the library knows of the round trips so far."""
         self._is_sending = False
         """Whether a round trip is under way, whose error has the outcome of all of them."""
-        self._begin = c.BEGIN_NEVER if connection._autocommit else connection._mode
-        self._begun_in = connection._state().transaction
+        self._begin = c.BEGIN_NEVER
+        self._rest: Iterator[Parameters] = iter(())
+        self._has_begun = False
+        """Whether any rows were to be sent."""
+        self._may_own = connection._autocommit and connection.pool.has_transactions
+        """Whether the rows may need a transaction of their own. `rolls_back` says that they have one."""
+        self._written_in: tuple[bool, int] | None = None
+        """The transaction after the last round trip of an iterator."""
+        self._is_split = False
+        """Whether the iterator has ended a transaction with some of its rows, perhaps by a commit."""
         self._text = operation.encode()
         self._answers_rows = read(operation, connection.pool._is_dqlite).answers_rows
 
@@ -65,68 +73,88 @@ class Many:
 
     def run(self, seq_of_parameters: Iterable[Parameters]) -> None:
         """Run the statements, several hundred in one round trip."""
-        connection, sets = self.connection, seq_of_parameters
+        connection, sets, current = self.connection, seq_of_parameters, None
+        connection._send_unsent(is_statement=True)
         # No code of the program runs between the rows of a list.
         is_list = type(sets) in (list, tuple)
-        rest = iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite)
-        parts = self._parts(rest, not is_list)
-        try:
-            current = next(parts, None)
-        except BaseException as error:
-            if self._all.statements or self._is_sending:
-                self._failed(error, False)
-            raise
-        if current is None:
-            return
-        connection._clear_way()
-        with connection._turn:
-            # One statement is a transaction by itself.
-            statement, outer, own = read(self.operation, connection.pool._is_dqlite), connection._would_tear, False
-            wants = statement.wants_transaction if connection.pool._is_dqlite else not statement.rules_transaction
-            wants = wants and len(current[0]) > 1 and connection._autocommit and connection.pool.has_transactions
-            # A signal handler may raise right after BEGIN, or before COMMIT.
-            may_own, is_written = wants and not connection._state().in_transaction, False
+        self._rest = iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite)
+        parts = self._parts(self._rest, not is_list)
+        # Otherwise the first rows may begin a transaction while the iterator runs, which no other thread must join.
+        if is_list or not self._may_own:
             try:
-                if wants:
-                    own = self._all.rolls_back = connection._do(c.STEP_BEGIN_UNLESS_OPEN, begin=connection._mode)
-                if own:
-                    self._begin, self._begun_in = connection._mode, connection._state().transaction
-                connection._would_tear = partial(self._would_tear, rest) if own or outer is None else outer
-                while current is not None:
-                    if current[0]:
-                        self._write(*current)
-                    was_open = not is_list and connection._state().in_transaction
-                    current = self._next(parts)
-                    if own or (was_open and not connection._state().in_transaction):
-                        # As in sqlite3, a generator that ends the transaction gets no other.
-                        self._begin = c.BEGIN_NEVER
-                if is_written := own:
-                    connection._do(c.STEP_COMMIT)
+                current = next(parts, None)
             except BaseException as error:
-                is_open = may_own and not connection.closed and connection._state().in_transaction
-                if is_open or not (is_written and isinstance(error, Error)):
+                if self._has_begun:
                     connection._note_failure(error)
-                    self._failed(error, own or is_open)
+                    self._failed(error, False)
                 raise
             finally:
-                connection._would_tear, connection._written = outer, not own and (connection._written or self.rows > 0)
+                connection._written = connection._written or self.rows > 0
+            if current is None:
+                return
+        connection._clear_way()
+        with connection._turn:
+            outer, is_written = connection._would_tear, False
+            try:
+                connection._would_tear = outer or self._would_tear
+                current = current or self._next(parts)
+                while current is not None:
+                    if current[0]:
+                        # One statement is a transaction by itself.
+                        self._prepare(len(current[0]) > 1)
+                        self._write(*current) if is_list else self._write_given(*current)
+                    current = self._next(parts)
+                if is_written := self._all.rolls_back:
+                    connection._do(c.STEP_COMMIT)
+            except BaseException as error:
+                # A signal handler may raise right after BEGIN, or before COMMIT.
+                is_open = self._has_begun and self._may_own and not connection.closed and connection._state().in_transaction
+                if is_open or (self._has_begun and not (is_written and isinstance(error, Error))):
+                    connection._note_failure(error)
+                    self._failed(error, self._all.rolls_back or is_open)
+                if self._is_split and isinstance(error, Error):
+                    mark_unknown(error)
+                    error.rows_written = None
+                raise
+            finally:
+                connection._would_tear = outer
+                connection._written = not self._all.rolls_back and (connection._written or self.rows > 0)
 
-    def _would_tear(self, rest: Iterator[Parameters], is_commit: bool) -> object:
+    def _prepare(self, may_be_several: bool) -> None:
+        """Decide in which transaction the next round trip runs."""
+        connection, is_dqlite = self.connection, self.connection.pool._is_dqlite
+        if not self._has_begun:
+            statement = read(self.operation, is_dqlite)
+            wants = may_be_several and (statement.wants_transaction if is_dqlite else not statement.rules_transaction)
+            self._may_own = self._may_own and wants and connection._autocommit and not connection._state().in_transaction
+            self._has_begun = True
+            if self._may_own and connection._do(c.STEP_BEGIN_UNLESS_OPEN, begin=connection._mode):
+                self._all.rolls_back, connection._would_tear = True, self._would_tear
+        self._begin = c.BEGIN_NEVER if connection._autocommit and not self._all.rolls_back else connection._mode
+
+    def _would_tear(self, is_commit: bool) -> object:
         # A generator may end the transaction itself, between two round trips.
-        has_more = length_hint(rest, int(self._is_sending))
+        has_more = length_hint(self._rest, int(self._is_sending))
         if not is_commit:
             return has_more or self._all.rolls_back
         # Asking for the state completes the round trip.
         return self._all.rolls_back and (has_more or (self.connection._state().in_transaction and self._all.failed))
 
     def _write_early(self, sets: list[Parameters]) -> bool:
-        connection = self.connection
-        # The rows join no transaction that the generator has begun for itself.
-        state = connection._state()
-        is_of_caller = state.transaction and (state.transaction == self._begun_in or state.is_implicit)
-        if not is_of_caller and (connection._autocommit or state.in_transaction):
-            return False
-        return self._write(*self._packed(sets))
+        self._prepare(True)
+        return self._write_given(*self._packed(sets))
+
+    def _write_given(self, sets: list[Parameters], part: BatchHandle | bytes) -> bool:
+        """Like `_write`, for an iterator, which may have ended the transaction of its earlier rows."""
+        if self._all.pending and self._written_in != self._transaction():
+            self._is_split = self._all.applied = True
+        is_applied = self._write(sets, part)
+        self._written_in = self._transaction()
+        return is_applied
+
+    def _transaction(self) -> tuple[bool, int]:
+        state = self.connection._state()
+        return state.in_transaction, state.transaction
 
     def attempt(self, sets: list[Parameters], are_plain: bool, begin: int) -> bool:
         """Run all statements in one round trip, or return false and leave none of them."""
@@ -237,22 +265,20 @@ class Many:
 
 
 def read_ahead(
-    connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], bool], is_atomic: bool
+    connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], bool], is_strict: bool
 ) -> bool:
     """Have `fill` add sets to `part`, and return whether there are any. If the program uses the connection meanwhile, `write`
-    first gets those so far, which leave `part` unless it declines. A commit fails with them. With `is_atomic`, only a commit
-    counts: programs of `quorate.connect` rely on reading ahead."""
+    first gets those so far, which leave `part` unless it declines. A commit fails with them, and with `is_strict`
+    any statement does."""
     unsent, thread, sent, is_sending = connection._unsent, _interrupt.get_ident(), 0, False
     failures: list[BaseException] = []
     filling: Any = (fill() for _ in range(1))
 
-    def send(is_commit: bool) -> None:
+    def send(is_commit: bool, is_statement: bool) -> None:
         nonlocal sent, is_sending
         if not filling.gi_running:
             # A signal handler has raised on the way out.
             unsent.pop(thread, None)
-            return
-        if is_atomic and not is_commit:
             return
         with connection._turn:
             if not failures and not is_sending:
@@ -266,7 +292,7 @@ def read_ahead(
                     is_sending = False
         if failures and not isinstance(failures[0], Error):
             raise failures[0]
-        if failures and is_commit:
+        if failures and (is_commit or (is_statement and is_strict)):
             raise ProgrammingError("a row of the running executemany has failed, so this call was not made") from failures[0]
 
     outer = unsent.get(thread)

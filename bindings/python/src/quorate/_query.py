@@ -114,7 +114,7 @@ class Query:
         """Have later results call another function for a kind of values."""
         self._makers, self.calls, self._spare = {**self._makers, (module, name): make}, [], []
 
-    def run(self, session: Any, operation: str, values: Any, begin: int) -> tuple[Reader, list[Row], int, int]:
+    def run(self, session: Any, operation: str, values: Any, begin: int, streams: bool) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number
         of affected rows and the last row id."""
         calls, cancel, timeout = self.calls, session._turn.handle, session._timeout()
@@ -137,7 +137,8 @@ class Query:
             call.buffer.memory.raw = values
         memory, rest, query, out_rest, out_error = call.places
         try:
-            status = library.quorate_session_query(session._handle, query, begin, out_rest, out_error)
+            send = library.quorate_session_stream if streams else library.quorate_session_query
+            status = send(session._handle, query, begin, out_rest, out_error)
             if type(values) is not bytes:
                 call.asked.sql, call.asked.params = None, _NO_VALUES
             if status:

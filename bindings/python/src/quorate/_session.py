@@ -68,7 +68,7 @@ class Session(Owner):
         # Whether a statement may call a function of the program, which must not happen twice.
         self._calls_back = False
         # For each thread whose `executemany` is reading ahead, what sends those rows.
-        self._unsent: dict[int, Callable[[bool], None]] = {}
+        self._unsent: dict[int, Callable[[bool, bool], None]] = {}
         # During a call of several round trips, tells whether a commit (true) or a rollback would tear it apart.
         self._would_tear: Callable[[bool], object] | None = None
         # Whether a call waits for a notification, and was cancelled only to admit a guest.
@@ -128,6 +128,7 @@ class Session(Owner):
         self._check()
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
+        self._send_unsent(is_statement=True)
         self._clear_way()
         before = begun = 0
         # A signal handler may raise any error once BEGIN has run, also while the turn is given up.
@@ -303,6 +304,9 @@ class Session(Owner):
     def _do(self, step: int, sql: str = "", begin: int = c.BEGIN_NEVER) -> bool:
         """Have the library take a step, and return its answer."""
         text, answer = sql.encode(), c_bool()
+        # That step prepares the connection for any other call, also for those rows.
+        if self._unsent and step != c.STEP_END_CANCELLED_ROWS:
+            self._send_unsent()
         with self._turn:
             self._call(library.quorate_session_step, step, begin, text, len(text), outputs=(byref(answer),))
         return answer.value
@@ -319,9 +323,10 @@ class Session(Owner):
                 invoke(library.quorate_session_inspect, self._check(), byref(state))
         return state
 
-    def _send_unsent(self, is_commit: bool = False) -> None:
+    def _send_unsent(self, is_commit: bool = False, is_statement: bool = False) -> None:
+        """Run the rows that an iterator has given to `executemany`, before it uses the connection."""
         if self._unsent and (send := self._unsent.get(_interrupt.get_ident())):
-            send(is_commit)
+            send(is_commit, is_statement)
 
     def _is_interrupted(self) -> bool:
         """Return whether this thread is in the middle of a call of the library on the connection."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import sys
 import warnings
 import weakref
 from collections.abc import Iterable
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     # Only the type of the public attribute `pool`. What a connection needs of its pool is in Source.
     from quorate.pool import Pool
 
-# How long the end of the interpreter waits for a statement with unread rows, in seconds.
+# How long the end of the interpreter waits for a stream with unread rows, in seconds.
 _END_TIMEOUT = 1.0
 _UNCOMMITTED = "a connection was closed with uncommitted writes, which were rolled back; call commit() or rollback() first"
 
@@ -91,7 +92,7 @@ class Connection(SqliteMethods, Notifications, errors.HasExceptions):
 
     def close(self) -> None:
         """Return the connection to its pool. An open transaction is rolled back, with an UncommittedWarning if it has
-        written. If a statement outside a transaction still has unread rows, it first runs to completion, and any error
+        written. If a stream outside a transaction still has unread rows, it first runs to completion, and any error
         from it is raised.
 
         Closing again does nothing. In a forked child, closing does nothing either, because the connection belongs to
@@ -154,12 +155,15 @@ class Connection(SqliteMethods, Notifications, errors.HasExceptions):
     def _prepare_end(self) -> LastCall | None:
         if self._handle is None or self._turn.owners:
             return None
-        with suppress(errors.Error):
-            timeout, self.timeout = self.timeout, _END_TIMEOUT
-            try:
-                self._finish_statement()
-            finally:
-                self.timeout = timeout
+        timeout, self.timeout = self.timeout, _END_TIMEOUT
+        try:
+            self._finish_statement()
+        except errors.Error as error:
+            # An exception would keep the other connections from being closed.
+            with suppress(OSError, ValueError):
+                print(f"quorate: a stream that the program has not read to its end has failed: {error}", file=sys.stderr)
+        finally:
+            self.timeout = timeout
         # If the program drops the connection, its locks are released at once.
         close, handle = library.quorate_connection_close, weakref.ref(self._handle)
         return lambda: close(handle(), None)

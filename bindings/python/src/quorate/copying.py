@@ -204,14 +204,11 @@ class Copying:
             raise TypeError(f"a statement must be a str, not {shown(statement)}")
         self._forget()
         connection = self._session
+        connection._send_unsent(is_statement=True)
         with connection._turn:
-            alone = not connection._autocommit and connection._do(c.STEP_PREPARE, statement, connection._mode)
-            try:
-                copy = Copy(connection, statement)
-            except Error:
-                if alone:
-                    connection._do(c.STEP_ROLL_BACK_UNWRITTEN)
-                raise
+            if not connection._autocommit:
+                connection._do(c.STEP_PREPARE, statement, connection._mode)
+            copy = Copy(connection, statement)
             try:
                 if copy._writes:
                     connection._do(c.STEP_NOTE_WRITE)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
 from ctypes import byref
 from time import monotonic
@@ -41,8 +41,8 @@ _REPLACED = "the cursor was closed or has run another statement while its rows w
 class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     """Runs statements on its connection, and holds the rows of the last one. Only one thread at a time may use it.
 
-    Rows are fetched when they are requested. If another statement is run on the connection before that, the engine
-    keeps a large rest of a query. Any other rest is first received, into a temporary file if it is large.
+    The rows of `stream`, and of a query on dqlite, arrive as they are fetched. If another statement is run on the connection
+    before that, the engine keeps a large rest. Any other rest is first received, into a temporary file if it is large.
     """
 
     _session: Connection
@@ -54,6 +54,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     _declared: Sequence[str] = ()
     """The declared types of the columns, if converters need them."""
     _row_factory: RowFactory = staticmethod(tuple_row)
+    _streams = False
+    """Whether `execute` returns with the first rows, as `stream` does."""
     _is_fetching = False
     _fetch_began = 0.0
     _operation = ""
@@ -92,10 +94,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
 
     @property
     def rowcount(self) -> int:
-        """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements.
-
-        If that statement returns rows, all of them are first read into memory.
-        """
+        """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements."""
         reader, connection = self._reader, self._session
         if reader is None or not reader.columns or not read(self._operation, connection.pool._is_dqlite).writes:
             return self._rowcount
@@ -110,8 +109,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     def lastrowid(self) -> int | None:
         """On dqlite, the rowid of the connection's most recently inserted row.
 
-        It is updated by each statement that returns no rows, and by INSERT with RETURNING, whose rows are first read into
-        memory.
+        It is updated by each statement that returns no rows, and by INSERT with RETURNING.
         """
         reader = self._reader
         if reader is None or not reader.columns or not self._session.pool._is_dqlite or self.rowcount < 0:
@@ -152,18 +150,17 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     def execute(self, operation: str, parameters: Parameters = ()) -> Cursor:
         """Run one statement; `?` is a parameter placeholder. Return the cursor itself.
 
-        Block until the server has replied, at most for the connection's timeout. Outside of autocommit, a statement
-        may first begin a transaction; see Connection.
+        Block until the statement has ended, at most for the connection's timeout, and raise its error, at whichever row or
+        at its commit. A large result is kept in a temporary file; see `stream`. Only a query of dqlite or Picodata, which can
+        neither write nor lock, returns with its first rows.
 
-        On PostgreSQL, receive up to 64 MiB of rows that come quickly, and raise the error of a refused lock among them.
-        Outside of a transaction, raise any error within 1 MiB of rows, or of an INSERT, UPDATE or DELETE. Another error
-        is raised by the fetch that reaches it, or else by the next call on the connection, at the latest by `commit`.
+        Outside of autocommit, a statement may first begin a transaction; see Connection.
         """
         connection = self._session
         if self._closed or connection._handle is None:
             self._check()
         if connection._unsent:
-            connection._send_unsent()
+            connection._send_unsent(is_statement=True)
         if self._was_used:
             self._forget()
         self._was_used = True
@@ -206,6 +203,28 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
             connection._call_notify_handlers()
         return self
 
+    def stream(self, operation: str, parameters: Parameters = ()) -> Iterator[Any]:
+        """Run a query, and yield its rows as they arrive, in constant memory and without a file. As in psycopg, nothing is sent
+        before the first row is requested. The timeout applies to each wait for rows.
+
+        The query has its locks, and outside of a transaction its commit, only after the last row. If the loop is left early,
+        the rest is discarded as by `close`, which may wait for it unless `Connection.cancel` was called.
+        """
+        streams, self._streams = self._streams, True
+        try:
+            self.execute(operation, parameters)
+        finally:
+            self._streams = streams
+        number, reader = self._number, self._reader
+        try:
+            for row in self:
+                yield row
+                if number != self._number or reader is not self._reader:
+                    raise self._misuse(_REPLACED)
+        finally:
+            if reader is self._reader and reader is not None and not reader.done and not self._session.closed:
+                self._drop()
+
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
         connection = self._session
         defaults = SQLITE_ADAPTERS if connection._converters else connection.pool._adapters
@@ -219,7 +238,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
             found = converters.derived.of(operation, connection._plain_list)
         query, begin = connection._query, self._mode if connection._autocommit else connection._mode
         self._number = query.count + 1
-        reader, rows, affected, self._returned_id = query.run(connection, operation, values, begin)
+        reader, rows, affected, self._returned_id = query.run(connection, operation, values, begin, self._streams)
         if converters is not None and reader.columns:
             self._declared = converters.declared(operation, reader.layout.type_names, found, connection._plain_list)
         self._reader, self._operation = reader, operation
@@ -246,6 +265,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         transaction, if other rows were written and the transaction can still be committed, as on dqlite, the error's
         outcome is UNKNOWN: roll the transaction back.
 
+        If an iterator uses the connection for more than a fetch, the rows that it has given run first.
+
         The timeout applies to each round trip; BEGIN is a part of the first, and COMMIT of the last.
         """
         self._check()
@@ -270,6 +291,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         """
         self._check()
         text = _script.encode(script)
+        self._session._send_unsent(is_statement=True)
         self._forget()
         with self._session._turn:
             state = self._session._state()
@@ -460,6 +482,10 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         # Beneath a signal handler, they are left to the next statement.
         if reader is not None and not reader.done and (rest := reader.take_handle()) and not self._session._is_interrupted():
             with self._session._turn:
+                query = self._session._query
+                if query.is_cancelled and self._number == query.count and not self._session.pool._is_dqlite:
+                    query.is_cancelled = False
+                    self._session._turn.cancel()
                 self._session._call(library.quorate_cursor_close, rest)
 
     def _check(self) -> None:
@@ -476,7 +502,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         """Discard the remaining rows. The cursor can no longer be used, but its `rowcount` and `lastrowid` remain
         readable.
 
-        Raise the error if a statement outside of a transaction fails after the rows that were fetched.
+        Raise the error if a stream outside of a transaction fails after the rows that were fetched.
         """
         if not self._closed:
             self._closed = True

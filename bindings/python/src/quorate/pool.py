@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool, c_uint64, c_void_p, py_object, pythonapi
 from functools import partial
+from time import monotonic
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -25,7 +26,7 @@ from quorate._closing import Closing
 from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
 from quorate._decode import PLAIN_MAKERS, Buffer
 from quorate._ending import LastCall, end
-from quorate._errors import Error, OperationalError, invoke
+from quorate._errors import Error, OperationalError, Outcome, invoke
 from quorate._hook import set_reporting
 from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending
 from quorate._library import library, milliseconds, shown
@@ -35,7 +36,6 @@ from quorate._owner import PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
 from quorate._source import Source
-from quorate._statements import read
 from quorate._stored_time import PLAIN_ADAPTERS
 from quorate._values import Parameters, adapted, encode
 from quorate.connection import Connection
@@ -109,7 +109,6 @@ class Pool(Source, Closing):
         self._handle = None
         self._process = os.getpid()
         self.url = url
-        self._log = log
         check_url(url)
         cooperate()
         self._url = url = resolved(url)
@@ -199,14 +198,22 @@ class Pool(Source, Closing):
         """Run a statement and return its rows, which hold a connection until they have all been read or are
         closed.
 
-        A statement that may write is committed only after its last row. This method therefore buffers up to 1 MiB of
-        rows, or all rows of an INSERT, UPDATE or DELETE, and raises any commit error itself. For a larger result, the
-        error is raised after the last row, or by `close`.
+        When this returns, the statement has ended and its writes are committed. A large result is kept in a temporary file;
+        `Cursor.stream` needs none. Only a query of dqlite or Picodata, which can neither write nor lock, returns with its first
+        rows.
         """
+        began = monotonic()
         reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer(self._makers))
-        rows = Rows(reader, row_factory, read(sql, self._is_dqlite).writes, self._log)
+        if reader._handle is not None and reader.outcome == Outcome.UNKNOWN:
+            # The rows have a `timeout` already, but that of the pool would begin anew.
+            left = None if timeout is not None or self._timeout is None else max(0.0, began + self._timeout - monotonic())
+            try:
+                invoke_interruptible(library.quorate_rows_receive_all, reader._handle, milliseconds(left), None)
+            except BaseException:
+                reader.take_handle().free()
+                raise
         raise_pending()
-        return rows
+        return Rows(reader, row_factory)
 
     def scan(
         self,

@@ -2,28 +2,20 @@
 
 from __future__ import annotations
 
-import logging
-import sys
 from collections.abc import Iterator
-from contextlib import suppress
-from ctypes import byref, c_bool, c_void_p
+from ctypes import byref, c_void_p
 from typing import Any, NamedTuple
 
 from quorate import _declarations as c
-from quorate._callbacks import LogFunction
 from quorate._closing import Closing
 from quorate._decode import MAKERS, Buffer, Makers
-from quorate._ending import end
-from quorate._errors import Error, InterfaceError, Outcome
+from quorate._errors import Error
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library
 from quorate._owner import Owner, ResultsHandle, RowsHandle
 from quorate._rows import MAX_ROWS, Reader, is_of_row
 from quorate.arrow import ArrowRows
 from quorate.rows import RowFactory, maker_of
-
-# How many bytes of rows are received at once to learn whether their statement is committed.
-_READ_AHEAD = 1 << 20
 
 
 class Result(NamedTuple):
@@ -47,31 +39,11 @@ class Rows(Owner, ArrowRows, Closing):
     after it.
     """
 
-    _awaits_commit = False
-
-    def __init__(
-        self, reader: Reader, row_factory: RowFactory | None, writes: bool | None = None, log: LogFunction | None = None
-    ) -> None:
+    def __init__(self, reader: Reader, row_factory: RowFactory | None) -> None:
         self._reader: Reader = reader
-        self._log = log
-        if writes is not None:
-            self._read_ahead(writes)
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
         self._make = maker_of(row_factory, reader.names, self)
-
-    def _read_ahead(self, writes: bool) -> None:
-        """Receive the rows unless their statement is known to write nothing, and raise the error that ends them. The text
-        decides only how many rows are worth the memory."""
-        reader, ended, limit = self._reader, c_bool(), sys.maxsize if writes else _READ_AHEAD
-        if reader._handle is not None and reader.outcome == Outcome.UNKNOWN:
-            try:
-                receive = library.quorate_rows_read_ahead
-                invoke_interruptible(receive, reader._handle, limit, c.TIMEOUT_DEFAULT, None, byref(ended))
-            except BaseException:
-                reader.take_handle().free()
-                raise
-            self._awaits_commit = not ended
 
     @property
     def columns(self) -> tuple[str, ...]:
@@ -126,23 +98,12 @@ class Rows(Owner, ArrowRows, Closing):
         return handle
 
     def close(self) -> None:
-        """Stop reading, and return the connection to the pool. Raise the error if the statement fails after the rows
-        that were read."""
+        """Stop reading, and return the connection to the pool. Raise the error if a query of dqlite fails after the
+        rows that were read."""
         self._stream, error = None, c_void_p()
         if self._reader._handle is not None:
             check_call(library.quorate_rows_close(self._reader.take_handle(), byref(error)), error)
         self._reader.take_handle()
-
-    def __del__(self) -> None:
-        # Freeing the rows could undo their statement in silence. Python prints an error that is raised here.
-        if self._awaits_commit and end.last_thread is None:
-            try:
-                with suppress(InterfaceError):
-                    self.close()
-            except Error as error:
-                if self._log is None:
-                    raise
-                self._log(logging.WARNING, f"a query whose rows were dropped has failed: {error}")
 
 
 def answers_of(results: ResultsHandle, makers: Makers = MAKERS) -> list[Result | list[tuple[Any, ...]] | Error]:

@@ -14,13 +14,6 @@ use crate::net::deadline::Deadline;
 use crate::sql::selects_from_target;
 use crate::value::row::{Columns, Row};
 
-/// How many bytes of rows are received at once to learn whether their statement is committed.
-const READ_AHEAD: usize = 1 << 20;
-/// How many bytes of a result of PostgreSQL are received with its statement, and for how long. More is a stream, whose first rows
-/// the program should not wait for.
-const WHOLE_RESULT: usize = 64 << 20;
-const WHOLE_RESULT_TIME: Duration = Duration::from_secs(2);
-const LOCKED_RESULT_TIME: Duration = Duration::from_secs(15);
 /// The most rows that come with the answer to a query whose last result was dropped among those.
 const FEW_ROWS: usize = 32;
 /// How long a signal handler waits for a fetch in a transaction that has written.
@@ -45,25 +38,18 @@ pub(in crate::ffi) struct Unread {
 #[derive(Clone, Copy, Default)]
 pub(in crate::ffi) struct Started {
     pub(super) changes_rows: bool,
-    /// Whether it is all that the open transaction of PostgreSQL has done.
-    pub(super) is_alone: bool,
-    /// Whether it has FOR UPDATE or the like. The program may act on those locks as soon as its call returns.
-    pub(super) locks_rows: bool,
 }
 
 /// The rows that are on the connection.
 pub(super) struct Open {
     cursor: Weak<Unread>,
     handle_id: HandleId,
-    statement: Started,
     /// Whether they come in the engine's protocol, where closing them costs neither session nor transaction.
     is_native: bool,
-    /// Whether the statement may write outside of a transaction, and had not ended when its call did.
+    /// Whether they are a stream whose statement may write outside of a transaction, and had not ended when its call did.
     pub(super) is_final: bool,
     may_write: bool,
     is_untouched: bool,
-    /// Whether some were received only to spare the server the wait. A cancel ends them as if they were still on their way.
-    are_early: bool,
 }
 
 impl Unread {
@@ -119,15 +105,16 @@ impl<'a> Turn<'_, 'a> {
     /// Like [`open_rows`](Self::open_rows), for a query that the local pages have answered.
     pub(in crate::ffi) fn open_local_rows(&mut self) -> FfiResult<Arc<Unread>> {
         self.session.query.clear();
-        self.open_rows(Started::default())
+        self.open_rows(Started::default(), false)
     }
 
-    /// Returns the rest of the rows that have just begun. Unless their statement is known to write nothing, receives them on
-    /// PostgreSQL and outside of a transaction. The text decides only how many are worth the memory.
-    ///
-    /// Outside of a transaction, returns the error that ends the first of them. Released programs expect any other from the
-    /// fetch that reaches it, unless chance decides at which row it comes.
-    pub(in crate::ffi) fn open_rows(&mut self, statement: Started) -> FfiResult<Arc<Unread>> {
+    /// Returns the rest of the rows that have just begun. Unless their statement is known to write and lock nothing, first lets it
+    /// end, and returns its error. A stream does not wait for that, unless its statement is there to change rows.
+    pub(in crate::ffi) fn open_rows(
+        &mut self,
+        statement: Started,
+        is_stream: bool,
+    ) -> FfiResult<Arc<Unread>> {
         let unread = Arc::new(Unread {
             columns: self.inside.kept.columns().clone(),
             outcome: self.inside.rows_outcome(),
@@ -136,50 +123,21 @@ impl<'a> Turn<'_, 'a> {
         });
         let may_write = unread.outcome == Outcome::Unknown;
         let commits = may_write && !self.connection().in_transaction();
-        let is_whole = may_write && !self.is_dqlite;
-        let time = if statement.locks_rows {
-            LOCKED_RESULT_TIME
-        } else {
-            WHOLE_RESULT_TIME
-        };
-        let soon = is_whole.then(|| self.deadline.half().min(Deadline::after(time)));
-        if commits {
-            let limit = if statement.changes_rows {
-                usize::MAX
-            } else {
-                READ_AHEAD
+        if may_write && (statement.changes_rows || !is_stream) {
+            let bounds = Bounds {
+                deadline: Some(self.deadline),
+                cancel: self.cancel,
             };
-            let bounds = self.bounds();
-            (self.inside).read_ahead(&unread.columns, limit, &bounds)?;
-            if self.inside.later_failure().is_some() {
-                self.inside.close_rows()?;
-            }
-        }
-        let are_early = is_whole && !self.inside.has_received_all();
-        if let Some(soon) = soon {
-            let bounds = self.bounds();
-            (self.inside).receive_early(
-                &unread.columns,
-                WHOLE_RESULT,
-                soon,
-                statement.locks_rows,
-                &bounds,
-            )?;
-            let kind = self.inside.cursor.unseen().map(Error::kind);
-            if matches!(kind, Some(ErrorKind::Busy | ErrorKind::Cancelled)) {
-                (self.inside.close_rows()).inspect_err(|_| self.rows_failed(statement))?;
-            }
+            self.inside.receive_all(&unread.columns, &bounds)?;
         }
         let has_ended = self.inside.has_received_all() && self.inside.cursor.failure.is_none();
         self.session.open = Some(Open {
             cursor: Arc::downgrade(&unread),
             handle_id: self.inside.rows,
-            statement,
             is_native: unread.columns.declared_type(0).is_some(),
             is_final: commits && !has_ended,
             may_write,
             is_untouched: true,
-            are_early,
         });
         Ok(unread)
     }
@@ -212,10 +170,9 @@ impl<'a> Turn<'_, 'a> {
         let ended = "the rows have ended: their connection was used for something else";
         let open = self.of(unread).ok_or_else(|| Failure::misuse(ended))?;
         open.is_untouched = false;
-        let (is_native, statement, are_early) = (open.is_native, open.statement, open.are_early);
+        let is_native = open.is_native;
         self.renew_rows(self.began.is_none().then_some(self.deadline));
-        let is_stream = are_early || !is_native && !self.inside.has_received_all();
-        if is_stream && self.connection().are_rows_cancelled() {
+        if !is_native && !self.inside.has_received_all() && self.connection().are_rows_cancelled() {
             self.inside.skip_to_cancel(&unread.columns, &NO_BOUNDS)?;
         }
         let has_handlers = self.cancel.is_some_and(CancelHandle::has_grace);
@@ -229,7 +186,7 @@ impl<'a> Turn<'_, 'a> {
             let aside = self.inside.detach_rows(None);
             self.leave(unread, aside, read.is_ok())?;
         }
-        read.inspect_err(|_| self.rows_failed(statement))??;
+        read??;
         Ok(is_done)
     }
 
@@ -285,7 +242,7 @@ impl<'a> Turn<'_, 'a> {
         }
     }
 
-    /// The rows of a cursor that was freed are discarded. With `in_memory`, none are left to the node or to a file.
+    /// The rows of a cursor that was freed are discarded. With `in_memory`, none are left to the node.
     pub(super) fn free_connection(&mut self, in_memory: bool) -> Result<()> {
         let Some(open) = self.session.open.take() else {
             return Ok(());
@@ -298,8 +255,7 @@ impl<'a> Turn<'_, 'a> {
                 false => Ok(None),
             },
             None => self.drop_rows(&open).map(|()| None),
-            // The rows of a write are counted.
-            Some(unread) if in_memory || open.statement.changes_rows => {
+            Some(unread) if in_memory => {
                 let read = (self.inside).read_ahead(&unread.columns, usize::MAX, &NO_BOUNDS);
                 let aside = self.inside.detach_rows(None);
                 read.and_then(|()| self.leave(&unread, aside, true))
@@ -339,9 +295,18 @@ impl<'a> Turn<'_, 'a> {
 
     /// Ends rows that their cursor no longer needs.
     pub(in crate::ffi) fn discard(&mut self, unread: &Arc<Unread>) -> Result<()> {
-        match self.of(unread) {
-            Some(_) => self.close_rows(),
-            None => Ok(()),
+        let Some(is_native) = self.of(unread).map(|open| open.is_native) else {
+            return Ok(());
+        };
+        self.renew_rows(self.bounds().deadline);
+        if is_native || self.inside.has_received_all() || !self.connection().are_rows_cancelled() {
+            return self.close_rows();
+        }
+        // The program has cancelled them so as not to wait for the rest, and needs no error for that.
+        let skipped = self.inside.skip_to_cancel(&unread.columns, &NO_BOUNDS);
+        match skipped.map_err(Failure::into_error).and(self.close_rows()) {
+            Err(error) if error.kind() == ErrorKind::Cancelled => Ok(()),
+            closed => closed,
         }
     }
 
@@ -369,13 +334,9 @@ impl<'a> Turn<'_, 'a> {
     }
 
     pub(super) fn end_cancelled_rows(&mut self) {
-        let statement = self.session.open.as_ref().map(|open| open.statement);
-        // Their cursor has the error, and the program the exception that has cancelled them.
-        if self.connection().are_rows_cancelled()
-            && let (Some(statement), Err(_)) = (statement, self.make_room())
-            && self.session.open.is_none()
-        {
-            self.rows_failed(statement);
+        if self.connection().are_rows_cancelled() {
+            // Their cursor has the error, and the program the exception that has cancelled them.
+            drop(self.make_room());
         }
     }
 
@@ -389,18 +350,11 @@ impl<'a> Turn<'_, 'a> {
         if open.is_final {
             return Err(error.of_previous_statement());
         }
-        if error.kind() == ErrorKind::Cancelled || open.statement.changes_rows {
+        if error.kind() == ErrorKind::Cancelled {
             return Err(error);
         }
         self.connection().note_unseen(&error, open.may_write);
         Ok(())
-    }
-
-    /// For an error that the statement's own call or a fetch returns: see `send_first`.
-    fn rows_failed(&mut self, statement: Started) {
-        if statement.is_alone && !statement.changes_rows {
-            self.abandon_transaction();
-        }
     }
 
     /// Reports whether results wait on the node, and it has to finish them all before a write. In a deferred transaction it

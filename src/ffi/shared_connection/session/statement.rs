@@ -110,7 +110,7 @@ impl Turn<'_, '_> {
         params: ParamsRef<'_>,
         begin: i32,
     ) -> Result<Option<Started>> {
-        let (kind, mut is_alone) = (self.kind_of(sql)?, false);
+        let kind = self.kind_of(sql)?;
         let send = |turn: &mut Self| turn.next()?.start_query(sql, params);
         if !self.needs_begin(&kind, begin)? {
             if let Err(error) = send(self) {
@@ -124,7 +124,7 @@ impl Turn<'_, '_> {
         } else if self.puts_off_lock(sql, &kind, begin) {
             self.write_deferred(send)?;
         } else {
-            is_alone = self.send_first(quorate_begin::mode(begin)?, kind.changes_rows, send)?;
+            self.send_first(quorate_begin::mode(begin)?, send)?;
         }
         match self.connection().columns().is_empty() {
             true => self.session.transaction.has_commands = true,
@@ -136,41 +136,32 @@ impl Turn<'_, '_> {
             && sql.to_ascii_lowercase().contains("foreign_keys");
         Ok(Some(Started {
             changes_rows: kind.changes_rows,
-            is_alone,
-            locks_rows: !self.is_dqlite
-                && crate::sql::locks_rows(sql, crate::sql::Dialect::Postgres),
         }))
     }
 
-    /// Begins a transaction, and sends its first statement. Returns whether that is alone in one of PostgreSQL.
-    ///
-    /// There, a statement that fails while it reads or defines something leaves nothing behind, so a program may continue
-    /// without a rollback. After an INSERT, UPDATE or DELETE it has to know of the failure, and the transaction stays open.
+    /// Begins a transaction, and sends its first statement. One that PostgreSQL has refused for that transaction, or for how it
+    /// was prepared, is sent again.
     fn send_first(
         &mut self,
         mode: TransactionMode,
-        changes_rows: bool,
         send: impl Fn(&mut Self) -> Result<()>,
-    ) -> Result<bool> {
+    ) -> Result<()> {
         self.begin(mode, true)?;
         let error = match send(self) {
             Err(error) if !self.is_dqlite => error,
-            sent => return sent.map(|()| !self.is_dqlite),
+            sent => return sent,
         };
         // Outside of a transaction, READ ONLY would not apply.
         let runs_outside = error.sqlstate() == Some(NOT_IN_TRANSACTION)
             && !self.session.characteristics.contains("READ ONLY");
-        let runs_again = runs_outside || error.field(ErrorField::Routine) == Some(OUT_OF_DATE);
-        if runs_again || !changes_rows {
-            self.abandon_transaction();
-        }
-        if !runs_again {
+        if !runs_outside && error.field(ErrorField::Routine) != Some(OUT_OF_DATE) {
             return Err(error);
         }
+        self.abandon_transaction();
         if !runs_outside {
             self.begin(mode, true)?;
         }
-        send(self).map(|()| !runs_outside)
+        send(self)
     }
 
     /// Begins a transaction whose first write waits for the lock. A failure leaves what it does with BEGIN IMMEDIATE.

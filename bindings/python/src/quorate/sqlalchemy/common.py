@@ -12,15 +12,23 @@ from sqlalchemy.engine import URL, Dialect, Engine
 from sqlalchemy.pool import Pool, QueuePool
 from sqlalchemy.types import TypeDecorator
 
+from quorate._errors import Error
 from quorate._statements import RECEIPTS_TABLE
 from quorate.connection import Connection
+from quorate.cursor import Cursor
 
 
 class _StreamsOnlyRows:
-    """The part of an execution context for a connection with `stream_results`. SQLAlchemy would also fetch the first row of a
-    savepoint or of DDL, which PEP 249 makes an error."""
+    """The part of an execution context for `stream_results`, which `yield_per` sets too."""
+
+    def create_default_cursor(self: Any) -> Any:
+        cursor = super().create_default_cursor()  # type: ignore[misc]
+        if self.execution_options.get("stream_results") and isinstance(cursor, Cursor):
+            cursor._streams = True
+        return cursor
 
     def post_exec(self: Any) -> None:
+        """SQLAlchemy would also fetch the first row of a savepoint or of DDL, which PEP 249 makes an error."""
         super().post_exec()  # type: ignore[misc]
         if self.execution_options.get("stream_results") and self.cursor.description is None:
             self.execution_options = self.execution_options.union({"stream_results": False})
@@ -66,6 +74,16 @@ class OverQuorate:
         # SQLAlchemy writes the parameters as `?`, whatever the URL says.
         overrides = "placeholders" in url.query and self.driver != "dqlite"
         return [connection_string(url, self.driver)], {"placeholders": "question"} if overrides else {}
+
+
+def has_lost_server(error: BaseException) -> bool:
+    """Return whether an error of PostgreSQL or Picodata has ended its connection."""
+    if not isinstance(error, Error):
+        return False
+    # Only PostgreSQL itself names a function. It may report the same codes for dblink, a foreign table or RAISE.
+    if error.diag.source_function is not None:
+        return error.diag.severity in ("FATAL", "PANIC")
+    return error.kind in ("disconnected", "closed", "forked", "protocol")
 
 
 def underlying(kind: Any, dialect: Dialect | None) -> Any:

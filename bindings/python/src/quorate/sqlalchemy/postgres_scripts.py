@@ -34,12 +34,10 @@ def run(cursor: Cursor, text: str, execute: Callable[[Cursor, str], None], commi
                 is_implicit = is_implicit and command not in ("BEGIN", "START TRANSACTION")
                 execute(later if number else cursor, sql)
                 has_committed = has_committed or command == "COMMIT"
-                if number and later._reader is not None:
-                    later._reader.drop()
         if is_implicit:
             commit(connection)
     except BaseException as error:
-        # The first statement may have failed behind the rows that were read, which only the next one shows.
+        # A first statement that streams may have failed behind the rows that were read, which only the next one shows.
         cause = error.__cause__ if getattr(error, "sqlstate", None) == "25P02" else None
         if has_committed and isinstance(error, Error):
             mark_unknown(error)
