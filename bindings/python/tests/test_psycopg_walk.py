@@ -88,6 +88,10 @@ WALK = {
         within(c.copy("COPY (SELECT * FROM t ORDER BY n) TO STDOUT"), lambda copy: log.extend(copy.rows())) | log
         within(c.copy("COPY t FROM STDIN"), lambda copy: copy.write_row((8, None))) | db.rollback()
     """,
+    "stream": """
+        list(c.stream("SELECT n FROM t WHERE n > %s ORDER BY n", [1])) | list(c.stream("SELECT 1 WHERE false"))
+        list(c.stream("DELETE FROM t RETURNING 1")) | list(c.stream("DELETE FROM t")) | list(c.stream("SELECT 1 / 0"))
+    """,
     "cancel": """
         db.cancel() | one("SELECT 1")
     """,
@@ -102,8 +106,6 @@ DIFFERENT = {
     'db.execute("SELECT %s", params=[1]).fetchall()': ("TypeError", None),
     'x(query="SELECT 1").fetchall()': ("TypeError", None),
     'x("SELECT 1", prepare=False).fetchall()': ("TypeError", None),
-    'x("SELECT 2")': ("OperationalError", "25P02"),
-    'setattr(db, "autocommit", True)': None,
     "(db.commit())": ("DatabaseError", None),
     'within(db.transaction("named"), id)': ("TypeError", None),
     "db.cursor()": ("InterfaceError", None),
@@ -111,7 +113,7 @@ DIFFERENT = {
 # What the guide names as missing.
 OTHERS = """
     adapters broken cancel_safe format info nextset pgresult pipeline prepare_threshold prepared_max results rownumber scroll
-    set_result statusmessage stream tpc_begin tpc_commit tpc_prepare tpc_recover tpc_rollback wait xid
+    set_result statusmessage tpc_begin tpc_commit tpc_prepare tpc_recover tpc_rollback wait xid
 """
 
 

@@ -50,7 +50,7 @@ class Settings(Session):
     _deferrable: bool | None = None
 
     cursor_factory = Refused("use row_factory to change the type of rows")
-    server_cursor_factory = Refused("every cursor reads its rows as they arrive")
+    server_cursor_factory = Refused("use cursor.stream, which reads rows as they arrive")
     prepare_threshold = Refused("statements are prepared unless the connection string has statement_cache=0")
     prepared_max = Refused("use the option statement_cache of the connection string")
     total_changes = Refused("add up rowcount, or use the module quorate.sqlite3")
@@ -69,7 +69,7 @@ class Settings(Session):
 
     @property
     def autocommit(self) -> bool:
-        """Whether each statement runs in its own transaction. Turning it on commits an open transaction."""
+        """Whether each statement runs in its own transaction. It cannot be set while one is open."""
         return self._autocommit
 
     @autocommit.setter
@@ -79,8 +79,7 @@ class Settings(Session):
             raise NotSupportedError("autocommit is True or False; False begins transactions as LEGACY_TRANSACTION_CONTROL does")
         if not value and not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions: autocommit is always on")
-        if value:
-            self.commit()
+        self._check_idle("autocommit")
         self._autocommit = value
 
     @property
@@ -97,7 +96,7 @@ class Settings(Session):
 
     @isolation_level.setter
     def isolation_level(self, value: int | str | None) -> None:
-        self._check()
+        self._check_idle("isolation_level")
         if not self.pool._is_dqlite:
             if value is not None and (isinstance(value, bool) or value not in list(IsolationLevel)):
                 raise ProgrammingError(
@@ -162,9 +161,14 @@ class Settings(Session):
         """Set `deferrable`."""
         self.deferrable = value
 
+    def _check_idle(self, name: str) -> None:
+        """Refuse a setting that would split the open transaction, or seem to apply to it."""
+        if self.in_transaction:
+            raise ProgrammingError(f"{name} cannot be changed while a transaction is open; commit or roll it back")
+
     def _characterize(self, name: str, value: IsolationLevel | bool | None) -> None:
         """Set a characteristic of PostgreSQL's transactions ("SET TRANSACTION" in its manual)."""
-        self._check()
+        self._check_idle(name)
         if self.pool._is_dqlite or not self.pool.has_transactions:
             if value:
                 instead = "run PRAGMA query_only = 1 to refuse writes" if self.pool._is_dqlite else "Picodata has none"
@@ -172,8 +176,6 @@ class Settings(Session):
             return
         if value == getattr(self, name):
             return
-        if self.in_transaction:
-            raise ProgrammingError(f"{name} cannot be changed while a transaction is open; commit or roll it back")
         setattr(self, f"_{name}", value)
         parts = []
         if self._isolation_level is not None:

@@ -10,6 +10,7 @@ import datetime
 import re
 from collections.abc import Callable
 from typing import Any, Optional
+from weakref import WeakSet
 
 from sqlalchemy import cast, type_coerce
 from sqlalchemy import types as sqltypes
@@ -118,7 +119,8 @@ class DqliteTypeCompiler(base.SQLiteTypeCompiler):
 def has_returning(connection: Any) -> bool:
     """Return whether the driver sends a write with RETURNING to this server. It decides that before the server sees the
     statement, which SQLite never runs: its schema cannot be written."""
-    autocommit, connection.autocommit = connection.autocommit, True
+    # A handler of the event `connect` may have left a transaction open, in which `autocommit` cannot be set.
+    autocommit, connection._autocommit = connection._autocommit, True
     try:
         connection.execute("DELETE FROM sqlite_master WHERE 0 RETURNING 1").close()
     except NotSupportedError:
@@ -127,7 +129,7 @@ def has_returning(connection: Any) -> bool:
         if "may not be modified" not in str(error):
             raise
     finally:
-        connection.autocommit = autocommit
+        connection._autocommit = autocommit
     return True
 
 
@@ -161,6 +163,8 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
         self._json_serializer = json_serializer
         self._json_deserializer = json_deserializer
         self.native_datetime = False
+        self._serializable: WeakSet[Any] = WeakSet()
+        """The connections for which the program has named that level. The others begin at their first write, as in sqlite3."""
 
     def initialize(self, connection: Any) -> None:
         parent: Any = super()
@@ -183,7 +187,21 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
         return "AUTOCOMMIT" if dbapi_connection.autocommit else "SERIALIZABLE"
 
     def set_isolation_level(self, dbapi_connection: Any, level: Any) -> None:
-        dbapi_connection.autocommit = level == "AUTOCOMMIT"
+        connection = self.own(dbapi_connection)
+        connection.autocommit = level == "AUTOCOMMIT"
+        (self._serializable.add if level == "SERIALIZABLE" else self._serializable.discard)(connection)
+
+    def reset_isolation_level(self, dbapi_conn: Any) -> None:
+        parent: Any = super()
+        parent.reset_isolation_level(dbapi_conn)
+        if self._on_connect_isolation_level is None:
+            self._serializable.discard(self.own(dbapi_conn))
+
+    def do_begin(self, dbapi_connection: Any) -> None:
+        connection = self.own(dbapi_connection)
+        if connection in self._serializable and not connection.in_transaction:
+            # Reads that came before the transaction could be outdated at its first write. Readers need no lock.
+            connection.begin(None if connection.pool._names_mode else "deferred")
 
     def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
         autocommit: bool = dbapi_conn.autocommit

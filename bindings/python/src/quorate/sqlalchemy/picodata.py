@@ -32,7 +32,7 @@ from sqlalchemy.sql.elements import (
 from sqlalchemy.sql.selectable import Join
 
 from quorate.sqlalchemy import unsettled
-from quorate.sqlalchemy.common import OverQuorate
+from quorate.sqlalchemy.common import OverQuorate, has_lost_server
 from quorate.sqlalchemy.picodata_arrays import Array
 from quorate.sqlalchemy.picodata_operands import fractions_beside_integers, grouping_parameters, number_of, of_branches
 
@@ -479,8 +479,7 @@ class PicodataDialect(OverQuorate, default.DefaultDialect):
             parent.reset_isolation_level(dbapi_conn)
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        kind: str = getattr(e, "kind", "")
-        return kind in ("disconnected", "closed", "forked", "protocol")
+        return has_lost_server(e)
 
     def _table(self, connection: Any, name: str, column: str) -> Any:
         """Return a column of the row for a table in `_pico_table`."""

@@ -10,7 +10,6 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Optional
 from urllib.parse import quote
-from weakref import WeakSet
 
 from sqlalchemy import types as sqltypes
 from sqlalchemy.dialects.postgresql import HSTORE, base, json, ranges
@@ -19,11 +18,12 @@ from sqlalchemy.engine import URL, Connection, Dialect
 from sqlalchemy.exc import DBAPIError
 
 from quorate._errors import Error, ProgrammingError
+from quorate._settings import IsolationLevel
 from quorate._statements import names
 from quorate._statements import parameters as places_of
 from quorate.sqlalchemy import postgres_scripts
 from quorate.sqlalchemy.addresses import ADDRESSES
-from quorate.sqlalchemy.common import OverQuorate, connection_string
+from quorate.sqlalchemy.common import OverQuorate, connection_string, has_lost_server
 from quorate.sqlalchemy.containers import RANGES, Array
 from quorate.sqlalchemy.postgres_plans import SchemaChanges
 
@@ -109,7 +109,6 @@ class PostgresqlDialect(OverQuorate, base.PGDialect):
         parent: Any = super()
         parent.__init__(**{"paramstyle": self.default_paramstyle, **kwargs})
         self._changes = SchemaChanges()
-        self._with_level: WeakSet[Any] = WeakSet()
 
     def on_connect(self) -> Callable[[Any], None] | None:
         parse = self._json_deserializer
@@ -126,7 +125,7 @@ class PostgresqlDialect(OverQuorate, base.PGDialect):
         try:
             super().do_release_savepoint(connection, name)  # type: ignore[no-untyped-call]
         except DBAPIError as error:
-            # A query of the block has failed behind the rows that were read. SQLAlchemy would not roll back to the savepoint.
+            # A stream of the block has failed behind the rows that were read. SQLAlchemy would not roll back to the savepoint.
             unseen = error.orig and error.orig.__cause__
             if getattr(error.orig, "sqlstate", None) != "25P02" or not isinstance(unseen, Error):
                 raise
@@ -140,20 +139,21 @@ class PostgresqlDialect(OverQuorate, base.PGDialect):
     def get_isolation_level_values(self, dbapi_connection: Any) -> Any:
         return ["AUTOCOMMIT", "READ COMMITTED", "READ UNCOMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
-    def set_isolation_level(self, dbapi_connection: Any, level: Any) -> None:
-        dbapi_connection.autocommit = level == "AUTOCOMMIT"
-        if level != "AUTOCOMMIT":
-            dbapi_connection.execute(f"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {level}")
-            dbapi_connection.commit()
-            self._with_level.add(self.own(dbapi_connection))
+    def get_isolation_level(self, dbapi_connection: Any) -> Any:
+        connection = self.own(dbapi_connection)
+        was_idle = not connection.in_transaction
+        try:
+            return super().get_isolation_level(dbapi_connection)
+        finally:
+            # The settings of a connection cannot be changed in the transaction that the query has begun.
+            if was_idle:
+                connection.rollback()
 
-    def reset_isolation_level(self, dbapi_conn: Any) -> None:
-        # AUTOCOMMIT names no level of the server, so it would leave that of the last checkout in the session.
-        if self._on_connect_isolation_level == "AUTOCOMMIT" and self.own(dbapi_conn) in self._with_level:
-            self.set_isolation_level(dbapi_conn, self.default_isolation_level)
-            self._with_level.discard(self.own(dbapi_conn))
-        parent: Any = super()
-        parent.reset_isolation_level(dbapi_conn)
+    def set_isolation_level(self, dbapi_connection: Any, level: Any) -> None:
+        # Each transaction is given its level. That of a session would be lost by RESET, and left to others by a pooler.
+        connection = self.own(dbapi_connection)
+        connection.autocommit = level == "AUTOCOMMIT"
+        connection.isolation_level = None if level == "AUTOCOMMIT" else IsolationLevel[level.replace(" ", "_")]
 
     def set_readonly(self, connection: Any, value: bool) -> None:
         # SQLAlchemy resets it to False, which must not override a read-only default of the server.
@@ -177,8 +177,7 @@ class PostgresqlDialect(OverQuorate, base.PGDialect):
         return True
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        kind: str = getattr(e, "kind", "")
-        return kind in ("disconnected", "closed", "forked", "protocol")
+        return has_lost_server(e)
 
     def create_connect_args(self, url: URL) -> Any:
         # The folder of a socket takes the place of a host.
