@@ -191,6 +191,10 @@ impl<C: AsMut<Connection>> Client<C> {
         params: &[&(dyn ToSql + Sync)],
     ) -> Result<u64> {
         let (connection, sql) = (self.connection.as_mut(), &Text::new(sql.as_ref()));
+        if connection.has_lost_transaction() && params.is_empty() {
+            // A rollback ends it without a session, and all else fails.
+            return connection.execute(sql.as_str(), ());
+        }
         let done = connection.reported(sql, None, |connection| {
             connection.run(sql, |session, call| {
                 typed(session)?.exec_own(sql, params, call)
@@ -212,6 +216,9 @@ impl<C: AsMut<Connection>> Client<C> {
     ) -> Result<Vec<Row>> {
         let (connection, sql) = (self.connection.as_mut(), &Text::new(sql.as_ref()));
         connection.report_begin(sql, None);
+        if let Some(ended) = connection.query_after_loss(sql) {
+            return ended.and_then(|()| connection.close_rows().map(|()| Vec::new()));
+        }
         let types = connection.start_reading(sql, |session, call| {
             typed(session)?.query_own(sql, params, call)
         });

@@ -157,24 +157,24 @@
 #define WAIT_NEEDS_TRANSACTION 0x4000
 #define WAIT_MASK 0x1fff
 #define COARSE_WAIT 128
-/* A bit for each primary code of SQLite that is the fault of a statement itself: ERROR, READONLY, CONSTRAINT, MISMATCH, AUTH and RANGE.
- * Every other failure is a refusal (requests/gaps.c). */
-#define OWN_FAULTS 0x2980102
 /* Bits of `extra` in the answer to a native OPEN. The node knows FOLLOWS and COMMITS_BATCH, and has COPY_CHANGES and the function
  * quorate_trees. Without both, the driver connects again and speaks dqlite's protocol. */
 #define KNOWS_BATCHES 512
 #define KNOWS_CHANGES 1024
+/* Another such bit. A node of 0.6 lacks it, and runs the requests with FOLLOWS after a statement that was at fault itself. */
+#define SKIPS_AFTER_FAILURES 0x4000
 /* Without LIMITS_WAIT, this bit in `extra` of a request says that it was sent before the answer to the statement before it. It is not run
- * if a statement of the open transaction was refused since the last one without the bit. Its wait for the lock is as with LIMITS_WAIT, but
+ * if a statement of the open transaction has failed since the last one without the bit. Its wait for the lock is as with LIMITS_WAIT, but
  * has two bits less, and a coarse unit four times as long. WAIT_NEEDS_TRANSACTION applies. BEGINS_WHOLE follows too. */
 #define FOLLOWS 0x2000
-/* A later ROLLBACK TO of its batch undoes it, so its own refusal keeps no other from running. */
+/* A later ROLLBACK TO of its batch undoes it, so its own failure keeps no other from running. Only clients of 0.6 send it, whose
+ * ROLLBACK TO has FOLLOWS. */
 #define FOLLOWER_IS_UNDONE 0x0800
 #define FOLLOWER_WAIT_IS_COARSE 0x1000
 #define FOLLOWER_WAIT_MASK 0x07ff
 #define FOLLOWER_COARSE_WAIT 512
-/* A value of `extra` in the statement that commits a transaction which its batch has begun. Where FOLLOWS would keep it from running, it
- * rolls back. */
+/* A value of `extra` in the statement that commits a transaction in a batch. It is not run where FOLLOWS would keep it from that, and
+ * rolls back then, as after any failure of its own. */
 #define COMMITS_BATCH 0x4e34
 /* In place of SQLITE_BUSY, which is its lowest byte, if earlier statements of the text have run. */
 #define BUSY_AMID_TEXT 0x4e05

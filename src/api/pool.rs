@@ -275,8 +275,8 @@ impl Pool {
     /// Sends all statements of a batch at once, and returns the results one at a time.
     ///
     /// The results hold a connection until they are dropped. A batch is not a transaction: each statement has its own
-    /// result or error, and one that fails does not stop the statements after it. On dqlite that includes a COMMIT,
-    /// unless a statement of its transaction was refused, as for the lock or a limit; see docs/transactions.md.
+    /// result or error, and one that fails does not stop the statements after it. Between BEGIN and COMMIT it does, and
+    /// that transaction is rolled back; see docs/transactions.md.
     ///
     /// With Picodata 26.1 or later, a batch whose statements all access buckets of the same master is sent to that master.
     ///

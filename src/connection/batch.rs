@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use crate::connection::Connection;
 use crate::connection::Reads;
+use crate::connection::pacing::{Paced, Roles};
 use crate::connection::rows::Held;
 use crate::connection::skipped::Skipped;
+use crate::connection::transaction_state::TransactionState;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::pool::answer::Answer;
 use crate::pool::capabilities::without_postgres_protocol;
 use crate::pool::driver::{BatchStep, ExecResult, Results};
 use crate::pool::node_pool::Lease;
-use crate::sql::{Effect, Span, Text};
+use crate::sql::Text;
 use crate::value::convert::FromRow;
 use crate::value::params::{BatchItem, OwnedParams, Params};
 use crate::value::row::{Columns, Row};
@@ -89,14 +91,33 @@ impl Batch {
 /// The results of a batch, in the order of its statements.
 ///
 /// Read each result with the method that fits its statement: [`exec`](BatchResults::exec) for the counts,
-/// [`query`](BatchResults::query) for the rows, [`query_row`](BatchResults::query_row) for the first row. An error
-/// affects only its own statement, and the next call returns the result of the next statement. If the connection
-/// breaks, all remaining results fail, each with its own outcome. An error in rows that were not read is returned by
-/// [`close`](BatchResults::close). Dropping the results reads the remaining ones. A write that has failed among them is
-/// logged, and its transaction can then only be rolled back.
+/// [`query`](BatchResults::query) for the rows, [`query_row`](BatchResults::query_row) for the first row. After an
+/// error, the next call returns the result of the next statement. An error in a transaction fails that: its other statements
+/// are not run, and it can only be rolled back, at least to a savepoint. If the connection breaks, all remaining results fail,
+/// each with its own outcome. An error in rows that were not read is returned by [`close`](BatchResults::close). Dropping the
+/// results reads the remaining ones, and logs a write that has failed among them.
 pub struct BatchResults<'c> {
     connection: Held<'c>,
     progress: BatchProgress,
+}
+
+/// What the statements of a batch are to their caller.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Batch,
+    /// The rows of one call. As after a single statement, dqlite's transaction can go on after its error.
+    Rows,
+}
+
+/// What a connection knows of a batch whose statements depend on each other.
+#[derive(Debug)]
+pub(super) struct Course {
+    pub(super) roles: Roles,
+    /// The number of results that have begun.
+    pub(super) begun: usize,
+    /// Whether the driver has to fail the transaction of a statement that fails.
+    pub(super) fails_transaction: bool,
+    paced: Option<Box<Paced>>,
 }
 
 /// How far the results of a batch have been read, without the connection that they are read from.
@@ -118,6 +139,8 @@ pub(crate) struct BatchProgress {
     unread_error: Option<(Error, bool)>,
     /// Whether a result has had an error.
     has_failed: bool,
+    /// Whether the program has dropped the remaining results.
+    is_dropped: bool,
     pub(super) skipped: Skipped,
 }
 
@@ -133,6 +156,7 @@ impl BatchProgress {
             rows_write: false,
             unread_error: None,
             has_failed: false,
+            is_dropped: false,
             skipped: Skipped::default(),
         }
     }
@@ -171,14 +195,20 @@ impl BatchProgress {
             ));
         }
         self.left -= 1;
-        connection.session.batch_results += 1;
+        let rolls_back_to = connection.course.as_mut().is_some_and(|course| {
+            course.begun += 1;
+            course.roles.rolls_back_to(course.begun - 1)
+        });
         connection.session.await_step();
-        let step = self.skipped.next_step(connection);
+        let paced = connection.with_paced(Paced::next_step);
+        let step = paced.unwrap_or_else(|| self.skipped.next_step(connection));
         connection.session.end_step(step.is_ok(), self.left == 0);
         let step = step.map_err(|error| self.failed(connection, error))?;
         let in_transaction = connection.in_transaction();
         connection.session.note_applied(in_transaction);
-        connection.session.note_step_succeeded(in_transaction);
+        connection
+            .session
+            .note_step_succeeded(in_transaction, rolls_back_to);
         match &step {
             BatchStep::Done(result) => {
                 (connection.session).report_end(Ok(Some(result.rows_affected)))
@@ -199,7 +229,7 @@ impl BatchProgress {
     fn failed(&mut self, connection: &mut Connection, error: Error) -> Error {
         // The statements after this one are reported when their results are asked for.
         let reporter = connection.session.reporter.take();
-        let error = connection.batch_failed(error, self.left);
+        let error = connection.batch_failed(error, self.left, !self.is_dropped);
         connection.session.reporter = reporter;
         connection.session.report_end(Err(&error));
         self.applied |= error.outcome() == Outcome::Unknown;
@@ -274,6 +304,10 @@ impl BatchProgress {
 
     /// Discards the remaining rows of the current result.
     pub(crate) fn end_rows(&mut self, connection: &mut Connection) -> Result<()> {
+        // A node stops a query whose rows are closed, but an error among them decides on the statements behind it.
+        while self.in_rows && connection.has_unsent() {
+            self.advance(connection)?;
+        }
         if !std::mem::take(&mut self.in_rows) {
             return Ok(());
         }
@@ -287,7 +321,7 @@ impl BatchProgress {
     pub(crate) fn close(&mut self, connection: &mut Connection) -> Result<()> {
         let ended = self.end_rows(connection);
         let unread = self.unread_error.take().map(|(error, _)| error);
-        if unread.is_some() {
+        if unread.is_some() && connection.dialect().is_postgres() {
             connection.session.unseen = None;
         }
         let mut first = unread.or(ended.err());
@@ -323,11 +357,21 @@ impl BatchProgress {
         }
         // Once a call has reported the end of the batch's time or connection, the other results only repeat that.
         let has_failed = self.has_failed;
+        self.is_dropped = true;
         let is_news = |error: &Error| {
             !(has_failed && (error.ends_call() || error.kind() == ErrorKind::Disconnected))
         };
-        if !self.skipped.is_empty() {
+        if !self.skipped.is_empty() || connection.has_unsent() {
             connection.limit_reading();
+        }
+        if connection.has_unsent() {
+            let mut first = self.end_rows(connection).err();
+            while self.left > 0 {
+                first = first.or(self.exec(connection).err());
+            }
+            if let Some(error) = first.filter(is_news) {
+                connection.session.log_unseen(&error, true);
+            }
         }
         while !self.skipped.is_empty() && self.left > 0 {
             if let Some(error) = self.exec(connection).err().filter(is_news) {
@@ -496,7 +540,7 @@ impl Connection {
     }
 
     pub(crate) fn start_batch(&mut self, batch: &Batch) -> Result<()> {
-        self.try_start_batch(batch)
+        self.try_start_batch(batch, Purpose::Batch)
             .map_err(|error| match error.item() {
                 Some(index) => error.context(format_args!("statement {} of the batch", index + 1)),
                 None => error,
@@ -504,23 +548,23 @@ impl Connection {
     }
 
     /// Like [`start_batch`](Connection::start_batch). The message does not name the statement: [`Error::item`] does.
-    pub(super) fn try_start_batch(&mut self, batch: &Batch) -> Result<()> {
+    pub(super) fn try_start_batch(&mut self, batch: &Batch, purpose: Purpose) -> Result<()> {
         self.report_batch(batch.items());
-        let sent = self.send_statements(batch);
+        let sent = self.send_statements(batch, purpose);
         sent.inspect_err(|error| self.report_rest(Some(error)))
     }
 
-    fn send_statements(&mut self, batch: &Batch) -> Result<()> {
+    fn send_statements(&mut self, batch: &Batch, purpose: Purpose) -> Result<()> {
+        self.course = None;
         for (index, item) in batch.items().iter().enumerate() {
             (self.check_counters(&item.sql)).map_err(|error| error.with_item(index))?;
         }
-        if self.session.unseen.is_some()
-            && self.check_unseen(&mut batch.items().iter().map(|item| &*item.sql))?
-            && !self.session.pool.config.dialect().is_postgres()
-        {
-            self.session.unseen = None;
-        }
         let drops = self.drops_of(|| batch.items().iter().map(|item| &*item.sql));
+        if (self.session.transaction != TransactionState::Sound || self.session.unseen.is_some())
+            && self.begin_after_failure(batch, drops.is_none())?
+        {
+            return Ok(());
+        }
         if self.session.begins() {
             // Whether the batch runs in a transaction decides which of its statements may be retried.
             let (deadline, now) = self.begin_run()?;
@@ -533,20 +577,30 @@ impl Connection {
             .as_mut()
             .filter(|one| one.in_transaction());
         let by_savepoint = open.map(Lease::was_begun_by_savepoint);
+        let is_dqlite = !self.dialect().is_postgres();
+        let roles = match is_dqlite {
+            true => Roles::of(batch.items(), self.session.texts(), by_savepoint),
+            false => Roles::default(),
+        };
+        let fails_transaction = is_dqlite && purpose == Purpose::Batch;
         self.session.write_of_batch = self.session.first_write(batch.items());
         let started = self.start_reading(&Text::none(), |session, call| {
             if let Some(drops) = &drops {
                 drops.prepare(session, call)?;
             }
-            match batch.stops_at_error {
+            if roles.need_parts(session, fails_transaction && batch.len() > 1) {
+                return Paced::start(batch.items(), &roles, session, call).map(Some);
+            }
+            let sent = match batch.stops_at_error {
                 false => session.start_batch(batch.items(), call),
                 true => (session.postgres_protocol())
                     .ok_or_else(without_postgres_protocol)?
                     .start_batch_until_error(batch.items(), call),
-            }
+            };
+            sent.map(|()| None)
         });
         self.session.write_of_batch = None;
-        started?;
+        let paced = started?;
         self.session
             .note_batch_settings(batch.items(), by_savepoint.is_some());
         let may_end = |item: &BatchItem, by_savepoint| {
@@ -563,14 +617,61 @@ impl Connection {
             equals.any(|equal| may_end(&equal[0], by_savepoint))
         });
         self.session.batch_may_end = Some(may_end);
-        let undoes = |equal: &[BatchItem]| {
-            self.session.texts().facts_of(&equal[0].sql).effect == Effect::RollbackTo
-        };
-        let mut equals = (batch.items()).chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
-        let facts = (batch.items().iter()).map(|item| self.session.texts().facts_of(&item.sql));
-        let undone = equals.any(undoes).then(|| Span::undone(facts));
-        (self.session.batch_undone, self.session.batch_results) = (undone.unwrap_or_default(), 0);
+        if fails_transaction || paced.is_some() {
+            self.course = Some(Box::new(Course {
+                paced,
+                roles,
+                begun: 0,
+                fails_transaction,
+            }));
+        }
         Ok(())
+    }
+
+    /// Handles a batch for a transaction that may be lost or have failed. Returns true if it is to be sent in parts, from the
+    /// statement that ends that state, and false if it is sent as usual.
+    #[cold]
+    fn begin_after_failure(&mut self, batch: &Batch, may_wait: bool) -> Result<bool> {
+        let verified = self.verify_transaction(self.next_deadline());
+        let is_dqlite = !self.dialect().is_postgres();
+        let by_savepoint = (self.session.lease.as_mut()).is_some_and(Lease::was_begun_by_savepoint);
+        let roles = Roles::of(batch.items(), self.session.texts(), Some(by_savepoint));
+        match (self.session.transaction.lost(), self.unseen_error()) {
+            (Some(_), _) if may_wait && roles.has_rollback() => {}
+            (Some(lost), _) => return Err(lost.error()),
+            (None, Some(error)) if is_dqlite && !batch.is_empty() => {
+                verified?;
+                if !may_wait || !roles.has_way_out() {
+                    return Err(self.session.judge(&Text::none(), error));
+                }
+            }
+            (None, _) => return verified.map(|()| false),
+        }
+        self.session.pool.check_open()?;
+        (self.reading, self.next_call, self.scan) = (self.deadline, None, None);
+        self.cancel.set_reading(true);
+        self.course = Some(Box::new(Course {
+            paced: Some(Paced::new(batch.items(), &roles, true)),
+            roles,
+            begun: 0,
+            fails_transaction: is_dqlite,
+        }));
+        Ok(true)
+    }
+
+    /// Calls `then` if the batch is sent in parts.
+    fn with_paced<R>(&mut self, then: impl FnOnce(&mut Paced, &mut Connection) -> R) -> Option<R> {
+        let mut paced = self.course.as_mut()?.paced.take()?;
+        let result = then(&mut paced, self);
+        if let Some(course) = &mut self.course {
+            course.paced = Some(paced);
+        }
+        Some(result)
+    }
+
+    fn has_unsent(&self) -> bool {
+        let paced = self.course.as_ref().and_then(|one| one.paced.as_ref());
+        paced.is_some_and(|paced| paced.has_unsent())
     }
 
     /// Returns the command tag of the statement that has ended last. It is empty if the session was lost.
@@ -588,10 +689,11 @@ impl Connection {
     }
 
     /// Reports whether the program may continue the open transaction after an error, and commit what other statements
-    /// have done in it. An error of PostgreSQL ends the transaction, and a retryable one asks for its rollback.
+    /// have done in it. An error of PostgreSQL or in a batch fails the transaction, and a retryable one asks for its rollback.
     pub(crate) fn can_commit_after(&self, error: &Error) -> bool {
         self.is_open_on_server()
             && self.session.transaction.lost().is_none()
+            && self.session.unseen.is_none()
             && error.sqlstate().is_none()
             && !error.is_retryable()
     }
@@ -601,7 +703,7 @@ impl Connection {
     /// A transaction ends when its node loses the leadership. The results of the other statements are then read
     /// first: they decide whether something was applied, and are lost with the connection.
     #[cold]
-    fn batch_failed(&mut self, error: Error, left: usize) -> Error {
+    fn batch_failed(&mut self, error: Error, left: usize, is_seen: bool) -> Error {
         let is_over = error.kind() == ErrorKind::NotLeader && self.is_open_on_server();
         if is_over && self.session.transaction.lost().is_none() {
             if left > 0 {
@@ -609,6 +711,11 @@ impl Connection {
             }
             self.lose_transaction();
         }
-        self.session.judge(&Text::none(), error)
+        if (self.course.as_ref()).is_some_and(|course| course.fails_transaction) {
+            (self.session).note_step_failed(&error, self.is_open_on_server(), is_seen);
+        }
+        let error = self.session.judge(&Text::none(), error);
+        self.with_paced(|paced, connection| paced.note_failed(connection, &error));
+        error
     }
 }

@@ -94,6 +94,7 @@ impl Connection {
     /// as unseen if `is_news` says so.
     pub(super) fn abandon_batch(&mut self, in_rows: bool, is_news: impl Fn(&Error) -> bool) {
         let (end, mut first) = (self.reading.or(self.deadline), None);
+        let course = self.course.take();
         self.clean_up_until(end, |session, call, recovering| {
             let mut in_transaction = session.in_transaction();
             let mut answer = if in_rows {
@@ -101,7 +102,8 @@ impl Connection {
             } else {
                 next_answer(session, call)
             };
-            recovering.batch_results += usize::from(!in_rows);
+            let mut index =
+                (course.as_ref()).map_or(0, |course| course.begun.saturating_sub(in_rows.into()));
             while let Some(taken) = answer {
                 recovering.report_end(taken.as_ref().map(|()| None));
                 let broken = session.is_broken();
@@ -113,29 +115,38 @@ impl Connection {
                     }
                     _ => {}
                 }
-                in_transaction = session.in_transaction();
-                match &taken {
-                    Ok(()) => recovering.note_step_succeeded(in_transaction),
-                    // Only dqlite knows that a statement which has failed only reads.
-                    Err(error)
-                        if is_news(error) && (error.code().is_none() || session.rows_write()) =>
+                let was_inside = std::mem::replace(&mut in_transaction, session.in_transaction());
+                if let Err(error) = &taken {
+                    if course
+                        .as_ref()
+                        .is_some_and(|course| course.fails_transaction)
                     {
+                        recovering.note_step_failed(error, in_transaction, false);
+                    }
+                    // Only dqlite knows that a statement which has failed only reads.
+                    let matters = was_inside || error.code().is_none() || session.rows_write();
+                    if is_news(error) && matters {
                         if in_transaction {
                             recovering.keep_unseen(error);
                         }
                         first.get_or_insert_with(|| error.copy());
                     }
-                    Err(_) => {}
+                } else {
+                    let undoes = course
+                        .as_ref()
+                        .is_some_and(|one| one.roles.rolls_back_to(index));
+                    recovering.note_step_succeeded(in_transaction, undoes);
                 }
                 if broken {
                     return taken;
                 }
-                recovering.batch_results += 1;
+                index += 1;
                 answer = next_answer(session, call);
             }
             Ok(())
         });
-        // The batch itself may have ended the transaction, and committed the other statements.
+        self.course = course;
+        // The batch itself may have ended the transaction.
         if let Some(error) = first {
             self.session.log_unseen(&error, true);
         }

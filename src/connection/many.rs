@@ -4,7 +4,7 @@ use std::iter::repeat_n;
 use std::sync::Arc;
 
 use crate::connection::Connection;
-use crate::connection::batch::{Batch, BatchProgress, BatchResults};
+use crate::connection::batch::{Batch, BatchProgress, BatchResults, Purpose};
 use crate::connection::bounds::KeepsDeadline;
 use crate::connection::rows::Held;
 use crate::connection::transaction::{begin, end, run_body};
@@ -227,7 +227,7 @@ impl Many {
         trip: &mut Trip,
     ) {
         let row = |index| rows.map_or(Some(index), |rows| rows.get(index).copied());
-        if let Err(error) = connection.try_start_batch(batch) {
+        if let Err(error) = connection.try_start_batch(batch, Purpose::Rows) {
             // After gathered rows, the error is that of the first row that is missing.
             let index = rows.map_or(error.item(), |_| Some(0));
             return trip.failed(index.and_then(row).as_slice(), error);

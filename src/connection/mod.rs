@@ -15,12 +15,13 @@
 //! | `contending` | a write that waits for the lock leaves the last connection to reads; `lock_wait`: its state |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
+//! | `pacing` | a batch whose transactions are sent in parts |
 //! | `parked` | results that wait on the server while other statements run; `ahead`: rows that are received before one |
 //! | `scan` | the rows of a Picodata table, page by page |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
 //! | `notifications` | LISTEN, and the notices of one connection |
 //! | `reporter` | the report of each statement, for the hook |
-//! | `unseen` | what becomes of an error behind rows or results that are not read |
+//! | `unseen` | the errors after which a transaction can only be rolled back: in a batch, and behind rows that are not read |
 //! | `drain` | what is cleaned up before the next use |
 
 pub(crate) mod ahead;
@@ -38,6 +39,7 @@ pub(crate) mod group;
 mod lock_wait;
 pub(crate) mod many;
 pub(crate) mod notifications;
+mod pacing;
 mod parked;
 mod pool_call;
 mod recovery;
@@ -59,6 +61,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::connection::batch::Course;
 use crate::connection::group::Turn;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter::Reporter;
@@ -103,6 +106,8 @@ pub struct Connection {
     /// The scan whose rows are read in place of those of the session, until the next call.
     scan: Option<Box<scan::Scan>>,
     parked: Vec<(u64, Parked)>,
+    /// That of the last batch, unless its statements have nothing to do with each other.
+    course: Option<Box<Course>>,
 }
 
 /// What a call has got from its pool.
@@ -161,6 +166,7 @@ impl Connection {
             copy: None,
             scan: None,
             parked: Vec::new(),
+            course: None,
         }
     }
 
@@ -338,7 +344,7 @@ impl Connection {
         if self.session.transaction != TransactionState::Sound {
             let verified = self.verify_transaction(self.next_deadline());
             if let Some(lost) = self.session.transaction.lost() {
-                return self.after_lost_transaction(sql, lost);
+                return self.after_lost_transaction(sql, params, lost);
             }
             verified?;
         }
@@ -347,7 +353,8 @@ impl Connection {
                 Some(Turn::Done(answer)) => return self.session.answer.insert(answer).end(),
                 turn => turn,
             };
-        self.run(sql, |session, call| session.exec(sql, params, call))
+        let done = self.run(sql, |session, call| session.exec(sql, params, call));
+        done.inspect_err(|error| self.note_failed_script(sql, error))
     }
 
     /// Runs statements that return no rows, like [`exec`](Connection::exec), and returns only the number of changed
@@ -375,6 +382,9 @@ impl Connection {
         let sql = &Text::new(sql);
         params.with_values(|params: ParamsRef<'_>| {
             self.report_begin(sql, Some(params));
+            if let Some(ended) = self.query_after_loss(sql) {
+                return ended;
+            }
             let started = match self.joins_groups(sql).then(|| self.join_group(sql, params)) {
                 Some(Err(error)) => Err(error),
                 Some(Ok(Turn::Done(answer))) => self.session.answer.insert(answer).begin(),
@@ -474,8 +484,7 @@ impl Connection {
                 return Err(lost.error());
             }
         }
-        let ends_unseen =
-            self.session.unseen.is_some() && self.check_unseen(&mut [sql.as_str()].into_iter())?;
+        let ends_unseen = self.session.unseen.is_some() && self.check_unseen(sql, deadline)?;
         self.check_counters(sql)?;
         let drops = self.drops_of(|| [sql.as_str()]);
         self.scan = None;

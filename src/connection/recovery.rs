@@ -68,9 +68,6 @@ pub(super) struct RecoveringSession {
     pub(super) last_error: Option<Error>,
     /// That of a statement of the open transaction, which no call has returned (`unseen`).
     pub(super) unseen: Option<Error>,
-    /// The statements of the last batch that it undoes itself, and how many of its results have begun.
-    pub(super) batch_undone: Vec<std::ops::Range<usize>>,
-    pub(super) batch_results: usize,
     /// Whether a savepoint had opened the transaction in which the last error occurred.
     pub(super) by_savepoint: bool,
     /// Whether settings were lost with their session, and no call has reported that yet.
@@ -143,8 +140,6 @@ impl RecoveringSession {
             batch_contender: None,
             last_error: None,
             unseen: None,
-            batch_undone: Vec::new(),
-            batch_results: 0,
             by_savepoint: false,
             lost_session_state: false,
             settings: None,

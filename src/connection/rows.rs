@@ -469,6 +469,9 @@ impl Connection {
     pub(super) fn start_first(&mut self, sql: &str, params: ParamsRef<'_>) -> Result<()> {
         self.report_begin(sql, Some(params));
         let sql = &Text::new(sql);
+        if let Some(ended) = self.query_after_loss(sql) {
+            return ended;
+        }
         let started = self.begin_run().and_then(|(deadline, now)| {
             // This is one call: the row and the rest of the response have no timeouts of their own.
             self.reading = Some(deadline);

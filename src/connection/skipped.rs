@@ -93,7 +93,7 @@ impl Skipped {
     }
 }
 
-fn next_step(session: &mut dyn Session, call: &Call<'_>) -> Result<BatchStep> {
+pub(super) fn next_step(session: &mut dyn Session, call: &Call<'_>) -> Result<BatchStep> {
     session.next_step(call).unwrap_or_else(|| {
         Err(Error::new(
             ErrorKind::Internal,

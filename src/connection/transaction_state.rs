@@ -3,8 +3,8 @@
 //!
 //! SQLite ends a transaction by itself after some errors (INSERT OR ROLLBACK, a full disk). The next statement would
 //! then be applied at once, and again when the whole transaction is retried. So after such an error, the session
-//! tells whether the transaction is still open, or else a BEGIN asks the server. In a batch, the results show it: if all statements after the error
-//! were refused, nothing was applied; otherwise the outcome is `Unknown`.
+//! tells whether the transaction is still open, or else a BEGIN asks the server. Among many rows, the results show it: if all
+//! statements after the error were refused, nothing was applied; otherwise the outcome is `Unknown`.
 //!
 //! On PostgreSQL a transaction begins in the round trip of its first statement. `begin` then only sets [`Begun::Next`].
 //! The first call brings a BEGIN along if it runs a statement that the session has prepared. Otherwise BEGIN is sent
@@ -16,9 +16,10 @@ use crate::connection::recovery::{RecoveringSession, Retries};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
+use crate::pool::answer::Answer;
 use crate::pool::capabilities::BeginStatus;
 use crate::pool::driver::{ExecResult, Session};
-use crate::sql::{Dialect, Effect, Text};
+use crate::sql::{self, Dialect, Effect, Text};
 use crate::value::params::ParamsRef;
 
 /// SQLite's code for a BEGIN within a transaction, and for a COMMIT or ROLLBACK outside of one (vdbe.c,
@@ -277,7 +278,8 @@ impl RecoveringSession {
     ///
     /// `in_transaction` says whether the session has a transaction afterwards.
     pub(super) fn note_applied(&mut self, in_transaction: bool) {
-        if self.transaction.needs_check().is_none() {
+        // In a transaction that has failed, only a rollback runs.
+        if self.transaction.needs_check().is_none() || in_transaction && self.unseen.is_some() {
             return;
         }
         // A COMMIT or ROLLBACK succeeds only if the transaction was still open.
@@ -445,21 +447,24 @@ impl Connection {
         })
     }
 
-    /// Returns the result of a statement after the transaction was lost: a rollback ends the transaction, anything
+    /// Returns the result of a text after the transaction was lost: a rollback ends the transaction, anything
     /// else fails.
     pub(super) fn after_lost_transaction(
         &mut self,
         sql: &Text<'_>,
+        params: ParamsRef<'_>,
         lost: Lost,
     ) -> Result<ExecResult> {
         let facts = self.session.texts().facts(sql);
         if facts.is_rollback() {
-            self.session.transaction = TransactionState::Sound;
-            if self.session.begun != Begun::No {
-                self.session.begun = Begun::Ended;
-            }
-            self.session.drop_broken();
+            self.forget_transaction();
             return Ok(ExecResult::default());
+        }
+        if let Some((first, Some(rest))) = sql::first_statement(sql, self.dialect())
+            && self.facts_of(first).is_rollback()
+        {
+            self.forget_transaction();
+            return self.exec_values(&Text::new(rest), params);
         }
         let commits = facts.effect == Effect::End;
         let error = lost.error();
@@ -468,6 +473,66 @@ impl Connection {
         } else {
             error
         })
+    }
+
+    /// Ends a lost transaction if `sql` is a rollback, and begins its result without rows. Returns `None` if it has yet to run.
+    #[inline]
+    pub(crate) fn query_after_loss(&mut self, sql: &Text<'_>) -> Option<Result<()>> {
+        if self.session.transaction == TransactionState::Sound
+            || !self.session.texts().facts(sql).is_rollback()
+        {
+            return None;
+        }
+        let verified = self.verify_transaction(self.next_deadline());
+        let ended = match (self.session.transaction.lost(), verified) {
+            (None, Ok(())) => return None,
+            (None, failed) => failed,
+            (Some(_), _) => {
+                self.forget_transaction();
+                (self.reading, self.scan) = (self.deadline, None);
+                self.session.batch_may_end = None;
+                self.begin_empty_result()
+            }
+        };
+        self.report_rows(ended.as_ref().err());
+        Some(ended)
+    }
+
+    /// Makes the current result one without rows and counts, for a statement that needs no server.
+    pub(super) fn begin_empty_result(&mut self) -> Result<()> {
+        if self.session.lease.is_none() {
+            self.session.answer = Some(Answer::of_result(ExecResult::default()));
+            return Ok(());
+        }
+        self.read(|session, call| session.query(&Text::none(), ParamsRef::Positional(&[]), call))
+    }
+
+    /// Rolls back a transaction that has failed, for a statement of the program that was to end it. Its call ends at `end`.
+    #[cold]
+    pub(super) fn undo_failed(&mut self, end: Option<Deadline>) {
+        // That statement has the report.
+        let reporter = self.session.reporter.take();
+        if self.session.transaction.needs_check().is_some() {
+            // Without an answer, the rollback fails too, and closes the connection.
+            drop(self.read_recovering(RecoveringSession::verify_transaction));
+        }
+        if self.session.transaction.lost().is_none() && self.is_open_on_server() {
+            self.undo_until(end, &Text::rollback());
+        }
+        self.session.reporter = reporter;
+        if let Some(settings) = &mut self.session.settings {
+            settings.note_rolled_back();
+        }
+        self.forget_transaction();
+    }
+
+    /// Records that a statement of the program has ended a transaction which the server no longer has.
+    fn forget_transaction(&mut self) {
+        (self.session.transaction, self.session.unseen) = (TransactionState::Sound, None);
+        if self.session.begun != Begun::No {
+            self.session.begun = Begun::Ended;
+        }
+        self.session.drop_broken();
     }
 
     /// Asks the server whether the transaction is still open, if an error may have ended it.
@@ -494,6 +559,11 @@ impl Connection {
     pub(super) fn has_ended_transaction(&mut self) -> bool {
         self.session.note_ended();
         self.session.begun == Begun::Ended && !self.in_transaction()
+    }
+
+    #[cfg(feature = "postgres")]
+    pub(crate) fn has_lost_transaction(&self) -> bool {
+        self.session.transaction.lost().is_some()
     }
 
     /// Reports whether the server is known to have rolled back all of the transaction after an error.

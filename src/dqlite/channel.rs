@@ -15,7 +15,8 @@ use crate::dqlite::outcome::statement_error;
 use crate::dqlite::wire::error::WireError;
 use crate::dqlite::wire::extensions::{
     ENDS_STATEMENTS, HAS_ROW_ID, HAS_SESSION_ID, HAS_SHARED_COMMIT, HAS_SNAPSHOT, HAS_STATE,
-    IN_TRANSACTION, IS_NATIVE, IS_PARKED, KNOWS_BATCHES, KNOWS_CHANGES, STATE_IS_PLAIN,
+    IN_TRANSACTION, IS_NATIVE, IS_PARKED, KNOWS_BATCHES, KNOWS_CHANGES, SKIPS_AFTER_FAILURES,
+    STATE_IS_PLAIN,
 };
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
@@ -95,6 +96,8 @@ pub(crate) struct Channel {
     session_id: Option<u64>,
     /// Whether the node has opened a native session, but lacks a part of that protocol. The channel must not be used.
     pub(super) is_outdated: bool,
+    /// Whether the node runs no statement of a batch behind one that has failed in their transaction.
+    pub(super) skips_after_failures: bool,
     broken: bool,
     /// The result that the node has parked last, until the session takes it, and whether the last response has said that.
     pub(super) parked: Option<u64>,
@@ -138,6 +141,7 @@ impl Channel {
             snapshot: None,
             session_id: None,
             is_outdated: false,
+            skips_after_failures: false,
             broken: false,
             parked: None,
             is_paused: false,
@@ -458,6 +462,7 @@ impl Channel {
             if header.kind == RESPONSE_DB {
                 self.session_id = self.take_word(HAS_SESSION_ID);
                 self.is_outdated = !header.extra & (KNOWS_BATCHES | KNOWS_CHANGES) != 0;
+                self.skips_after_failures = header.extra & SKIPS_AFTER_FAILURES != 0;
             }
             let parked = self.take_word(IS_PARKED);
             (self.parked, self.is_paused) = (parked.or(self.parked), parked.is_some());

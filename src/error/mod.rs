@@ -2,7 +2,6 @@
 
 mod kind;
 mod places;
-mod refusal;
 mod rows;
 
 use std::error::Error as StdError;
@@ -12,7 +11,6 @@ use std::{fmt, io};
 pub(crate) use crate::error::kind::Fields;
 pub use crate::error::kind::{ErrorField, ErrorKind, Outcome};
 pub(crate) use crate::error::places::name_nodes_by;
-pub(crate) use crate::error::refusal::OWN_FAULTS;
 pub use crate::error::rows::{RowOutcome, RowOutcomes, RowRange};
 
 /// The result of every fallible call of this library.

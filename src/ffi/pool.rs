@@ -207,8 +207,8 @@ pub unsafe extern "C" fn quorate_pool_scan(
 /// Sends all statements of a batch at once. The results hold a connection of the pool until they are freed.
 ///
 /// A batch is not a transaction: each statement has its own result or error, and a statement that fails does not
-/// stop those after it. The timeout and the cancel handle apply as for `quorate_pool_query`. `cancel` may be
-/// NULL.
+/// stop those after it. Between BEGIN and COMMIT it does, and that transaction is rolled back. The timeout and the
+/// cancel handle apply as for `quorate_pool_query`. `cancel` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pool_send_batch(
     pool: *const quorate_pool,

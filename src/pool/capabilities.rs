@@ -245,6 +245,9 @@ pub(crate) trait SingleWriter {
     /// run once. Asks the server once in a transaction.
     fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool>;
 
+    /// Returns which statements of a batch are not run after one that has failed in their transaction.
+    fn skipping(&mut self) -> Skipping;
+
     /// Reports, once, whether the session has rolled back its transaction after an error. Until then that counts as open, and
     /// the server runs none of its statements. Never blocks.
     fn take_rollback(&mut self) -> bool;
@@ -292,6 +295,15 @@ pub(crate) trait SingleWriter {
 
     /// Keeps the receipt as it is from now on, because a caller has got its token.
     fn retire_receipt(&mut self) {}
+}
+
+/// How far a session skips the statements of a batch that are behind a failure in their transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Skipping {
+    Never,
+    /// Only in a batch without a statement that controls a transaction.
+    UpToControl,
+    Always,
 }
 
 /// Returns the token of the write with this index in its group.

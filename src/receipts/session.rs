@@ -355,14 +355,10 @@ impl Session for ReceiptSession {
         (self.last, self.writes) = (None, Writes::Perhaps);
         let step = match self.batch.take_result() {
             true => (self.inner()).map_or_else(|error| Some(Err(error)), |one| one.next_step(call)),
-            false => {
-                self.undo_broken(call);
-                (self.batch.refuse_next().map(Err)).or_else(|| self.next_unsent(call))
-            }
+            false => (self.batch.refuse_next().map(Err)).or_else(|| self.next_unsent(call)),
         };
         if let (Some(Err(error)), Dialect::Sqlite) = (&step, self.dialect) {
-            self.batch.note_failed(error, self.in_transaction());
-            self.undo_broken(call);
+            self.batch.note_failed(error);
         }
         step
     }

@@ -1,7 +1,5 @@
 //! The transactions that a batch of SQLite commits, if its statements succeed.
 
-use std::ops::Range;
-
 use crate::sql::facts::Facts;
 use crate::sql::transaction::Effect;
 use crate::sql::work::Work;
@@ -57,38 +55,6 @@ impl Span {
             }
         }
         spans
-    }
-
-    /// Returns the statements that a later ROLLBACK TO of their batch undoes, as ranges in order that do not overlap. Each ends before
-    /// its ROLLBACK TO.
-    pub(crate) fn undone(batch: impl Iterator<Item = Facts>) -> Vec<Range<usize>> {
-        let (mut undone, mut savepoints) = (Vec::<Range<usize>>::new(), Vec::<(u64, usize)>::new());
-        // Where the statements behind a savepoint from before the batch begin.
-        let mut earlier = Some(0);
-        for (index, facts) in batch.enumerate() {
-            let named = || (savepoints.iter()).rposition(|(name, _)| *name == facts.savepoint);
-            match facts.effect {
-                Effect::Savepoint => savepoints.push((facts.savepoint, index + 1)),
-                Effect::Release => savepoints.truncate(named().unwrap_or(0)),
-                Effect::RollbackTo => {
-                    let place = named();
-                    if let Some(start) = place.map(|place| savepoints[place].1).or(earlier) {
-                        undone.truncate(undone.partition_point(|range| range.start < start));
-                        undone.push(start..index);
-                        savepoints.truncate(place.map_or(0, |place| place + 1));
-                    }
-                }
-                Effect::End => (savepoints, earlier) = (Vec::new(), None),
-                Effect::None | Effect::Begin => {}
-            }
-        }
-        undone
-    }
-
-    /// Reports whether one of the ranges of [`undone`](Span::undone) has this statement.
-    pub(crate) fn is_undone(undone: &[Range<usize>], index: usize) -> bool {
-        let next = undone.get(undone.partition_point(|range| range.end <= index));
-        next.is_some_and(|range| range.contains(&index))
     }
 
     /// Returns the one of `spans` that has this statement before its commit.

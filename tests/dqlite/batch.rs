@@ -1,10 +1,12 @@
-//! Batches on a real dqlite node: each statement gets its own result, in order, whatever happens to the others.
+//! Batches on a real dqlite node: each statement gets its own result, in order. Outside of a transaction, it runs
+//! whatever happens to the others.
 
 use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::common::database::{TestDatabase, assert_error, timed};
 use crate::common::proxy::{Direction, Proxy};
+use crate::common::tap::Tap;
 use quorate::{
     Batch, BatchResults, Connection, ErrorKind, Outcome, Pool, ToValue, TransactionMode,
 };
@@ -147,6 +149,31 @@ fn an_error_does_not_stop_later_statements() {
         let error = pool.send_batch(&batch).unwrap().close().unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Constraint);
         assert_eq!(pool.stats().connects, 1);
+    }
+}
+
+/// The bit is `SKIPS_AFTER_FAILURES`, which a node of 0.6 lacks.
+#[test]
+fn only_a_node_that_skips_gets_a_transaction_at_once() {
+    let db = database();
+    let (one, two) = ("INSERT INTO t VALUES (1, 1)", "INSERT INTO t VALUES (2, 2)");
+    let statements = batch(["BEGIN IMMEDIATE", one, one, two, "COMMIT"]);
+    for hidden in [0, 0x4000] {
+        let tap = Tap::hiding(hidden);
+        let pool = db.pool_through(&tap, "pool_max_conns=1");
+        let mut results = pool.send_batch(&statements).unwrap();
+        let failed = [(); 5].map(|()| results.exec().is_err());
+        assert_eq!(failed, [false, false, true, true, true]);
+        drop(results);
+        tap.take_sendings();
+        pool.send_batch(&statements).unwrap().close().unwrap_err();
+        let sendings = tap.take_sendings();
+        assert_eq!(
+            sendings < 4,
+            hidden == 0 && db.has_own_engine(),
+            "{sendings}"
+        );
+        assert_eq!(count(&db), 0);
     }
 }
 
@@ -553,7 +580,7 @@ fn the_one_error_of_a_batch_has_the_outcome_of_the_whole() {
         (
             &["BEGIN", "DELETE FROM w", one, one, "COMMIT"],
             4,
-            Outcome::Unknown,
+            Outcome::Rejected,
         ),
     ] {
         let error = close(statements);
@@ -739,12 +766,14 @@ fn a_lock_leaves_no_doubt_about_the_statements_behind_it() {
     proxy.close();
     let second = results.exec().unwrap_err();
     assert_error(&first, ErrorKind::Busy, Outcome::Rejected, "locked");
-    assert_error(
-        &second,
-        ErrorKind::Disconnected,
-        Outcome::NotSent,
-        "nothing of the transaction was applied",
-    );
+    let (kind, text) = match db.has_own_engine() {
+        true => (
+            ErrorKind::Disconnected,
+            "nothing of the transaction was applied",
+        ),
+        false => (ErrorKind::Busy, "this one was not run"),
+    };
+    assert_error(&second, kind, Outcome::NotSent, text);
 }
 
 /// The first row fails, so only the rows of one round trip are taken.

@@ -93,6 +93,37 @@ fn nothing_is_applied_outside_of_a_transaction_that_the_server_has_ended() {
 }
 
 #[test]
+fn every_call_that_sends_a_rollback_ends_such_a_transaction() {
+    let db = database();
+    let calls: [fn(&mut Connection); 4] = [
+        |one| assert!(one.query("ROLLBACK", ()).unwrap().columns().is_empty()),
+        |one| {
+            let error = one.query_row::<i64>("rollback;", ()).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::NoRows);
+        },
+        |one| {
+            assert_eq!(
+                one.execute("ROLLBACK; DELETE FROM log WHERE n = ?", [1])
+                    .unwrap(),
+                0
+            )
+        },
+        |one| {
+            let mut batch = Batch::new();
+            batch.queue("ROLLBACK", ()).unwrap();
+            one.send_batch(&batch).unwrap().close().unwrap();
+        },
+    ];
+    let mut connection = db.acquire().unwrap();
+    for call in calls {
+        connection.exec("BEGIN", ()).unwrap();
+        collide(&mut connection);
+        call(&mut connection);
+        assert!(!connection.in_transaction());
+    }
+}
+
+#[test]
 fn an_error_that_leaves_the_transaction_open_closes_no_connection() {
     let db = database();
     db.without_connects(|| {
@@ -129,30 +160,6 @@ fn a_body_that_was_applied_in_part_is_not_retried() {
         "the server has ended the transaction",
     );
     assert_eq!(count(&db), 0);
-
-    // In a batch, other servers have run the statements after a failed one before the client learns of the error.
-    if db.has_own_engine() {
-        return;
-    }
-    let mut runs = 0;
-    let result: Result<()> = db.transaction(TransactionMode::Immediate, |connection| {
-        runs += 1;
-        let mut batch = Batch::new();
-        batch.queue("INSERT INTO t VALUES (1)", ()).unwrap();
-        batch
-            .queue("INSERT OR ROLLBACK INTO t VALUES (1)", ())
-            .unwrap();
-        batch.queue("INSERT INTO log VALUES (1)", ()).unwrap();
-        let mut results = connection.send_batch(&batch)?;
-        results.exec()?;
-        assert!(results.exec().is_err());
-        results.exec()?;
-        drop(results);
-        Err(busy())
-    });
-    assert_eq!(result.unwrap_err().kind(), ErrorKind::Busy);
-    assert_eq!(runs, 1, "what the batch wrote would be written again");
-    assert_eq!(count(&db), 1);
 }
 
 #[test]
@@ -171,15 +178,10 @@ fn nothing_is_applied_after_a_batch_with_unread_errors() {
         drop(transaction.send_batch(&batch).unwrap());
         let insert = "INSERT INTO log VALUES (2)";
         let error = transaction.exec(insert, ()).unwrap_err();
-        let is_applied = and_more && !db.has_own_engine();
-        let text = if is_applied {
-            "some of it may have been applied"
-        } else {
-            "nothing of it was applied"
-        };
+        let text = "nothing of it was applied";
         assert_error(&error, ErrorKind::Database, Outcome::NotSent, text);
         drop(transaction);
-        assert_eq!(count(&db), i64::from(is_applied));
+        assert_eq!(count(&db), 0);
     }
 }
 
@@ -207,23 +209,13 @@ fn a_body_that_began_a_transaction_of_its_own_is_not_retried() {
     assert_eq!(count(&db), 2);
 }
 
-const COLLIDE: &str = "INSERT OR ROLLBACK INTO t VALUES (1)";
-const LOG: &str = "INSERT INTO log VALUES (1)";
-
 /// Runs `commit` in the body of a transaction. The COMMIT that it sends reaches
 /// the server, but the response is lost.
 fn with_lost_commit(commit: impl Fn(&mut Connection) -> Result<()>) {
-    with_lost_commit_on(&Cluster::start(1), commit);
-}
-
-fn with_lost_commit_on(cluster: &Cluster, commit: impl Fn(&mut Connection) -> Result<()>) {
+    let cluster = Cluster::start(1);
     let proxy = Proxy::start(cluster.address(0));
     let direct = Pool::open(&format!("dqlite://{}/app", cluster.address(0))).unwrap();
     direct.exec("CREATE TABLE log (n INTEGER)", ()).unwrap();
-    direct
-        .exec("CREATE TABLE t (id INTEGER PRIMARY KEY)", ())
-        .unwrap();
-    direct.exec("INSERT INTO t VALUES (1)", ()).unwrap();
     let mut config =
         quorate::Config::parse(&format!("dqlite://{}/app", cluster.address(0))).unwrap();
     let through = proxy.address().to_owned();
@@ -240,7 +232,7 @@ fn with_lost_commit_on(cluster: &Cluster, commit: impl Fn(&mut Connection) -> Re
                     return Ok(());
                 }
                 // Otherwise the response to their preparation would be lost.
-                for sql in ["COMMIT", "END", COLLIDE, LOG] {
+                for sql in ["COMMIT", "END"] {
                     connection.prepare(sql)?;
                 }
                 proxy.delay(Direction::ToClient, Duration::from_secs(60));
@@ -273,16 +265,6 @@ fn a_body_whose_own_commit_had_no_response_is_not_retried() {
     with_lost_commit(|connection| {
         connection.exec("COMMIT", ()).unwrap_err();
         Ok(())
-    });
-}
-
-#[test]
-fn a_batch_that_may_have_rolled_back_is_not_retried() {
-    with_lost_commit_on(&Cluster::stock(), |connection| {
-        let mut batch = Batch::new();
-        batch.queue(COLLIDE, ()).unwrap();
-        batch.queue(LOG, ()).unwrap();
-        connection.send_batch(&batch)?.close()
     });
 }
 
@@ -329,7 +311,7 @@ fn a_batch_that_ends_its_own_transaction_leaves_none_open() {
     let db = TestDatabase::new("pool_max_conns=1");
     db.exec("CREATE TABLE u (n UNIQUE)", ()).unwrap();
     let mut connection = db.acquire().unwrap();
-    for (end, rows) in [("COMMIT", 1), ("ROLLBACK", 1)] {
+    for end in ["COMMIT", "ROLLBACK"] {
         for reads in [true, false] {
             let mut batch = Batch::new();
             for sql in [
@@ -346,7 +328,8 @@ fn a_batch_that_ends_its_own_transaction_leaves_none_open() {
             }
             drop(results);
             let count = connection.query_row::<(i64,)>("SELECT count(*) FROM u", ());
-            assert_eq!(count.unwrap(), (rows,), "{end} {reads}");
+            assert_eq!(count.unwrap(), (0,), "{end} {reads}");
+            assert!(!connection.in_transaction(), "{end} {reads}");
         }
     }
 }

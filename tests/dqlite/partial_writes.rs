@@ -65,10 +65,11 @@ fn in_batch(connection: &mut Connection, sql: &str) -> Error {
     for one in ["SELECT 1", sql, "SELECT 2"] {
         batch.queue(one, ()).unwrap();
     }
+    let goes_on = !connection.in_transaction();
     let mut results = connection.send_batch(&batch).unwrap();
     results.exec().unwrap();
     let error = results.exec().unwrap_err();
-    assert_eq!(results.query_row::<(i64,)>().unwrap(), (2,));
+    assert_eq!(results.query_row::<i64>().ok(), goes_on.then_some(2));
     error
 }
 
@@ -77,7 +78,7 @@ fn a_write_is_rejected_only_if_it_has_kept_nothing() {
     let db = database();
     let mut connection = db.acquire().unwrap();
     let alone = |connection: &mut Connection, sql: &str| connection.exec(sql, ()).unwrap_err();
-    for run in [alone, in_batch] {
+    for (run, is_batch) in [alone, in_batch].into_iter().zip([false, true]) {
         for in_transaction in [false, true] {
             let keeping = KEEPING.map(|sql| (sql, Outcome::Unknown, 1));
             let undone = UNDONE.map(|sql| (sql, Outcome::Rejected, 0));
@@ -89,9 +90,11 @@ fn a_write_is_rejected_only_if_it_has_kept_nothing() {
                 // 1.15 to 1.18.1 cannot explain a write, so a FAIL anywhere in the schema leaves a doubt.
                 let may_doubt = !db.is_old() && !db.is_new() && error.outcome() == Outcome::Unknown;
                 assert!(error.outcome() == outcome || may_doubt, "{sql}: {error}");
+                let is_failed = in_transaction && is_batch;
                 if in_transaction {
-                    connection.exec("COMMIT", ()).unwrap();
+                    assert_eq!(connection.exec("COMMIT", ()).is_err(), is_failed, "{sql}");
                 }
+                let rows = if is_failed { 0 } else { rows };
                 assert_eq!(take_rows(&mut db.acquire().unwrap()), rows, "{sql}");
             }
         }

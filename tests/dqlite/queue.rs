@@ -146,14 +146,14 @@ fn timed_the_waits_of_a_batch_together_end_before_its_deadline() {
 }
 
 #[test]
-fn a_transaction_with_values_stops_at_its_error_and_stays_open() {
+fn a_transaction_with_values_stops_at_its_error_and_cannot_be_committed() {
     on_engine(|db| {
         let mut connection = db.acquire().unwrap();
         let error = connection.exec(WITH_VALUES, [7, 1, 1]).unwrap_err();
         assert_error(&error, ErrorKind::Constraint, Outcome::Unknown, "CHECK");
         assert!(connection.in_transaction() && sum(db) == 0);
-        connection.exec("COMMIT", ()).unwrap();
-        assert_eq!(sum(db), 7);
+        connection.exec("COMMIT", ()).unwrap_err();
+        assert!(!connection.in_transaction() && sum(db) == 0);
     });
 }
 
@@ -238,8 +238,8 @@ fn a_batch_commits_no_transaction_of_which_a_write_was_refused() {
         (&["BEGIN", "SELECT n FROM t"], &[], "COMMIT"),
         (&["SAVEPOINT a", "SAVEPOINT A"], &["RELEASE a"], "RELEASE a"),
         (
-            &["SAVEPOINT a", "SAVEPOINT b", "SAVEPOINT a"],
-            &["ROLLBACK TO b"],
+            &["SAVEPOINT a", "SAVEPOINT b", "SAVEPOINT a", "ROLLBACK TO b"],
+            &[],
             "RELEASE a",
         ),
     ];
@@ -265,11 +265,9 @@ fn a_batch_commits_no_transaction_of_which_a_write_was_refused() {
                 let refused = std::iter::repeat_with(|| results.exec()).find_map(Result::err);
                 assert_eq!(refused.unwrap().kind(), ErrorKind::Busy, "{case}");
                 holder.rollback().unwrap();
-                while results.left() > 2 {
-                    // With receipts, those that were sent with the refused one may run, and are undone.
-                    assert!(results.exec().is_err() || !options.is_empty(), "{case}");
+                while results.left() > 1 {
+                    assert!(results.exec().is_err(), "{case}");
                 }
-                assert!(results.exec().is_err(), "{case}");
                 assert_eq!(results.query_row::<i64>().unwrap(), 7, "{case}");
                 drop(results);
                 assert!(!connection.in_transaction() && sum(db) == 0, "{case}");
@@ -280,7 +278,7 @@ fn a_batch_commits_no_transaction_of_which_a_write_was_refused() {
 }
 
 #[test]
-fn a_refused_batch_leaves_open_a_transaction_that_it_has_only_in_part() {
+fn a_batch_that_is_refused_as_a_whole_leaves_its_transaction_as_it_was() {
     on_engine(|db| {
         let parts: [(&[&str], &[&str]); 4] = [
             (&[], &["BEGIN", INSERT]),
@@ -298,6 +296,11 @@ fn a_refused_batch_leaves_open_a_transaction_that_it_has_only_in_part() {
                 send(before).unwrap();
                 assert_eq!(send(statements).unwrap_err().kind(), ErrorKind::Busy);
                 holder.rollback().unwrap();
+                // Otherwise the lock is not taken before the batch, whose statement then fails.
+                if before.first() != Some(&"BEGIN") || !options.is_empty() {
+                    assert!(send(&["COMMIT"]).is_err(), "{options} {statements:?}");
+                    send(&["BEGIN"]).unwrap();
+                }
                 let done = send(&[INSERT, "COMMIT"]);
                 assert!(done.is_ok(), "{options} {statements:?}: {done:?}");
             }

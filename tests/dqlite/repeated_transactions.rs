@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::cluster::DEADLINE;
-use crate::common::fake::{FakeLeader, failure, result};
+use crate::common::fake::{FakeLeader, failure, part, result};
 use crate::common::passing::with_leader_transfers;
 use crate::common::scripted::Step;
 use crate::common::wait_for;
@@ -20,11 +20,13 @@ const SOON: Duration = Duration::from_secs(15);
 enum Answer {
     Done,
     Failed(u64, &'static str),
+    /// A result without rows.
+    Empty,
     /// No response: the server resets the connection.
     Gone,
 }
 
-use Answer::{Done, Failed, Gone};
+use Answer::{Done, Empty, Failed, Gone};
 
 const NOT_LEADER: Answer = Failed(10 | 40 << 8, "not leader");
 const LOST: Answer = Failed(10 | 41 << 8, "leadership lost");
@@ -41,6 +43,7 @@ impl Answer {
         match self {
             Done => vec![Step::Send(result(1, 1))],
             Failed(code, message) => vec![Step::Send(failure(code, message))],
+            Empty => vec![Step::Send(part(&[], true))],
             Gone => vec![Step::Reset],
         }
     }
@@ -144,7 +147,7 @@ fn a_batch_that_applied_nothing_is_retried_with_its_transaction() {
 }
 
 #[test]
-fn a_batch_that_may_have_applied_a_part_is_not_retried() {
+fn many_rows_that_may_have_applied_a_part_are_not_retried() {
     for answers in [
         // INSERT OR ROLLBACK ends the transaction, so the statements after it are applied immediately.
         &[CONSTRAINT, Done, NOT_LEADER][..],
@@ -154,44 +157,25 @@ fn a_batch_that_may_have_applied_a_part_is_not_retried() {
         &[INTERRUPTED, Done, NOT_LEADER],
         &[INTERRUPTED, Gone],
     ] {
-        let gone = answers.iter().any(|answer| matches!(answer, Gone));
-        type Body = fn(&mut Connection) -> Result<()>;
-        let bodies: [(usize, Body); 3] = [
-            (1, read_to_first_error),
-            (3, to_the_end),
-            (0, run_next_statement),
-        ];
-        for (errors, body) in bodies {
-            let mut all = vec![Done];
-            all.extend(answers);
-            let mut met = answers.iter().filter(|answer| !matches!(answer, Done));
-            // Among the errors that the body reads, one that reports the loss of
-            // the leadership ends the transaction.
-            let is_lost = met
-                .by_ref()
-                .take(errors)
-                .any(|answer| !matches!(answer, Failed(1555, _)));
-            if !gone && !is_lost {
-                // The response to the BEGIN that finds out whether the transaction is open.
-                all.push(NO_DATABASE);
-            }
-            let (runs, result) = run(&all, |connection| {
-                // The body asks for a retry, whatever the error was.
-                body(connection).map_err(|error| {
-                    quorate::Error::new(ErrorKind::Busy, error.to_string())
-                        .with_outcome(Outcome::Rejected)
-                })
-            });
-            let error = result.unwrap_err();
-            assert_eq!(runs, 1, "{all:?}: {error}");
-            assert_eq!(error.outcome(), Outcome::Unknown, "{all:?}: {error}");
-        }
+        // The second is the response to the question whether the schema has a ROLLBACK clause.
+        let all = [&[Done, Empty], answers].concat();
+        let (runs, result) = run(&all, |connection| {
+            let done = connection.exec_many("INSERT INTO t VALUES (1)", [(); 3]);
+            // The body asks for a retry, whatever the error was.
+            done.map(drop).map_err(|error| {
+                quorate::Error::new(ErrorKind::Busy, error.to_string())
+                    .with_outcome(Outcome::Rejected)
+            })
+        });
+        let error = result.unwrap_err();
+        assert_eq!(runs, 1, "{all:?}: {error}");
+        assert_eq!(error.outcome(), Outcome::Unknown, "{all:?}: {error}");
     }
 }
 
 #[test]
 fn a_batch_that_leaves_the_transaction_open_is_retried_if_its_body_asks_for_it() {
-    let answers = [Done, CONSTRAINT, Done, Done, OPEN, Done];
+    let answers = [Done, CONSTRAINT, OPEN, Done];
     let mut first = true;
     let (runs, result) = run(&answers, |connection| {
         let done = to_the_end(connection);

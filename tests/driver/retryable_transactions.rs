@@ -228,21 +228,12 @@ fn a_lock_in_a_transaction_has_the_outcome_of_the_transaction() {
 #[test]
 fn a_batch_that_loses_its_leader_has_the_outcome_of_its_transaction() {
     let (done, lost) = (result(1, 1), failure(10 | 41 << 8, "leadership lost"));
-    let (refused, closed) = (
-        failure(10 | 40 << 8, "not leader"),
-        failure(12, "no database"),
-    );
-    let constraint = failure(1555, "UNIQUE constraint failed: t.id");
-    for (answers, index, applied) in [
-        ([&done, &lost, &refused], 1, false),
-        ([&lost, &closed, &refused], 0, false),
-        ([&refused, &refused, &refused], 0, false),
-        // The interrupt rolled the transaction back, and the next statement was applied by itself.
-        ([&failure(9, "interrupted"), &done, &refused], 0, true),
-        ([&constraint, &lost, &refused], 1, true),
-    ] {
+    let refused = failure(10 | 40 << 8, "not leader");
+    // The interrupt rolls the transaction back. Such a server gets no statement behind it.
+    let interrupted = failure(9, "interrupted");
+    for answers in [&[&done, &lost][..], &[&lost], &[&refused], &[&interrupted]] {
         let leader = FakeLeader::start();
-        for answer in [&done].into_iter().chain(answers) {
+        for answer in [&done].into_iter().chain(answers.iter().copied()) {
             leader.act(vec![Step::Send(answer.clone())]);
         }
         let url = format!("dqlite://{}/test?refresh_interval=1h", leader.address());
@@ -254,17 +245,15 @@ fn a_batch_that_loses_its_leader_has_the_outcome_of_its_transaction() {
             "INSERT INTO t VALUES (3)",
         ]);
         let mut results = transaction.send_batch(&batch).unwrap();
-        for _ in 0..index {
-            drop(results.exec());
+        for _ in 1..answers.len() {
+            results.exec().unwrap();
         }
         let error = results.exec().unwrap_err();
         assert_eq!(error.kind(), ErrorKind::NotLeader, "{error}");
-        match applied {
-            true => assert_not_retryable(&error),
-            false => assert_retryable(&error),
-        }
+        assert_retryable(&error);
         drop(results);
-        assert_eq!(transaction.commit().unwrap_err().is_retryable(), !applied);
+        assert!(transaction.commit().unwrap_err().is_retryable());
+        assert_eq!(leader.statements(), 1 + answers.len());
     }
 }
 

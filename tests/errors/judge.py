@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from playing import Story
-from programs import AFTER, BEFORE, PEERS, VICTIM, Program
-
-# The causes on dqlite that are no fault of the statement. A role that may not write is refused every write.
-REFUSALS = ("lock", "deadline", "cancel", "memory", "quota", "size", "message", "misuse", "role")
+from programs import BEFORE, PEERS, VICTIM, Program
 
 
 def faults(program: Program, story: Story, marks: set[int]) -> Iterator[str]:
@@ -49,11 +46,7 @@ def faults(program: Program, story: Story, marks: set[int]) -> Iterator[str]:
 def gaps(program: Program, story: Story, marks: set[int], sent: set[int]) -> Iterator[str]:
     """Judge a transaction whose statements were sent before the program could see an error."""
     has_failed = VICTIM not in marks if VICTIM in sent else any(call.step == VICTIM for call in story.errors)
-    # In a batch on dqlite, only the statement fails for a fault of its own. A program that has dropped the results cannot know.
-    is_own_fault = program.database == "dqlite" and program.cause not in REFUSALS and program.form not in ("script", "post")
-    if has_failed and not is_own_fault and AFTER in marks:
-        yield "gap: the statement behind the victim is committed"
-    if has_failed and not is_own_fault and "whole" in program.form and marks:
+    if has_failed and marks:
         yield f"gap: {marks} committed without the victim"
 
 

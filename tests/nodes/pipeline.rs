@@ -91,25 +91,32 @@ fn generated_loads_leave_what_one_row_at_a_time_leaves_in_sqlite() {
         }
         node.exec("DELETE FROM t; DELETE FROM log", ()).unwrap();
         node.exec("BEGIN IMMEDIATE", ()).unwrap();
-        // The driver sends no row behind one that ends the transaction.
+        let (before, mut start) = (writes_of(&cluster), 0);
+        for (index, expected) in expected.iter().enumerate() {
+            if let Err(code) = expected {
+                // The rows behind the one that fails are not run.
+                let error =
+                    node.exec_many(&sql, rows[start..].iter().take(index - start + 3).copied());
+                assert_eq!(error.unwrap_err().code(), *code, "seed {seed}, row {index}");
+                (start, failures) = (index + 1, failures + 1);
+            }
+        }
         let mut batch = Batch::new();
-        rows[..expected.len()]
+        rows[start..expected.len()]
             .iter()
             .for_each(|row| batch.queue(&sql, *row).unwrap());
-        let before = writes_of(&cluster);
-        let mut results = node.send_batch(&batch).unwrap();
-        for (index, expected) in expected.iter().enumerate() {
-            let found = results.exec().map_err(|error| error.code());
-            let found = found.map(|one| {
-                (
-                    one.rows_affected,
-                    (one.rows_affected > 0).then_some(one.last_insert_id),
-                )
-            });
-            assert_eq!(&found, expected, "seed {seed}, row {index}");
-            failures += u64::from(found.is_err());
+        if !batch.is_empty() {
+            let mut results = node.send_batch(&batch).unwrap();
+            for (index, expected) in expected.iter().enumerate().skip(start) {
+                let one = results.exec().unwrap();
+                let id = (one.rows_affected > 0).then_some(one.last_insert_id);
+                assert_eq!(
+                    &Ok((one.rows_affected, id)),
+                    expected,
+                    "seed {seed}, row {index}"
+                );
+            }
         }
-        drop(results);
         (rows_sent, writes) = (
             rows_sent + expected.len() as u64,
             writes + writes_of(&cluster) - before,

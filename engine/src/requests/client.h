@@ -58,7 +58,7 @@ struct memory {
 struct transaction {
 	/* Whether it has begun with BEGINS_WHOLE. */
 	bool is_whole;
-	/* After a refusal, the code of the statements that were sent behind it; otherwise 0. */
+	/* After a failure, the code of the statements that were sent behind it; otherwise 0. */
 	int gap;
 	/* Whether it has had PRAGMA delete_database, and whether a collation has failed in one of its writes. */
 	bool deletes_database, refuses_commit;

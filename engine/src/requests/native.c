@@ -101,7 +101,6 @@ static int step(struct client *client, struct raft_io_async_work *work)
 		quorate_fail_for_rollback(client);
 		return fail(exec, is_query);
 	} else if (request->commits_batch && !sqlite3_get_autocommit(db) && quorate_skips(client)) {
-		roll_back(client);
 		return fail(exec, is_query);
 	}
 	if (quorate_trusts_schema(exec->stmt)) {
@@ -111,10 +110,6 @@ static int step(struct client *client, struct raft_io_async_work *work)
 		int code = work->work(work);
 		if (!is_query) {
 			discard_rows(client, exec);
-		}
-		/* Of the statements that SQLite calls read-only, only COMMIT and RELEASE check foreign keys. */
-		if (exec->status != RAFT_OK && sqlite3_extended_errcode(db) == SQLITE_CONSTRAINT_FOREIGNKEY) {
-			quorate_note_open_commit(client);
 		}
 		return is_query && code == SQLITE_ROW && quorate_look_after_rows(client) ? quorate_park(client, exec) : code;
 	}
@@ -147,16 +142,22 @@ static int step(struct client *client, struct raft_io_async_work *work)
 }
 
 /* If the commit of a RELEASE fails, SQLite rolls back all writes, but keeps the transaction and its savepoints. Its rest could be
- * committed. */
+ * committed. The commit of a batch leaves no transaction either, since what is behind it was meant for another one, or for none. */
 int quorate_step(struct client *client, struct raft_io_async_work *work)
 {
 	sqlite3 *db = client->db;
+	const struct exec *exec = work->data;
 	bool has_written = client->has_lock && sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
 	int code = step(client, work);
-	if (has_written && !sqlite3_get_autocommit(db) && sqlite3_txn_state(db, NULL) != SQLITE_TXN_WRITE) {
+	bool has_failed_commit = client->request.commits_batch && exec->status != RAFT_OK;
+	if ((has_failed_commit || (has_written && sqlite3_txn_state(db, NULL) != SQLITE_TXN_WRITE)) && !sqlite3_get_autocommit(db)) {
 		char message[sizeof client->request.error.message];
 		quorate_fail(client, FAILURE, quorate_error_code(db),
 			     sqlite3_snprintf(sizeof message, message, "%s", quorate_error_message(db)));
+		if (has_failed_commit) {
+			/* A COMMIT that a foreign key has refused still counts as running. */
+			sqlite3_reset(exec->stmt);
+		}
 		roll_back(client);
 	}
 	return code;

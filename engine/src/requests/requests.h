@@ -45,7 +45,6 @@ void quorate_answer_failure(const struct request_call *call, int code, const cha
 
 /* gaps.c. The first is for each answer that is a failure, the second for a commit that has failed and left its transaction open. */
 void quorate_note_failure(struct client *client, uint64_t code);
-void quorate_note_open_commit(struct client *client);
 /* For each request that runs a statement. Reports whether it must not, and gives it its error. */
 bool quorate_skips(struct client *client);
 

@@ -6,15 +6,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::outcome::SQLITE_ERROR;
 use crate::dqlite::session::kind::{Kind, is_conditional};
 use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;
 use crate::dqlite::session::statements::{Statement, one_statement};
 use crate::dqlite::session::stop_state::Stake;
-use crate::dqlite::session::waiting::TAKE_LOCK;
+use crate::dqlite::session::waiting::{Place, TAKE_LOCK};
 use crate::dqlite::session::{DB, DqliteSession, own};
 use crate::dqlite::wire::request::Request;
-use crate::error::{ErrorKind, Outcome, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::stream::ResponsePattern;
@@ -281,14 +282,9 @@ impl DqliteSession {
         }
         let step = self.steps.pop()?;
         self.writes = step.kind.facts.writes;
-        let taken = self.take_step(&step, call);
+        let taken =
+            (self.take_step(&step, call)).or_else(|error| self.follow_failure(&step, error));
         self.steps.note_answered();
-        // The node has rolled back a transaction that the batch has begun, and would have committed.
-        if matches!(&taken, Err(error) if error.kind() == ErrorKind::Busy)
-            && self.channel.in_transaction() == Some(false)
-        {
-            self.lose_transaction();
-        }
         self.written = match taken {
             Ok(BatchStep::Done(result)) => {
                 // The columns belong to the previous statement.
@@ -301,6 +297,28 @@ impl DqliteSession {
             self.channel.stream.expect(ResponsePattern::One);
         }
         Some(taken)
+    }
+
+    /// Follows a node that reports no transaction with the failure of a statement. Returns the result of that statement.
+    #[cold]
+    fn follow_failure(&mut self, step: &Step, error: Error) -> Result<BatchStep> {
+        if self.channel.in_transaction() != Some(false) {
+            return Err(error);
+        }
+        let is_answer = error.code().is_some()
+            && error.outcome() == Outcome::Rejected
+            && error.kind() != ErrorKind::NotLeader;
+        if step.ends && is_answer && self.transaction.is_open() && !self.transaction.is_aborted() {
+            self.apply(Kind::COMMIT);
+            // An earlier error has done its work.
+            if step.kind.facts.is_rollback() && error.code() == Some(SQLITE_ERROR) {
+                return Ok(BatchStep::Done(ExecResult::default()));
+            }
+        } else if error.kind() == ErrorKind::Busy {
+            // The node has rolled back a transaction that the batch has begun, and would have committed.
+            self.lose_transaction();
+        }
+        Err(error)
     }
 
     /// Prepares the statements of a batch that are not prepared yet, in one round trip. Returns true if some of them
@@ -380,6 +398,7 @@ impl DqliteSession {
                     statement: None,
                     write: None,
                     savepoint: None,
+                    ends: false,
                 });
                 continue;
             }
@@ -403,6 +422,7 @@ impl DqliteSession {
                 statement,
                 write: kind.may_fail_partly().then(|| Arc::clone(&item.sql)),
                 savepoint,
+                ends: kind.facts.effect == Effect::End || terms.place == Place::CommitsWhole,
             });
         }
         Ok(())

@@ -60,6 +60,8 @@ pub(super) struct Step {
     /// The text of a write that may fail partly.
     pub(super) write: Option<Arc<str>>,
     pub(super) savepoint: Option<Savepoint>,
+    /// Whether it is to end the transaction.
+    pub(super) ends: bool,
 }
 
 /// The progress of a batch.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::dqlite::session::DqliteSession;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::wire::extensions::{
-    BEGINS_WHOLE, COARSE_WAIT, COMMITS_BATCH, FOLLOWER_COARSE_WAIT, FOLLOWER_IS_UNDONE,
-    FOLLOWER_WAIT_IS_COARSE, FOLLOWER_WAIT_MASK, FOLLOWS, LIMITS_WAIT, NEEDS_TRANSACTION,
-    WAIT_IS_COARSE, WAIT_MASK, WAIT_NEEDS_TRANSACTION,
+    BEGINS_WHOLE, COARSE_WAIT, COMMITS_BATCH, FOLLOWER_COARSE_WAIT, FOLLOWER_WAIT_IS_COARSE,
+    FOLLOWER_WAIT_MASK, FOLLOWS, LIMITS_WAIT, NEEDS_TRANSACTION, WAIT_IS_COARSE, WAIT_MASK,
+    WAIT_NEEDS_TRANSACTION,
 };
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
@@ -35,16 +35,14 @@ pub(super) struct Terms {
 /// What a request is to those that are sent with it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Place {
-    /// The program has had the answers to all before it, or it is a ROLLBACK.
+    /// The program has had the answers to all before it, or it is a ROLLBACK or a ROLLBACK TO.
     #[default]
     Alone,
     /// It begins a transaction whose commit is sent with it. One that begins with the lock has no need to say so.
     BeginsWhole,
-    /// It must not run after a refusal in its transaction.
+    /// It must not run after a failure in its transaction.
     Follows,
-    /// The same, for one that a ROLLBACK TO behind it undoes. Its own refusal leaves no gap.
-    FollowsUndone,
-    /// The same, for the commit of a transaction that the batch has begun. It then rolls back.
+    /// The same, for a commit. It then rolls back, as after a failure of its own.
     CommitsWhole,
 }
 
@@ -63,11 +61,10 @@ impl Terms {
         match (self.place, self.wait) {
             (Place::BeginsWhole, _) => BEGINS_WHOLE,
             (Place::CommitsWhole, _) => COMMITS_BATCH,
-            (Place::Follows | Place::FollowsUndone, wait) => {
+            (Place::Follows, wait) => {
                 let (mask, is_coarse) = (FOLLOWER_WAIT_MASK, FOLLOWER_WAIT_IS_COARSE);
                 let wait = wait.unwrap_or_default();
-                let is_undone = FOLLOWER_IS_UNDONE * u16::from(self.place == Place::FollowsUndone);
-                FOLLOWS | is_undone | limited(wait, mask, is_coarse, FOLLOWER_COARSE_WAIT)
+                FOLLOWS | limited(wait, mask, is_coarse, FOLLOWER_COARSE_WAIT)
             }
             (Place::Alone, Some(wait)) => {
                 LIMITS_WAIT | limited(wait, WAIT_MASK, WAIT_IS_COARSE, COARSE_WAIT)
@@ -151,21 +148,22 @@ impl DqliteSession {
         let mut has_waited = is_open && !self.transaction.is_blank();
         let (mut all, mut waiting) = (Vec::new(), Vec::new());
         let spans = self.spans_of(kinds.clone());
-        let undone = Span::undone(kinds.clone().map(|kind| kind.facts));
         let (mut follows, mut ends_whole) = (false, None);
         for (index, kind) in kinds.enumerate() {
             let span = Span::around(&spans, index);
             let begin = span.and_then(|span| span.begin);
-            let is_undone = Span::is_undone(&undone, index);
             let place = match kind.facts {
                 _ if index == 0 && is_open => Place::Alone,
                 _ if begin == Some(index) && !kind.may_need_lock() => Place::BeginsWhole,
                 facts if !follows || facts.is_rollback() => Place::Alone,
-                _ if ends_whole == Some(index) => Place::CommitsWhole,
-                _ if is_undone => Place::FollowsUndone,
+                // No savepoint is set behind a failure, so its success undoes that.
+                facts if facts.effect == Effect::RollbackTo => Place::Alone,
+                facts if facts.effect == Effect::End || ends_whole == Some(index) => {
+                    Place::CommitsWhole
+                }
                 _ => Place::Follows,
             };
-            follows |= self.channel.is_native() && !kind.facts.is_empty() && !is_undone;
+            follows |= self.channel.is_native() && !kind.facts.is_empty();
             ends_whole = begin.and(span).map(|span| span.commit);
             all.push(Terms {
                 needs_transaction: is_open && kind.is_inner(),

@@ -12,7 +12,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::capabilities::{
-    GroupRecording, NO_ROW_ID, Recorded, Recording, SingleWriter, Together,
+    GroupRecording, NO_ROW_ID, Recorded, Recording, SingleWriter, Skipping, Together,
 };
 use crate::pool::driver::ExecResult;
 use crate::sql::{Text, Writes};
@@ -108,6 +108,13 @@ impl SingleWriter for DqliteSession {
 
     fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool> {
         Ok(!self.channel.is_native() && self.may_end_transaction(sql, call)?)
+    }
+
+    fn skipping(&mut self) -> Skipping {
+        match self.channel.skips_after_failures {
+            true => Skipping::Always,
+            false => Skipping::Never,
+        }
     }
 
     fn take_rollback(&mut self) -> bool {

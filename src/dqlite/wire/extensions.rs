@@ -89,11 +89,10 @@ from_header! {
     WAIT_NEEDS_TRANSACTION: u16,
     WAIT_MASK: u16,
     COARSE_WAIT: u64,
-    OWN_FAULTS: u32,
     KNOWS_BATCHES: u16,
     KNOWS_CHANGES: u16,
+    SKIPS_AFTER_FAILURES: u16,
     FOLLOWS: u16,
-    FOLLOWER_IS_UNDONE: u16,
     FOLLOWER_WAIT_IS_COARSE: u16,
     FOLLOWER_WAIT_MASK: u16,
     FOLLOWER_COARSE_WAIT: u64,
@@ -129,8 +128,6 @@ from_header! {
     RESERVED_FRACTION: u64,
     AUTOMATIC_QUOTA: u64,
 }
-
-const _: () = assert!(OWN_FAULTS == crate::error::OWN_FAULTS);
 
 /// Returns what follows `start` in the header, up to the end of the line.
 const fn rest_of_line(start: &[u8]) -> &'static [u8] {

@@ -7,7 +7,7 @@ use crate::net::call::Call;
 use crate::pool::driver::{BatchStep, Results, Session};
 use crate::receipts::activity::Need;
 use crate::receipts::session::ReceiptSession;
-use crate::sql::{Dialect, Text, Work};
+use crate::sql::{Text, Work};
 use crate::value::params::{BatchItem, Params};
 
 impl ReceiptSession {
@@ -19,12 +19,6 @@ impl ReceiptSession {
             return self.send(items, call);
         }
         self.inner()?.check_batch(items, call)?;
-        if self.dialect == Dialect::Sqlite {
-            let by_savepoint = self.writer()?.was_begun_by_savepoint();
-            let facts: Vec<_> = items.iter().map(|item| self.need_of(item).facts).collect();
-            let open = self.in_transaction().then_some(by_savepoint);
-            self.batch.note_statements(&facts, open);
-        }
         self.batch.put_back(items.to_vec());
         Ok(())
     }
@@ -60,13 +54,6 @@ impl ReceiptSession {
             self.activity.note_run(need, self.dialect);
         }
         Ok(())
-    }
-
-    /// Does for a transaction that is sent in parts what the node does for one that it gets whole.
-    pub(super) fn undo_broken(&mut self, call: &Call<'_>) {
-        if self.batch.needs_rollback() {
-            self.undo(call);
-        }
     }
 
     /// Runs the next statement of a batch by itself, or begins the next part that can be sent together.

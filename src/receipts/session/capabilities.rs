@@ -10,8 +10,8 @@ use crate::net::deadline::Deadline;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::pool::capabilities::{
-    BeginStatus, DeferredBegin, GroupRecording, Recorded, Recording, SingleWriter, Together,
-    Tokens, TypedParams,
+    BeginStatus, DeferredBegin, GroupRecording, Recorded, Recording, SingleWriter, Skipping,
+    Together, Tokens, TypedParams,
 };
 use crate::pool::driver::{ExecResult, Session};
 use crate::receipts::activity::Activity;
@@ -95,6 +95,11 @@ impl SingleWriter for ReceiptSession {
 
     fn may_roll_back(&mut self, sql: &Text<'_>, call: &Call<'_>) -> Result<bool> {
         self.writer()?.may_roll_back(sql, call)
+    }
+
+    fn skipping(&mut self) -> Skipping {
+        let inner = self.writer().map(|writer| writer.skipping());
+        inner.map_or(Skipping::Never, |inner| inner.min(Skipping::UpToControl))
     }
 
     fn take_rollback(&mut self) -> bool {

@@ -1,16 +1,13 @@
 //! What a session with receipts remembers between calls, by the concern that changes it.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 
 use crate::error::{Error, ErrorKind};
 use crate::pool::driver::Session;
 use crate::receipts::store::Owned;
 use crate::receipts::table::is_missing_table;
-use crate::sql::{Facts, Span, Text};
+use crate::sql::{Facts, Text};
 use crate::value::params::BatchItem;
-
-const NOT_RUN: &str = "an earlier statement of its transaction was not run";
 
 /// The receipt of a session, and what PostgreSQL has refused it.
 #[derive(Default)]
@@ -93,16 +90,6 @@ pub(super) struct Parts {
     results: usize,
     /// Why no more are sent: a deadline or a cancel, after which the transaction may be gone.
     stopped_by: Option<Error>,
-    /// On dqlite, the number of its statements, and the transactions that they commit.
-    len: usize,
-    spans: Vec<Span>,
-    /// Those that a ROLLBACK TO undoes, and the indexes of each ROLLBACK.
-    undone: Vec<Range<usize>>,
-    rollbacks: Vec<usize>,
-    /// After a refusal in a transaction that stays open, the index of the next statement to be sent.
-    gap: Option<(usize, ErrorKind)>,
-    /// A transaction that the batch has begun, and of which a statement was refused. The rest of it is not sent.
-    broken: Option<(Span, ErrorKind)>,
 }
 
 impl Parts {
@@ -110,66 +97,16 @@ impl Parts {
         *self = Parts::default();
     }
 
-    /// Records the statements of a batch of dqlite. `open` is as for [`Span::all`].
-    pub(super) fn note_statements(&mut self, batch: &[Facts], open: Option<bool>) {
-        (self.len, self.spans) = (batch.len(), Span::all(batch.iter().copied(), open));
-        self.undone = Span::undone(batch.iter().copied());
-        self.rollbacks = (0..self.len)
-            .filter(|index| batch[*index].is_rollback())
-            .collect();
-    }
-
-    /// Returns the number of results that were read.
-    fn answered(&self) -> usize {
-        self.len.saturating_sub(self.unsent.len() + self.results)
-    }
-
-    /// Returns that transaction while its next statement is to be refused.
-    fn skipped(&self) -> Option<(Span, ErrorKind)> {
-        (self.broken).filter(|(span, _)| self.results == 0 && self.answered() <= span.commit)
-    }
-
-    /// Reports whether a transaction that the batch has begun is to be rolled back now.
-    pub(super) fn needs_rollback(&self) -> bool {
-        self.skipped().is_some()
-    }
-
-    /// Follows the rules of `engine/src/requests/gaps.c`. `in_transaction` says whether one is open after the failure.
-    pub(super) fn note_failed(&mut self, error: &Error, in_transaction: bool) {
-        let index = self.answered().saturating_sub(1);
-        let is_turned_away = matches!(error.kind(), ErrorKind::Busy | ErrorKind::NotLeader);
-        let is_refused =
-            (error.is_refusal() || is_turned_away) && !Span::is_undone(&self.undone, index);
-        let is_commit = || self.spans.iter().any(|span| span.commit == index);
-        match Span::around(&self.spans, index).filter(|span| span.begin.is_some()) {
-            _ if error.ends_call() => {
-                let message = "an earlier statement of the batch was stopped";
-                self.stopped_by = Some(Error::new(error.kind(), message));
-            }
-            Some(span) if is_refused || is_turned_away => self.broken = Some((span, error.kind())),
-            _ if in_transaction && (is_refused || is_commit()) => {
-                let kind = match error.kind() {
-                    ErrorKind::Constraint => ErrorKind::Database,
-                    kind => kind,
-                };
-                let next = self
-                    .rollbacks
-                    .get(self.rollbacks.partition_point(|one| *one <= index));
-                self.gap = Some((*next.unwrap_or(&self.len), kind));
-            }
-            _ => {}
+    pub(super) fn note_failed(&mut self, error: &Error) {
+        if error.ends_call() {
+            let message = "an earlier statement of the batch was stopped";
+            self.stopped_by = Some(Error::new(error.kind(), message));
         }
     }
 
     /// Returns the error of the next statement that is not sent yet, and drops that, if none may be sent.
     pub(super) fn refuse_next(&mut self) -> Option<Error> {
-        let error = match &self.stopped_by {
-            Some(error) => error.copy(),
-            None => match self.gap.filter(|(end, _)| self.answered() < *end) {
-                Some((_, kind)) => Error::new(kind, NOT_RUN),
-                None => Error::new(self.skipped()?.1, NOT_RUN),
-            },
-        };
+        let error = self.stopped_by.as_ref()?.copy();
         self.unsent.pop_front().map(|_| error)
     }
 
