@@ -3046,8 +3046,9 @@ quorate_status quorate_connection_discard(const struct quorate_connection *conne
                                           struct quorate_error **out_error);
 
 /**
- * For a connection pool of your own: call this when you hand the connection to its next user. With
- * `session_reset=always`, this resets its session; otherwise, and in a transaction, it does nothing. Never blocks.
+ * For a connection pool of your own: call this when you hand the connection to its next user. That one does not see
+ * SQLite's counters, such as `last_insert_rowid()`. With `session_reset=always`, this resets the whole session. In a
+ * transaction, it does nothing. Never blocks.
  *
  * Since 0.2.0.
  */
@@ -3056,8 +3057,8 @@ quorate_status quorate_connection_change_user(const struct quorate_connection *c
 
 /**
  * For a connection pool of your own: call this before you run `sql` on a connection that returns to the pool afterwards.
- * Returns `QUORATE_STATUS_MISUSE` if `sql` would begin a transaction and leave it open, as `quorate_pool_exec` does.
- * Never blocks.
+ * Returns `QUORATE_STATUS_MISUSE` where `quorate_pool_exec` does: if `sql` would leave a transaction open, only changes a
+ * setting, or reads `last_insert_rowid()` of an earlier call. Never blocks.
  *
  * Since 0.4.0.
  */

@@ -188,6 +188,8 @@
 #define REQUEST_PARK 101
 #define REQUEST_RESUME 102
 #define REQUEST_DROP_ROWS 103
+/* In place of that id: last_insert_rowid(), changes() and total_changes() are 0 again. Releases before 0.7 ignore it. */
+#define THE_COUNTERS 0xffffffffffffffff
 /* A bit of `extra` in the last ROWS of an answer whose result has more rows. Behind any state, the body begins with its id. */
 #define IS_PARKED 128
 /* A bit of `extra` in an answer to a client that wants the state. A query of the open transaction has the same result as one of a new

@@ -12,6 +12,17 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::sql::History;
 
 impl Connection {
+    /// Has the counters begin anew, for the next user that another pool gives the connection to. Never blocks.
+    pub(crate) fn forget_counters(&mut self) {
+        if self.session.pool.is_forked() || self.in_transaction() {
+            return;
+        }
+        let session = (self.session.lease.as_mut()).and_then(|lease| lease.session().ok());
+        if let Some(writer) = session.and_then(|session| session.single_writer()) {
+            writer.forget_counters();
+        }
+    }
+
     /// Fails if a text that is about to run would read a total that lacks the writes of groups.
     #[inline]
     pub(super) fn check_counters(&self, sql: &str) -> Result<()> {

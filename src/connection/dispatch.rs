@@ -60,12 +60,10 @@ pub(crate) fn exec(
     let mut connection = Connection::check_out_by(pool, hint, deadline, cancel, reporter, find)?;
     connection.session.waited = waited;
     let result = connection.reported(sql, Some(params), |connection| {
+        connection.check_pool_call(text)?;
         match &mut connection.session.answer {
             Some(answer) => answer.end(),
-            None => {
-                connection.check_pool_call(text)?;
-                connection.run(text, |session, call| session.exec(text, params, call))
-            }
+            None => connection.run(text, |session, call| session.exec(text, params, call)),
         }
     });
     // The next write finds the session in the pool.

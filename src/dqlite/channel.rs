@@ -1,5 +1,6 @@
 //! A channel to one dqlite node: requests go out and responses come in, in order.
 
+mod counters;
 mod owed;
 mod repeats;
 
@@ -112,6 +113,7 @@ pub(crate) struct Channel {
     /// The beginning of the last statement, if there is a `watch`, and the number of statements that were sent with it.
     statement: (String, usize),
     repeats: repeats::Repeats,
+    counters: counters::Counters,
 }
 
 impl Channel {
@@ -151,6 +153,7 @@ impl Channel {
             checked_reads: 0,
             statement: Default::default(),
             repeats: Default::default(),
+            counters: Default::default(),
         }
     }
 
@@ -323,6 +326,7 @@ impl Channel {
         if !self.wake() {
             return Err(broken());
         }
+        self.queue_forgetting();
         // A NUL is rare, and looking for it beforehand would read each text twice.
         (request.encode(self.stream.output()))
             .or_else(|error| match self.is_native() {
@@ -340,6 +344,7 @@ impl Channel {
 
     /// Like [`queue`](Channel::queue), with a value of our extensions in the header.
     pub(super) fn queue_with(&mut self, request: &Request<'_>, extra: u16) -> Result<u64> {
+        self.queue_forgetting();
         let start = self.stream.queued();
         let end = self.queue(request)?;
         let output = self.stream.output();
@@ -366,6 +371,7 @@ impl Channel {
     /// Removes everything queued after `position`. None of it may have been sent.
     pub(crate) fn unqueue(&mut self, position: u64) {
         self.stream.unqueue(position);
+        self.counters.note_unqueued(position);
         while self.unanswered.back().is_some_and(|end| *end > position) {
             self.unanswered.pop_back();
         }
@@ -473,6 +479,7 @@ impl Channel {
             // It is no local answer, so the node has closed the database.
             self.snapshot = None;
         }
+        self.follow_counters();
         if let Some(seat) = &self.seat {
             self.note_counters(seat);
         }

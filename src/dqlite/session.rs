@@ -16,6 +16,7 @@ mod batch;
 mod changes;
 mod consistency;
 mod draining;
+mod drops;
 mod effects;
 mod exchange;
 mod files;
@@ -89,7 +90,7 @@ use crate::pool::driver::{
 use crate::pool::parking::Parking;
 use crate::pool::shared_commits::SharedCommits;
 use crate::sql::statement_cache::StatementCache;
-use crate::sql::{Keyword, Text, Texts, Writes};
+use crate::sql::{Keyword, Text, Texts, Writes, names, unset_counter};
 use crate::value::params::{BatchItem, ParamsRef, check_count};
 use crate::value::row::{Cell, Columns};
 
@@ -241,6 +242,24 @@ impl DqliteSession {
         self.proof.obtain(self.transaction.is_open(), call)
     }
 
+    /// Fails if the texts would read the row id of an earlier user, which only the engine can forget.
+    #[inline]
+    fn check_row_id<'a>(&self, texts: impl IntoIterator<Item = &'a str>) -> Result<()> {
+        if !self.channel.has_foreign_row_id() {
+            return Ok(());
+        }
+        // The driver reads it only to put it back.
+        let reads = |sql: &str| names(sql, "last_insert_rowid") && !sql.contains("quorate_row");
+        let texts: Vec<_> = texts.into_iter().collect();
+        if !texts.iter().any(|sql| reads(sql)) || unset_counter(texts.into_iter()).is_none() {
+            return Ok(());
+        }
+        Err(Error::new(
+            ErrorKind::Unsupported,
+            "on this server, last_insert_rowid() would be that of an earlier user of the connection: insert a row first",
+        ))
+    }
+
     pub(crate) fn with_logger(mut self, logger: Logger) -> Self {
         self.logger = logger;
         self
@@ -327,6 +346,7 @@ impl Session for DqliteSession {
     }
 
     fn reset(&mut self) -> bool {
+        SingleWriter::forget_counters(self);
         !self.has_session_state() && !self.stop.is_asked()
     }
 
@@ -366,7 +386,7 @@ impl Session for DqliteSession {
         let is_answered = facts.verb == Keyword::Pragma
             && matches!(
                 pragmas::treatment(sql),
-                Treatment::Replace(_) | Treatment::BusyTimeout(_)
+                Treatment::Replace(_) | Treatment::BusyTimeout(_) | Treatment::AsDqlite(_)
             );
         if is_answered || facts.is_empty() {
             return Ok(Description::default());
@@ -383,7 +403,7 @@ impl Session for DqliteSession {
                     self.setup.note_sent(&facts);
                 }
                 let prepared = self.prepare_text(sql, kind, call)?;
-                // Whether it cascades is decided when it is prepared (`connection/dropped_settings`).
+                // Whether it cascades is decided when it is prepared (`drops`).
                 if facts.drops_table {
                     self.statements.remove_where(|one| one.id == prepared.id);
                 }
@@ -414,7 +434,14 @@ impl Session for DqliteSession {
         if kind.facts.is_empty() {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
-        let needs_care = self.setup.has_attached() || kind.hazard == Some(Hazard::InScript);
+        self.check_row_id([sql])?;
+        let may_cascade = kind.facts.drops && self.may_cascade(sql, call)?;
+        if may_cascade && !kind.facts.has_several() {
+            return self.drop_table(&statement, params, call);
+        }
+        let needs_care = self.setup.has_attached()
+            || kind.hazard == Some(Hazard::InScript)
+            || may_cascade && kind.hazard != Some(Hazard::LongScript);
         if kind.facts.has_several() && (!params.is_empty() || needs_care) {
             return self.exec_each(&statement, params, self.is_numbered(text), call);
         }
@@ -454,7 +481,13 @@ impl Session for DqliteSession {
             return check_count(0, params.len());
         }
         one_statement(sql, kind)?;
+        self.check_row_id([sql])?;
         self.check_values(&statement, params, call)?;
+        if kind.facts.drops && self.may_cascade(sql, call)? {
+            self.written = self.drop_table(&statement, params, call)?;
+            self.reading.clear();
+            return Ok(());
+        }
         if self.runs_in_steps(kind) {
             self.written = self.run_in_steps(&statement, params, call)?;
             self.reading.clear();
@@ -486,6 +519,7 @@ impl Session for DqliteSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Option<Submission> {
+        self.check_row_id([sql.as_str()]).ok()?;
         self.send_ahead(sql, params, Some(call))
     }
 
@@ -513,6 +547,8 @@ impl Session for DqliteSession {
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
         self.begin_call(call)?;
         let first = items.first().map_or("", |item| &item.sql);
+        self.check_row_id(items.iter().map(|item| &*item.sql))?;
+        self.check_drops(items, call)?;
         self.channel.note_statement(first, items.len());
         self.with_adapted(items, call, |session, items| {
             session.begin_batch(items, call)

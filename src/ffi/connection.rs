@@ -334,8 +334,9 @@ pub unsafe extern "C" fn quorate_connection_discard(
     })
 }
 
-/// For a connection pool of your own: call this when you hand the connection to its next user. With
-/// `session_reset=always`, this resets its session; otherwise, and in a transaction, it does nothing. Never blocks.
+/// For a connection pool of your own: call this when you hand the connection to its next user. That one does not see
+/// SQLite's counters, such as `last_insert_rowid()`. With `session_reset=always`, this resets the whole session. In a
+/// transaction, it does nothing. Never blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_change_user(
     connection: *const quorate_connection,
@@ -343,14 +344,16 @@ pub unsafe extern "C" fn quorate_connection_change_user(
 ) -> quorate_status {
     boundary(out_error, (), || {
         let mut inside = borrow(connection, "connection")?.enter()?;
-        inside.connection()?.change_user();
+        let connection = inside.connection()?;
+        connection.forget_counters();
+        connection.change_user();
         Ok(())
     })
 }
 
 /// For a connection pool of your own: call this before you run `sql` on a connection that returns to the pool afterwards.
-/// Returns `QUORATE_STATUS_MISUSE` if `sql` would begin a transaction and leave it open, as `quorate_pool_exec` does.
-/// Never blocks.
+/// Returns `QUORATE_STATUS_MISUSE` where `quorate_pool_exec` does: if `sql` would leave a transaction open, only changes a
+/// setting, or reads `last_insert_rowid()` of an earlier call. Never blocks.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_check_pool_call(
     connection: *const quorate_connection,

@@ -213,6 +213,9 @@ pub(crate) trait SingleWriter {
     /// session.
     fn set_counters(&mut self, counters: ExecResult, call: &Call<'_>) -> Result<()>;
 
+    /// Hides these two and `total_changes()` from the next user of the session. Never blocks.
+    fn forget_counters(&mut self);
+
     /// Like [`Session::submit`], but sends nothing. Reports whether the local replica has answered.
     fn answer_locally(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> bool;
 

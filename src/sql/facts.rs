@@ -62,6 +62,8 @@ pub(crate) struct Facts {
     /// It shows that it leaves something in the session which its user would miss in another one. A LISTEN does not count,
     /// since the reader of notifications is told if its session is lost.
     pub(crate) marks: bool,
+    /// One of its statements is of use only before or after another one on the same connection (`passing`).
+    pub(crate) needs_neighbour: bool,
 
     /// SQLite: it begins a transaction that takes the write lock at once.
     pub(crate) locks: bool,
@@ -114,6 +116,7 @@ impl Facts {
         redefines: false,
         drops: false,
         marks: false,
+        needs_neighbour: false,
         locks: false,
         drops_table: false,
         names_rollback: false,
@@ -254,6 +257,7 @@ impl Facts {
         self.defines |= statement.is_word(0, &["alter", "create", "drop"]);
         self.redefines |= statement.is_word(0, &["alter", "drop"]);
         self.drops |= statement.is_word(0, &["drop"]);
+        self.needs_neighbour |= statement.needs_neighbour();
         if statement.dialect == Dialect::Sqlite {
             self.marks |= statement.marks_sqlite();
             if self.has_rows() {

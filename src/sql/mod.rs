@@ -22,6 +22,7 @@
 //! | `copy` | which table does a COPY read or write, and in which format? |
 //! | `session` | does it change the session permanently? |
 //! | `settings` | which settings does it make, and can it make them again? |
+//! | `passing` | is it of use only beside another statement on the same connection? |
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `row_insert` | does it insert one row? which text inserts many in the same way? |
@@ -50,6 +51,7 @@ mod marks;
 mod nesting;
 mod parameter;
 mod parameters;
+mod passing;
 mod placeholder;
 mod redact;
 mod row_insert;
@@ -96,6 +98,7 @@ pub(crate) use crate::sql::parameters::flow::{Flow, Usage, flows, relations, upd
 pub(crate) use crate::sql::parameters::literals::literals_as_parameters;
 pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
 pub(crate) use crate::sql::parameters::terms::Comparison;
+pub(crate) use crate::sql::passing::{Defaults, Passing, unset_counter, unused_effect};
 pub(crate) use crate::sql::placeholder::{
     Placeholders, Rewritten, has_numbered, may_have_numbered, original_position, placeholders,
     pyformat_placeholders, rewrite,
@@ -103,7 +106,7 @@ pub(crate) use crate::sql::placeholder::{
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::row_insert::{RowInsert, inserts_one_row};
 pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
-pub(crate) use crate::sql::settings::{ALL_SETTINGS, Changes, Setting};
+pub(crate) use crate::sql::settings::{ALL_SETTINGS, Changes, Setting, is_on};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::spans::Span;

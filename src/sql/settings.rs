@@ -7,16 +7,16 @@ use crate::sql::nesting::Nesting;
 use crate::sql::sqlite::pragma;
 use crate::sql::token::TokenKind;
 use crate::sql::transaction::Effect;
-use crate::sql::words::{Statement, any_statement, each_statement};
+use crate::sql::words::{Statement, each_statement};
 
 /// SQLite's pragmas that set something in the connection, and nothing in the database.
 #[rustfmt::skip]
-const OF_CONNECTION: [&str; 31] = [
+const OF_CONNECTION: [&str; 32] = [
     "analysis_limit", "automatic_index", "busy_timeout", "cache_size", "cache_spill", "case_sensitive_like", "cell_size_check",
     "checkpoint_fullfsync", "count_changes", "empty_result_callbacks", "foreign_keys", "full_column_names", "fullfsync",
     "ignore_check_constraints", "journal_size_limit", "legacy_alter_table", "locking_mode", "max_page_count", "mmap_size",
-    "query_only", "read_uncommitted", "recursive_triggers", "reverse_unordered_selects", "secure_delete", "short_column_names",
-    "synchronous", "temp_store", "threads", "trusted_schema", "wal_autocheckpoint", "writable_schema",
+    "query_only", "quorate_as_dqlite", "read_uncommitted", "recursive_triggers", "reverse_unordered_selects", "secure_delete",
+    "short_column_names", "synchronous", "temp_store", "threads", "trusted_schema", "wal_autocheckpoint", "writable_schema",
 ];
 /// Those whose value the database stores, or that end with their transaction.
 #[rustfmt::skip]
@@ -37,28 +37,18 @@ pub(crate) struct Setting {
 impl Setting {
     /// Returns whether it turns SQLite's foreign keys on or off, if it is known to do either.
     pub(crate) fn foreign_keys(&self) -> Option<bool> {
-        turns_on(
-            self.statement
-                .as_deref()
-                .filter(|_| self.name == "foreign_keys")?,
-        )
-    }
-
-    /// Reports whether it is a RESET or a DISCARD.
-    pub(crate) fn is_reset(&self, dialect: Dialect) -> bool {
-        let resets = |one: &Statement<'_>| one.is_word(0, &["reset", "discard"]);
-        (self.statement.as_deref()).is_some_and(|sql| any_statement(sql, dialect, resets))
+        let statement = (self.statement.as_deref()).filter(|_| self.name == "foreign_keys")?;
+        Some(is_on(&pragma(statement)?.argument?))
     }
 }
 
-/// Returns the argument of a pragma as SQLite reads a switch (`sqlite3GetBoolean` in pragma.c).
-fn turns_on(sql: &str) -> Option<bool> {
-    let value = pragma(sql)?.argument?;
-    let number = value.strip_prefix("0x").unwrap_or(&value);
+/// Reads the argument of a pragma as SQLite reads a switch (`sqlite3GetBoolean` in pragma.c).
+pub(crate) fn is_on(value: &str) -> bool {
+    let number = value.strip_prefix("0x").unwrap_or(value);
     let is_number = number
         .trim_start_matches('0')
         .starts_with(|first: char| first.is_ascii_digit());
-    Some(is_number || matches!(&*value, "on" | "yes" | "true"))
+    is_number || matches!(value, "on" | "yes" | "true")
 }
 
 /// What the statements of a text leave in their session, if all succeed.
@@ -71,8 +61,6 @@ pub(crate) struct Changes {
     pub(crate) has_other_statements: bool,
     /// Whether a statement rolls back.
     pub(crate) undoes: bool,
-    /// Whether a pragma would turn foreign keys off, but is in a transaction, where SQLite ignores it.
-    pub(crate) ignores_foreign_keys: bool,
 }
 
 impl Changes {
@@ -111,10 +99,7 @@ impl Changes {
         let name = of_main.map(|one| one.name).unwrap_or_default();
         let is_known = match (name.as_str(), in_transaction) {
             // SQLite ignores it there.
-            ("foreign_keys", Some(true)) => {
-                self.ignores_foreign_keys |= turns_on(statement.text()) == Some(false);
-                return;
-            }
+            ("foreign_keys", Some(true)) => return,
             ("foreign_keys", None) => false,
             (name, _) if OF_CONNECTION.contains(&name) => true,
             (name, _) => {
@@ -157,7 +142,7 @@ impl Changes {
 
 impl Statement<'_> {
     /// Returns the name of what a SET, RESET or DISCARD ALL sets.
-    fn name_of_setting(&self) -> String {
+    pub(super) fn name_of_setting(&self) -> String {
         let is_dot =
             |at: usize| (self.tokens.get(at)).is_some_and(|one| one.kind == TokenKind::Dot);
         let word = |at: usize| {

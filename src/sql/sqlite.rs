@@ -35,13 +35,20 @@ pub(super) fn drops_table(sql: &str) -> bool {
             .is_some_and(|second| second.is_word(sql, "table"))
 }
 
-/// Returns the table of a DROP TABLE, without quotes around it.
-pub(crate) fn dropped_table(statement: &str) -> Option<&str> {
+/// Returns the name of the table of a DROP TABLE.
+pub(crate) fn dropped_table(statement: &str) -> Option<String> {
     let tokens = Tokens::new(statement, Dialect::Sqlite);
+    let tokens = drops_table(statement).then_some(tokens)?;
     let last = tokens
-        .take_while(|one| one.kind != TokenKind::Semicolon)
-        .last();
-    (last.filter(|_| drops_table(statement))).map(|last| unquoted(last.text(statement)))
+        .filter(|one| one.kind != TokenKind::Semicolon)
+        .last()?;
+    let name = last.text(statement);
+    let inside = name.get(1..name.len() - 1).unwrap_or_default();
+    Some(match name.get(..1) {
+        Some(quote @ ("\"" | "'" | "`")) => inside.replace(&quote.repeat(2), quote),
+        Some("[") => inside.to_owned(),
+        _ => name.to_owned(),
+    })
 }
 
 /// Reports whether a query calls the function `optimize`, or reads `pragma_optimize` without the argument -1, with which

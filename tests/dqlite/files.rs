@@ -120,6 +120,6 @@ fn settings_do_not_wait_for_the_lock() {
     let db = TestDatabase::new("");
     let mut holder = db.acquire().unwrap();
     holder.exec("BEGIN IMMEDIATE", ()).unwrap();
-    db.exec("PRAGMA cache_size = 9; PRAGMA recursive_triggers = ON", ())
-        .unwrap();
+    let settings = "PRAGMA cache_size = 9; PRAGMA recursive_triggers = ON";
+    db.acquire().unwrap().exec(settings, ()).unwrap();
 }

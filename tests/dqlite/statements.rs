@@ -943,6 +943,7 @@ fn session_state_does_not_reach_the_next_user() {
 
     let mut batch = Batch::new();
     batch.queue("PRAGMA cache_size = 77", ()).unwrap();
+    batch.queue("SELECT 1", ()).unwrap();
     drop(db.send_batch(&batch).unwrap());
     assert_eq!(setting(&db), before);
     db.without_connects(|| {
@@ -1015,7 +1016,8 @@ fn a_trigger_is_one_statement_and_attach_is_refused_by_the_server() {
     assert_eq!(count(&db, "t"), 2);
     // On its own pool: an attached database stays with the connection.
     let pool = db.pool_with("");
-    let error = (pool.exec("ATTACH DATABASE 'other' AS other", ())).unwrap_err();
+    let mut connection = pool.acquire().unwrap();
+    let error = (connection.exec("ATTACH DATABASE 'other' AS other", ())).unwrap_err();
     let (kind, code, part) = match (db.is_old(), db.is_new()) {
         (true, _) => (ErrorKind::Unsupported, None, "no such database"),
         (_, true) => (ErrorKind::Database, Some(23), "not authorized"),

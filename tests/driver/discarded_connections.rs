@@ -24,7 +24,7 @@ fn session_state_ends_with_the_session() {
         connection.exec(sql, ()).unwrap();
     }
     connection.discard();
-    let free = "SELECT pg_try_advisory_lock(5)";
+    let free = "SELECT pg_try_advisory_xact_lock(5)";
     wait_for("the lock to be free", Duration::from_secs(10), || {
         let (free,): (bool,) = other.query_row(free, ()).unwrap();
         free.then_some(())

@@ -88,7 +88,7 @@ fn start_up_parameters_hold_for_every_user_and_nothing_else_does() {
                 "SET work_mem = '9MB'",
                 "CREATE TEMP TABLE mine ()",
             ] {
-                pool.exec(sql, ()).unwrap();
+                pool.acquire().unwrap().exec(sql, ()).unwrap();
                 let found = text(&pool, settings);
                 assert_eq!(
                     found, "Asia/Tokyo ISO, DMY shop 4MB",
@@ -127,7 +127,7 @@ fn other_clients_keep_the_settings_of_the_pooler() {
         (disguised, &all[..2]),
     ] {
         for sql in statements {
-            pool.exec(sql, ()).unwrap();
+            pool.acquire().unwrap().exec(sql, ()).unwrap();
             assert_eq!(text(&pool, WHO), "pg_monitor tenant 7", "{sql}");
             assert_eq!(text(&other, WHO), "pg_monitor tenant 7", "{sql}");
         }

@@ -115,10 +115,11 @@ fn session_state_does_not_reach_the_next_user() {
             // A pool refuses it.
             continue;
         }
-        pool.exec(left, ()).unwrap();
+        pool.exec(format!("{left}; SELECT 1"), ()).unwrap();
         wait_for(left, DEADLINE, is_as_before);
         let mut batch = Batch::new();
         batch.queue(left, ()).unwrap();
+        batch.queue("SELECT 1", ()).unwrap();
         pool.send_batch(&batch).unwrap().exec().unwrap();
         wait_for(left, DEADLINE, is_as_before);
     }
@@ -136,7 +137,7 @@ fn configured_settings_are_kept() {
     let first = text(&pool, seen);
     assert!(first.starts_with("CET "), "{first}");
     assert_eq!(text(&pool, seen), first);
-    pool.exec("SET TimeZone TO 'Japan'", ()).unwrap();
+    pool.exec("SET TimeZone TO 'Japan'; SELECT 1", ()).unwrap();
     assert_eq!(text(&pool, seen), first);
 }
 
@@ -358,7 +359,7 @@ fn start_with_hidden_changes() -> (PostgresCluster, String) {
 fn the_option_says_after_which_statements_a_session_is_reset() {
     let (cluster, url) = start_with_hidden_changes();
     let statements = [
-        "SET work_mem = '1MB'",
+        "SET work_mem = '1MB'; SELECT 1",
         "SELECT enter()",
         "SELECT * FROM entered",
     ];

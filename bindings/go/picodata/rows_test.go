@@ -195,7 +195,7 @@ func TestACommandTagHasTheResult(t *testing.T) {
 		{"SELECT * FROM tagged", "SELECT 5", 5},
 		{"DELETE FROM tagged", "DELETE 5", 5},
 		{"DROP TABLE tagged", "DROP TABLE", 0},
-		{"SET application_name = 'x'", "SET", 0},
+		{"SET client_encoding = 'UTF8'", "SET", 0},
 	} {
 		tag := mustExec(t, pool, c.sql)
 		if tag.String() != c.tag || tag.RowsAffected() != c.rows || tag.Insert() != strings.HasPrefix(c.tag, "INSERT") ||

@@ -3,6 +3,7 @@ package quorate_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"strings"
 	"sync"
 	"testing"
@@ -41,6 +42,77 @@ func TestOnlyAHeldConnectionBeginsByAStatement(t *testing.T) {
 		_, err = conn.ExecContext(ctx, statement)
 		must(t, err)
 	}
+}
+
+func TestAPreparedPragmaOfADBChangesNoConnection(t *testing.T) {
+	db := openAt(t, testcluster.Single(t, "dqlite"), "")
+	db.SetMaxOpenConns(1)
+	pragma, err := db.Prepare("PRAGMA foreign_keys = OFF")
+	must(t, err)
+	defer pragma.Close()
+	if _, err = pragma.Exec(); err == nil || !strings.Contains(err.Error(), "on_connect") {
+		t.Error(err)
+	}
+	if ask[int](t, db, "PRAGMA foreign_keys") != 1 {
+		t.Error("foreign keys are off")
+	}
+}
+
+// wrapper runs one statement of its own on each new connection, and one before each statement of the program.
+type wrapper struct {
+	driver.Connector
+	before *string
+}
+
+type ownConn interface {
+	driver.Conn
+	driver.ExecerContext
+	driver.Validator
+}
+
+type wrappedConn struct {
+	ownConn
+	before *string
+}
+
+func (w wrapper) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := w.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, err = conn.(ownConn).ExecContext(ctx, "PRAGMA cache_size = 77", nil)
+	return wrappedConn{conn.(ownConn), w.before}, err
+}
+
+func (c wrappedConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if *c.before != "" {
+		if _, err := c.ownConn.ExecContext(ctx, *c.before, nil); err != nil {
+			return nil, err
+		}
+	}
+	return c.ownConn.ExecContext(ctx, query, args)
+}
+
+func TestBehindAWrapperOnlyASettingOfTheProgramFailsTheNextStatement(t *testing.T) {
+	connector, err := quorate.NewConnector(testcluster.Single(t, "dqlite").URL)
+	must(t, err)
+	defer connector.Close()
+	var beforeEach string
+	db := sql.OpenDB(wrapper{connector, &beforeEach})
+	defer db.Close()
+	must(t, db.Ping())
+	exec := func(query string) error {
+		_, err := db.Exec(query)
+		return err
+	}
+	beforeEach = "PRAGMA recursive_triggers = on"
+	must(t, exec("CREATE TABLE t (n)"))
+	beforeEach = ""
+	must(t, exec("PRAGMA query_only = on"))
+	if err := exec("INSERT INTO t VALUES (1)"); err == nil || !strings.Contains(err.Error(), "`query_only` would end") {
+		t.Error(err)
+	}
+	must(t, exec("INSERT INTO t VALUES (1)"))
 }
 
 func TestAReadOnlyTransactionPutsQueryOnlyBack(t *testing.T) {

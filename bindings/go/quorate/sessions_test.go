@@ -92,7 +92,7 @@ func TestClosedConnectionsEndTheirSessions(t *testing.T) {
 func TestIdleConnectionsAreKept(t *testing.T) {
 	db := openPostgres(t, testcluster.Picodata(t))
 	db.SetMaxOpenConns(1)
-	_, err := db.Exec("SET statement_timeout = '77s'")
+	_, err := db.Exec("SET statement_timeout = '77s'; SELECT 1")
 	must(t, err)
 	session := ask[int](t, db, "SELECT pg_backend_pid()")
 	for i := 0; i < 5; i++ {
@@ -138,7 +138,7 @@ func TestOnlyAlwaysResetsASessionInThePoolOfDatabaseSQL(t *testing.T) {
 		db := openPostgres(t, cluster, "session_reset="+option)
 		db.SetMaxOpenConns(1)
 		before := ask[int](t, db, "SELECT pg_backend_pid()")
-		_, err := db.Exec("SET work_mem = '1MB'")
+		_, err := db.Exec("SET work_mem = '1MB'; SELECT 1")
 		must(t, err)
 		if got := ask[string](t, db, "SHOW work_mem"); got != want {
 			t.Errorf("%s: work_mem is %s, not %s", option, got, want)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from alembic import command
 from alembic.config import Config
 from alembic.migration import MigrationContext
 from alembic.operations import Operations
+from dqlite_testing import is_stock
 
 from test_sqlalchemy import engine_of
 
@@ -109,30 +111,21 @@ def test_dangling_references_are_not_committed(library: sa.Engine) -> None:
     enforced(library)
 
 
-def test_recreating_a_table_is_refused_after_a_write(library: sa.Engine) -> None:
-    with pytest.raises(sa.exc.NotSupportedError, match=r"rows of 'book'.*commit before"), library.begin() as connection:
-        connection.exec_driver_sql("UPDATE author SET name = 'b'")
+def test_a_table_is_recreated_after_a_write(library: sa.Engine) -> None:
+    refusal = pytest.raises(sa.exc.NotSupportedError, match='rows of "book"')
+    with refusal if is_stock() else nullcontext(), library.begin() as connection:
+        connection.exec_driver_sql("UPDATE author SET name = 'a'")
         operations = Operations(MigrationContext.configure(connection))
         with operations.batch_alter_table("author", recreate="always") as batch:
             batch.add_column(sa.Column("born", sa.Date))
     assert rows(library) == ALL
-    # No table refers to this one.
-    with library.begin() as connection:
-        connection.exec_driver_sql("UPDATE author SET name = 'b'")
-        operations = Operations(MigrationContext.configure(connection))
-        with operations.batch_alter_table("page", recreate="always") as batch:
-            batch.add_column(sa.Column("number", sa.Integer))
-    assert rows(library) == [[(1, "b")], *ALL[1:]]
     enforced(library)
 
 
-def test_a_dropped_table_deletes_rows_that_refer_to_it(library: sa.Engine) -> None:
-    # SQLite does the same while foreign keys are on.
-    with library.begin() as connection:
-        operations = Operations(MigrationContext.configure(connection))
-        operations.drop_table("page")
-        operations.drop_table("author")
-        assert connection.exec_driver_sql("SELECT count(*) FROM book").scalar() == 0
+def test_a_dropped_table_leaves_rows_that_refer_to_it(library: sa.Engine) -> None:
+    with library.connect().execution_options(isolation_level="AUTOCOMMIT") as connection:
+        Operations(MigrationContext.configure(connection)).drop_table("author")
+        assert connection.exec_driver_sql("SELECT count(*) FROM book").scalar() == 2
 
 
 def test_a_pragma_does_not_stay_for_the_next_one(dqlite: str) -> None:

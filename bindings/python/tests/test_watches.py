@@ -101,7 +101,7 @@ def test_what_changes_no_row_of_a_table_does_not_wake_its_watch(pool, threads, o
                 "INSERT OR IGNORE INTO job (id) VALUES (1)",
                 "DELETE FROM empty",
                 "BEGIN; DELETE FROM job; ROLLBACK",
-                "CREATE TEMP TABLE own AS SELECT * FROM job",
+                "CREATE TEMP TABLE own AS SELECT * FROM job; DELETE FROM own",
             ):
                 writer.exec(sql)
             waiter = threads.submit(watch.wait, LONG)

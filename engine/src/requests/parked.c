@@ -122,6 +122,11 @@ static struct parked *named_result(struct client *client, struct cursor *body)
 /* Reports whether it has dealt with the request. */
 static bool take(struct client *client, int type, struct cursor *body, bool may_take_long)
 {
+	struct cursor first = *body;
+	uint64_t id;
+	if (client->is_native && type == REQUEST_DROP_ROWS && uint64__decode(&first, &id) == 0 && id == THE_COUNTERS) {
+		quorate_forget_counters(client->db);
+	}
 	struct parked *result = type == REQUEST_DROP_ROWS ? named_result(client, body) : NULL;
 	if (result != NULL && !may_take_long) {
 		result->is_dropped = true;

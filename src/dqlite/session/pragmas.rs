@@ -14,6 +14,9 @@ pub(super) enum Treatment {
     Replace(&'static str),
     /// Reads or sets the time for which the driver retries a statement that meets a lock.
     BusyTimeout(Option<Duration>),
+    /// The driver's own switch for the replacement of go-dqlite. With it, DROP TABLE runs ON DELETE actions, on which migrations of
+    /// LXD rely, and the next user of the session sees its counters.
+    AsDqlite(bool),
     Refuse(&'static str),
 }
 
@@ -26,7 +29,7 @@ const EXPLAINED: &str =
 
 impl Treatment {
     pub(super) fn of(pragma: &Pragma) -> Treatment {
-        use Treatment::{BusyTimeout, Refuse, Replace, Send};
+        use Treatment::{AsDqlite, BusyTimeout, Refuse, Replace, Send};
         let is_off = |value| matches!(value, "0" | "off" | "no" | "false");
         let is_main = pragma.schema.as_deref().is_none_or(|name| name == "main");
         let treatment = match (pragma.name.as_str(), pragma.argument.as_deref()) {
@@ -52,11 +55,12 @@ impl Treatment {
             ("cache_spill", Some(value)) if !is_off(value) => Replace("PRAGMA cache_spill = OFF"),
             ("count_changes", Some(value)) if !is_off(value) => Refuse(COUNT_CHANGES),
             ("busy_timeout", value) => BusyTimeout(value.map(milliseconds)),
+            ("quorate_as_dqlite", Some(value)) => AsDqlite(sql::is_on(value)),
             _ => Send,
         };
         match treatment {
             Replace(_) if pragma.is_explained => Refuse(EXPLAINED),
-            BusyTimeout(_) if pragma.is_explained => Send,
+            BusyTimeout(_) | AsDqlite(_) if pragma.is_explained => Send,
             _ => treatment,
         }
     }

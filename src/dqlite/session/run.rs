@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::Idle;
 use crate::pool::driver::ExecResult;
-use crate::sql::Effect;
+use crate::sql::{Effect, Keyword};
 use crate::value::params::ParamsRef;
 
 impl DqliteSession {
@@ -164,9 +164,14 @@ impl DqliteSession {
         {
             self.follow_transaction(is_open);
         }
+        let inserts = matches!(kind.facts.verb, Keyword::Insert | Keyword::Replace);
+        if (inserts || kind.facts.has_several()) && rows_affected > 0 {
+            self.channel.note_inserted();
+        }
+        let is_own = !self.channel.has_foreign_row_id();
         Ok(ExecResult {
             // Row ids are signed, and sent as their two's complement.
-            last_insert_id: last_insert_id as i64,
+            last_insert_id: if is_own { last_insert_id as i64 } else { 0 },
             rows_affected: if kind.has_counts() { rows_affected } else { 0 },
         })
     }

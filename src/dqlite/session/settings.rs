@@ -20,6 +20,10 @@ impl DqliteSession {
             }
             // It stands for a setting of the program.
             Treatment::Replace(other) => (other.into(), self.texts.facts_of(other)),
+            Treatment::AsDqlite(is_on) => {
+                self.setup.set_as_dqlite(is_on);
+                ("".into(), Facts::EMPTY)
+            }
             Treatment::BusyTimeout(wanted) => {
                 if let Some(wanted) = wanted {
                     self.setup.set_busy_timeout(wanted);

@@ -12,6 +12,8 @@ pub(super) struct Setup {
     has_settings: bool,
     has_attached: bool,
     is_changed: bool,
+    is_as_dqlite: bool,
+    keeps_referring_rows: Option<bool>,
 }
 
 impl Setup {
@@ -40,6 +42,25 @@ impl Setup {
     pub(super) fn set_busy_timeout(&mut self, timeout: Duration) {
         self.is_changed |= timeout != self.busy_timeout;
         self.busy_timeout = timeout;
+    }
+
+    /// Reports whether `PRAGMA quorate_as_dqlite` is on.
+    pub(super) fn is_as_dqlite(&self) -> bool {
+        self.is_as_dqlite
+    }
+
+    pub(super) fn set_as_dqlite(&mut self, is_on: bool) {
+        self.is_changed |= is_on != self.is_as_dqlite;
+        self.is_as_dqlite = is_on;
+    }
+
+    /// Returns what the engine is known to have been told about DROP TABLE.
+    pub(super) fn keeps_referring_rows(&self) -> Option<bool> {
+        self.keeps_referring_rows
+    }
+
+    pub(super) fn note_referring_rows(&mut self, are_kept: Option<bool>) {
+        self.keeps_referring_rows = are_kept;
     }
 
     /// Reports whether the server has accepted the settings that large writes need.

@@ -60,6 +60,12 @@ impl SingleWriter for DqliteSession {
         }
     }
 
+    fn forget_counters(&mut self) {
+        if !self.setup.is_as_dqlite() {
+            self.channel.forget_counters();
+        }
+    }
+
     fn answer_locally(&mut self, sql: &Text<'_>, params: ParamsRef<'_>) -> bool {
         self.local.is_some() && self.send_ahead(sql, params, None).is_some()
     }

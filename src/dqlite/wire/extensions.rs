@@ -103,6 +103,7 @@ from_header! {
     REQUEST_PARK: u8,
     REQUEST_RESUME: u8,
     REQUEST_DROP_ROWS: u8,
+    THE_COUNTERS: u64,
     IS_PARKED: u16,
     HAS_SNAPSHOT: u16,
     TYPE_SIZED_TEXT: u8,

@@ -197,7 +197,11 @@ impl Timings {
     }
 
     fn shareable(&self, facts: &Facts, proves_reads: bool) -> Option<Shareable> {
-        if facts.count != 1 || facts.marks || facts.leaves > SessionEffect::Hidden {
+        if facts.count != 1
+            || facts.marks
+            || facts.needs_neighbour
+            || facts.leaves > SessionEffect::Hidden
+        {
             return None;
         }
         let (is_read, has_rows) = match facts.work {

@@ -67,6 +67,12 @@ impl SingleWriter for ReceiptSession {
         self.writer().is_ok_and(|writer| writer.queues_writers())
     }
 
+    fn forget_counters(&mut self) {
+        if let Ok(writer) = self.writer() {
+            writer.forget_counters();
+        }
+    }
+
     fn end_waits_at(&mut self, end: Deadline, is_for_call: bool) {
         if let Ok(writer) = self.writer() {
             writer.end_waits_at(end, is_for_call);

@@ -36,8 +36,8 @@ type Pool struct {
 	reporting reporting
 	// isAsStored reports whether convert_types is off.
 	isAsStored bool
-	// hasLostTransaction is set from LoseTransaction until TakeLostTransaction.
-	hasLostTransaction *atomic.Bool
+	// loss is set from Lose until TakeLoss.
+	loss *atomic.Pointer[string]
 	// rowsInFlight is the size of a batch of many rows.
 	rowsInFlight int
 	// endLogins ends the contexts of the pool's BeforeConnect function.
@@ -69,7 +69,7 @@ func OpenPool(config *Config) (*Pool, error) {
 	if converts, _, err := config.Get("convert_types"); err == nil {
 		p.isAsStored = converts == "off"
 	}
-	p.hasLostTransaction = new(atomic.Bool)
+	p.loss = new(atomic.Pointer[string])
 	if p.reporting, err = config.reporting(); err != nil {
 		return nil, err
 	}

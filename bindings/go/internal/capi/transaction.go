@@ -12,8 +12,7 @@ import (
 	"sync/atomic"
 )
 
-// MayBegin reports whether a text has one of the words that begin a transaction. It saves most statements a call of the
-// library.
+// MayBegin reports whether a text has one of the words that begin a transaction.
 func MayBegin(sql string) bool {
 	for i := 0; i+len("begin") <= len(sql); i++ {
 		if first := sql[i] | 0x20; first != 'b' && first != 's' {
@@ -26,9 +25,37 @@ func MayBegin(sql string) bool {
 	return false
 }
 
-// CheckPoolCall fails if sql would begin a transaction and leave it open, which a call of a pool must not do.
+// MayNeedConn reports whether CheckPoolCall may fail for a text. It saves most statements a call of the library.
+func MayNeedConn(sql string) bool {
+	sql = strings.TrimLeft(strings.TrimRight(sql, "; \t\r\n"), " \t\r\n")
+	begins := func(at int, words ...string) bool {
+		for _, word := range words {
+			if len(sql)-at >= len(word) && sql[at]|0x20 == word[0] && strings.EqualFold(sql[at:at+len(word)], word) {
+				return true
+			}
+		}
+		return false
+	}
+	if !begins(0, "select", "insert", "update", "delete", "with") {
+		return true
+	}
+	for i := 0; i < len(sql); i++ {
+		switch sql[i] | 0x20 {
+		case ';':
+			return true
+		case 'a', 'c', 'l', 's', 't':
+			if begins(i, "advisory", "changes", "last_insert", "set_config", "setseed", "settings", "temp") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// CheckPoolCall fails if sql needs the same connection for another call, which a pool does not give it: if it leaves a transaction
+// open, only changes a setting, or reads last_insert_rowid() of an earlier call.
 func (c *Conn) CheckPoolCall(sql string) error {
-	if !MayBegin(sql) {
+	if !MayNeedConn(sql) {
 		return nil
 	}
 	c.mu.Lock()
@@ -47,25 +74,31 @@ const lostTransaction = "a statement has left a transaction open on a pool, whic
 	"begin with BeginTx, or hold one connection (Conn)"
 
 // LoseTransaction says that the open transaction ends with the connection, while the program may count on it.
-func (c *Conn) LoseTransaction() error {
-	c.pool.hasLostTransaction.Store(true)
-	c.pool.warn(lostTransaction)
-	return Errorf(KindMisuse, "%s", lostTransaction)
+func (c *Conn) LoseTransaction() error { return c.Lose(lostTransaction) }
+
+// Lose says that something else does. reason is the text of the error, and has no value of the program.
+func (c *Conn) Lose(reason string) error {
+	c.pool.loss.Store(&reason)
+	c.pool.warn(reason)
+	return Errorf(KindMisuse, "%s", reason)
 }
 
-// sharedLosses has a flag for the hash of each name of ShareLosses.
+// sharedLosses has the loss for the hash of each name of ShareLosses.
 var sharedLosses sync.Map
 
-// ShareLosses makes a new pool count as one with all others of that name, for LoseTransaction.
+// ShareLosses makes a new pool count as one with all others of that name, for Lose.
 func (p *Pool) ShareLosses(name string) {
-	flag, _ := sharedLosses.LoadOrStore(sha256.Sum256([]byte(name)), p.hasLostTransaction)
-	p.hasLostTransaction = flag.(*atomic.Bool)
+	loss, _ := sharedLosses.LoadOrStore(sha256.Sum256([]byte(name)), p.loss)
+	p.loss = loss.(*atomic.Pointer[string])
 }
 
-// TakeLostTransaction fails once after LoseTransaction of any connection of the pool, unless this one has a transaction of its own.
-func (c *Conn) TakeLostTransaction() error {
-	if lost := c.pool.hasLostTransaction; lost.Load() && !c.InTransaction() && lost.Swap(false) {
-		return Errorf(KindMisuse, "%s", lostTransaction)
+// TakeLoss fails once after Lose of any connection of the pool, unless this one has a transaction of its own.
+func (c *Conn) TakeLoss() error {
+	if c.pool.loss.Load() == nil || c.InTransaction() {
+		return nil
+	}
+	if reason := c.pool.loss.Swap(nil); reason != nil {
+		return Errorf(KindMisuse, "%s", *reason)
 	}
 	return nil
 }

@@ -27,6 +27,10 @@ type Conn struct {
 	keepsTransactions bool
 	// mayBeLeftOpen reports whether a statement has begun a transaction, and the program may not hold the connection.
 	mayBeLeftOpen bool
+	// isUsed reports whether a statement has run since database/sql took the connection back.
+	isUsed bool
+	// refusal is the error that a pool has for the only such statement, which has run behind a wrapper.
+	refusal error
 }
 
 var (
@@ -94,7 +98,8 @@ func (c *Conn) ExecContext(ctx context.Context, query string, args []driver.Name
 }
 
 func (c *Conn) exec(ctx context.Context, query string, args []driver.NamedValue, originOf func() origin) (driver.Result, error) {
-	if err := c.checkCall(query, originOf); err != nil {
+	query, err := c.checkCall(query, originOf)
+	if err != nil {
 		return nil, err
 	}
 	values, err := c.toValues(args)
@@ -105,6 +110,7 @@ func (c *Conn) exec(ctx context.Context, query string, args []driver.NamedValue,
 	defer end()
 	result, err := c.conn.Exec(ctx, query, values)
 	if err != nil {
+		c.refusal = nil
 		return nil, c.fail(err)
 	}
 	return &Result{result, c.dqlite}, nil
@@ -126,7 +132,8 @@ func (c *Conn) QueryContext(ctx context.Context, query string, args []driver.Nam
 }
 
 func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue, originOf func() origin) (driver.Rows, error) {
-	if err := c.checkCall(query, originOf); err != nil {
+	query, err := c.checkCall(query, originOf)
+	if err != nil {
 		return nil, err
 	}
 	read := (*capi.Conn).Query
@@ -143,6 +150,7 @@ func (c *Conn) query(ctx context.Context, query string, args []driver.NamedValue
 	defer end()
 	rows, err := read(c.conn, ctx, query, values)
 	if err != nil {
+		c.refusal = nil
 		return nil, c.fail(err)
 	}
 	return &Rows{rows: rows, fail: c.fail, typeName: c.variant.TypeName, isAsStored: c.conn.IsAsStored()}, nil
@@ -161,13 +169,18 @@ func (c *Conn) Prepare(query string) (driver.Stmt, error) {
 func (c *Conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
 	ctx, end := c.trace(ctx, "PrepareContext", query)
 	defer end()
-	parameters, err := c.conn.Prepare(ctx, query)
-	if err != nil {
-		return nil, c.fail(err)
-	}
-	statement := &Stmt{conn: c, query: query, parameters: parameters}
-	if capi.MayBegin(query) {
+	statement := &Stmt{conn: c, query: query, parameters: -1}
+	if capi.MayNeedConn(query) {
 		statement.preparedBy = originOfCall()
+	}
+	// SQLite applies a pragma when it prepares it. The run of the statement reports the refusal.
+	isOfPool := statement.preparedBy == byPool || statement.preparedBy == byWrappedPool
+	if isOfPool && c.dqlite && !c.keepsTransactions && !capi.MayBegin(query) && c.conn.CheckPoolCall(query) != nil {
+		return statement, nil
+	}
+	var err error
+	if statement.parameters, err = c.conn.Prepare(ctx, query); err != nil {
+		return nil, c.fail(err)
 	}
 	return statement, nil
 }

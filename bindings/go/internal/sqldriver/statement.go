@@ -10,7 +10,7 @@ type Stmt struct {
 	conn       *Conn
 	query      string
 	parameters int
-	// preparedBy is known only for a statement that may begin a transaction.
+	// preparedBy is known only for a statement that a pool may refuse.
 	preparedBy origin
 }
 

@@ -70,3 +70,31 @@ func TestGoose(t *testing.T) {
 		Must(t, err)
 	})
 }
+
+func TestARebuildKeepsTheRowsThatReferToItsTable(t *testing.T) {
+	const rebuild = `-- +goose Up
+PRAGMA foreign_keys = OFF;
+CREATE TABLE new (id INTEGER PRIMARY KEY, label TEXT NOT NULL);
+INSERT INTO new SELECT id, '' FROM box;
+DROP TABLE box;
+ALTER TABLE new RENAME TO box;
+PRAGMA foreign_keys = ON;
+`
+	at := Dqlite(t)
+	at.Need(t, "SELECT dqlite_version()", "a stock server refuses such a rebuild")
+	db := at.Open(t)
+	_, err := db.Exec(`CREATE TABLE box (id INTEGER PRIMARY KEY); CREATE TABLE item (box REFERENCES box ON DELETE CASCADE);
+		INSERT INTO box VALUES (1); INSERT INTO item VALUES (1), (1)`)
+	Must(t, err)
+	provider, err := goose.NewProvider(goose.DialectSQLite3, db, fstest.MapFS{
+		"1_in_a_transaction.sql": {Data: []byte(rebuild)},
+		"2_without_one.sql":      {Data: []byte("-- +goose NO TRANSACTION\n" + rebuild)},
+	})
+	Must(t, err)
+	done, err := provider.Up(context.Background())
+	Must(t, err)
+	Equal(t, len(done), 2)
+	var count int
+	Must(t, db.QueryRow("SELECT count(*) FROM item").Scan(&count))
+	Equal(t, count, 2)
+}

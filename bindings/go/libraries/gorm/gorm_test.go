@@ -101,3 +101,39 @@ func TestGorm(t *testing.T) {
 		}
 	})
 }
+
+type Box struct {
+	ID    uint
+	Label string
+	Spare int
+	Items []Item `gorm:"constraint:OnDelete:CASCADE"`
+}
+
+type Item struct{ ID, BoxID uint }
+
+// laterBox is Box in the next version of its program.
+type laterBox struct {
+	ID    uint
+	Label string `gorm:"not null;default:none;check:label <> ''"`
+}
+
+func (laterBox) TableName() string { return "boxes" }
+
+func TestARebuildKeepsTheRowsThatReferToItsTable(t *testing.T) {
+	at := Dqlite(t)
+	at.Need(t, "SELECT dqlite_version()", "a stock server refuses such a rebuild")
+	db := open(t, at)
+	Must(t, db.AutoMigrate(&Box{}, &Item{}))
+	Must(t, db.Create(&Box{Label: "a", Items: make([]Item, 2)}).Error)
+	items := func() (count int64) {
+		Must(t, db.Model(&Item{}).Count(&count).Error)
+		return count
+	}
+	Must(t, db.AutoMigrate(&laterBox{}))
+	Equal(t, db.Migrator().HasConstraint(&laterBox{}, "chk_boxes_label"), true)
+	Equal(t, items(), 2)
+	Must(t, db.Migrator().DropColumn(&Box{}, "spare"))
+	Equal(t, items(), 2)
+	Must(t, db.Exec("DELETE FROM boxes").Error)
+	Equal(t, items(), 0)
+}

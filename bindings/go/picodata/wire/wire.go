@@ -146,8 +146,13 @@ func (c Conn) ParameterTypes(ctx context.Context, sql string) ([]uint32, error) 
 	return c.native.ParameterTypes(ctx, sql)
 }
 
-// CheckPoolCall fails if sql would begin a transaction and leave it open, which Release would roll back.
-func (c Conn) CheckPoolCall(sql string) error { return c.native.CheckPoolCall(sql) }
+// CheckPoolCall fails if sql would begin a transaction and leave it open, which Release would roll back. A setting succeeds, as in pgx.
+func (c Conn) CheckPoolCall(sql string) error {
+	if !capi.MayBegin(sql) {
+		return nil
+	}
+	return c.native.CheckPoolCall(sql)
+}
 
 // CheckPoolBatch is CheckPoolCall for the statements of a batch.
 func (c Conn) CheckPoolBatch(statements []Statement) error {

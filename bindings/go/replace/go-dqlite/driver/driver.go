@@ -140,6 +140,8 @@ func (d *Driver) core() (*core.Driver, error) {
 	for _, option := range adapt.ClientDefaults {
 		options = append(options, core.WithOption(option[0], option[1]))
 	}
+	// Migrations of LXD and Incus rely on the ON DELETE actions of DROP TABLE, and a sql.DB of one connection on last_insert_rowid().
+	options = append(options, core.WithOption("on_connect", "PRAGMA quorate_as_dqlite = on"))
 	options = append(options, d.environment...)
 	for name, value := range d.durations {
 		if value != 0 {
