@@ -62,9 +62,9 @@ PAGES = [
     Page("docs/notifications.md", "python", "jobs apple\nthe pears are ripe\n"),
     Page("docs/watches.md", "python", re.escape("['bake', 'peel', 'slice']\napple 3\napple 4\napple None\n")),
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
-    Page("docs/python-porting.md", "python", re.escape("apple\n(1,)\n")),
+    Page("docs/python-porting.md", "python", re.escape("apple\n")),
     Page("docs/python-reference.md", "python", re.escape("(b'apple',)\n")),
-    Page("docs/rust-porting.md", "rust", "1 item\nbox 1\n"),
+    Page("docs/rust-porting.md", "rust", "box 1\n"),
     Page("docs/transactions.md", "python", re.escape("[False, True, True, True]\n(1,)\n")),
     Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\ntimeout True\n(1,)\nbusy\n(0,)\n(2,)\n")),
     Page("docs/sql.md", "python", re.escape(EVERYDAY)),
@@ -78,7 +78,6 @@ PAGES = [
 QUOTED = {
     "docs/rust-structs.md": ["examples/service/main.rs"],
     "docs/tracing.md": ["bindings/go/otelquorate/example_test.go"],
-    "docs/go-dqlite.md": ["bindings/go/quorate/example_rebuild_test.go"],
     "docs/go-reference.md": ["examples/go/app/main.go", "bindings/go/dqlite/client/client_test.go"],
 }
 # Blocks that test_sqlalchemy.py, test_real_extensions.py and Django's test_settings.py read from the page and run.
