@@ -167,6 +167,16 @@ def test_the_end_of_a_process_tells_of_a_stream_that_it_cancels(picodata: str, c
     assert "whose rows were not all read" in programs.start(program, picodata).communicate(timeout=60)[1]
 
 
+def test_the_printed_error_of_a_dropped_stream_has_no_value(picodata: str) -> None:
+    query = f"SELECT (CASE i WHEN 3000 THEN chr(120) || i ELSE '1' END)::int, {WIDE} FROM generate_series(1, 3000) i WHERE txid_current() > 0"
+    program = f"""
+        import quorate, sys
+        next(quorate.connect(sys.argv[1], autocommit=True).cursor().stream("{query}"))
+    """
+    printed = programs.start(program, picodata).communicate(timeout=60)[1]
+    assert "(code 22P02)" in printed and "x3000" not in printed
+
+
 @pytest.mark.parametrize("way", ["stream_results", "yield_per", "session", "driver_sql"])
 def test_sqlalchemy_streams_on_request(picodata: str, way: str) -> None:
     text = f"SELECT i, 1 / (i - 3000), {WIDE} FROM generate_series(1, 3000) i"

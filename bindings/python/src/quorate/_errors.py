@@ -234,6 +234,13 @@ def mark_unknown(error: Error) -> None:
     error.outcome, error.is_retryable, error.token = Outcome.UNKNOWN, False, None
 
 
+def conceal(error: Error) -> Error:
+    """Word the error of a stream for standard error. The server's message may repeat a value, and stays in `diag`."""
+    code = f" (code {error.sqlstate or error.code})" if error.sqlstate or error.code else ""
+    error.args = (f"a stream whose rows were not all read has failed: {error.kind}{code}; outcome: {error.outcome}",)
+    return error
+
+
 def invoke(function: Any, *arguments: Any) -> None:
     """Call a function of the library, whose last argument receives an error, and raise that error."""
     error = c_void_p()

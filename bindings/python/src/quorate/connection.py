@@ -161,7 +161,7 @@ class Connection(SqliteMethods, Notifications, errors.HasExceptions):
         except errors.Error as error:
             # An exception would keep the other connections from being closed.
             with suppress(OSError, ValueError):
-                print(f"quorate: a stream that the program has not read to its end has failed: {error}", file=sys.stderr)
+                print(f"quorate: {errors.conceal(error)}", file=sys.stderr)
         finally:
             self.timeout = timeout
         # If the program drops the connection, its locks are released at once.
@@ -218,8 +218,12 @@ class Connection(SqliteMethods, Notifications, errors.HasExceptions):
 
     def _abandon(self) -> None:
         loses_writes = self._has_uncommitted()
-        # Python prints an error that is raised here.
-        self._finish_statement()
+        try:
+            self._finish_statement()
+        except errors.Error as error:
+            # Python prints an error that is raised here.
+            errors.conceal(error)
+            raise
         if loses_writes:
             self._warn_of_lost_writes(stacklevel=4)
 

@@ -15,7 +15,7 @@ from quorate._closing import Closing
 from quorate._description import CursorBase, types_of
 from quorate._description import Description as Description
 from quorate._documents import parsing
-from quorate._errors import Error, InterfaceError, ProgrammingError, invoke
+from quorate._errors import Error, InterfaceError, ProgrammingError, conceal, invoke
 from quorate._library import library, shown
 from quorate._local import read_locally
 from quorate._many import BATCH as BATCH
@@ -223,7 +223,12 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
                     raise self._misuse(_REPLACED)
         finally:
             if reader is self._reader and reader is not None and not reader.done and not self._session.closed:
-                self._drop()
+                try:
+                    self._drop()
+                except Error as error:
+                    # Python prints it if the program has only dropped the stream.
+                    conceal(error)
+                    raise
 
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
         connection = self._session
