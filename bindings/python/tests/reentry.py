@@ -84,7 +84,14 @@ class Run:
             raise AssertionError("the duplicate was accepted")
 
     def call_autocommit(self) -> None:
-        self.db.autocommit = True
+        try:
+            self.db.autocommit = True
+        except quorate.ProgrammingError as error:
+            # The guest has begun a transaction.
+            if "while a transaction is open" not in str(error):
+                raise
+            self.db.commit()
+            self.db.autocommit = True
         self.call_duplicate() if self.is_sqlite else self.call_list()
 
     def call_define(self) -> None:
@@ -196,7 +203,7 @@ def judge(run: Run, call: str, action: str, errors: list[Exception], other: Any)
     if stored:
         other.execute(f"DELETE FROM {TABLE} WHERE n > 0")
     if action == "rollback" and call in ("commit", "iterator"):
-        # It may come before the write or after it. As in sqlite3, an iterator's later rows are then committed one by one.
+        # It may come before the write or after it. In quorate.sqlite3, an iterator's later rows are then committed one by one.
         assert stored <= run.written
     elif call in ("autocommit", "commit") and errors:
         assert stored <= {1, 2, 3}

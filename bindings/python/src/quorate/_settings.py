@@ -42,6 +42,10 @@ class Refused:
         raise NotSupportedError(f"{self._name} cannot be set: {self._instead}")
 
 
+def _refusal(name: str) -> ProgrammingError:
+    return ProgrammingError(f"{name} cannot be changed while a transaction is open; commit or roll it back")
+
+
 class Settings(Session):
     """The settings of a connection."""
 
@@ -79,8 +83,13 @@ class Settings(Session):
             raise NotSupportedError("autocommit is True or False; False begins transactions as LEGACY_TRANSACTION_CONTROL does")
         if not value and not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions: autocommit is always on")
-        self._check_idle("autocommit")
-        self._autocommit = value
+        with self._turn:
+            self._check_idle("autocommit")
+            before, self._autocommit = self._autocommit, value
+            if value and self.in_transaction:
+                # A signal handler has just begun it, and later statements would wait for its commit.
+                self._autocommit = before
+                raise _refusal("autocommit")
 
     @property
     def isolation_level(self) -> IsolationLevel | str | None:
@@ -164,7 +173,7 @@ class Settings(Session):
     def _check_idle(self, name: str) -> None:
         """Refuse a setting that would split the open transaction, or seem to apply to it."""
         if self.in_transaction:
-            raise ProgrammingError(f"{name} cannot be changed while a transaction is open; commit or roll it back")
+            raise _refusal(name)
 
     def _characterize(self, name: str, value: IsolationLevel | bool | None) -> None:
         """Set a characteristic of PostgreSQL's transactions ("SET TRANSACTION" in its manual)."""
