@@ -168,7 +168,8 @@ def test_the_end_of_a_process_tells_of_a_stream_that_it_cancels(picodata: str, c
 
 
 def test_the_printed_error_of_a_dropped_stream_has_no_value(picodata: str) -> None:
-    query = f"SELECT (CASE i WHEN 3000 THEN chr(120) || i ELSE '1' END)::int, {WIDE} FROM generate_series(1, 3000) i WHERE txid_current() > 0"
+    number = "(CASE i WHEN 3000 THEN chr(120) || i ELSE '1' END)::int"
+    query = f"SELECT {number}, {WIDE}, txid_current() FROM generate_series(1, 3000) i"
     program = f"""
         import quorate, sys
         next(quorate.connect(sys.argv[1], autocommit=True).cursor().stream("{query}"))

@@ -35,12 +35,14 @@ SLOW = "SELECT pg_sleep(600)"
 # The first rows arrive at once.
 LATE = "SELECT repeat('x', 1000), CASE WHEN n = 5000 THEN pg_sleep(600) END FROM generate_series(1, 5000) n"
 with quorate.connect(sys.argv[1], autocommit=True, timeout=600) as connection:
-    pool = connection.pool
+    pool, cursor = connection.pool, connection.cursor()
+    cursor._streams = True
     for start, call in (
         (lambda: SLOW, connection.execute),
         (lambda: SLOW, lambda sql: pool.exec(sql, timeout=600)),
-        (lambda: connection.execute(LATE), list),
-        (lambda: pool.query(LATE, timeout=600), list),
+        (lambda: LATE, connection.execute),
+        (lambda: LATE, lambda sql: pool.query(sql, timeout=600)),
+        (lambda: cursor.execute(LATE), list),
     ):
         begun = start()
         try:
@@ -57,7 +59,7 @@ with quorate.connect(sys.argv[1], autocommit=True, timeout=600) as connection:
     job.kill()
     print(job.dead, connection.execute("SELECT 1").fetchone())
 """
-    assert programs.run(PATCH + IMPORT + program, picodata) == "(1,)\n" * 4 + "cancelled\nTrue (1,)\n"
+    assert programs.run(PATCH + IMPORT + program, picodata) == "(1,)\n" * 5 + "cancelled\nTrue (1,)\n"
 
 
 def test_a_greenlet_waits_for_a_connection_of_the_pool() -> None:
@@ -126,11 +128,13 @@ print(threads == {threading.get_native_id()})
 def test_the_first_batch_of_an_arrow_table_lets_others_run(picodata: str) -> None:
     program = """
 import pyarrow
-# The last row waits for a lock, which a greenlet releases. The rows before it are more than is read ahead.
+# The last row waits for a lock, which a greenlet releases.
 SQL = "SELECT repeat('x', 24000), CASE WHEN n = 3000 THEN pg_advisory_xact_lock(33)::text END FROM generate_series(1, 3000) n"
 with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeout=20) as reader:
     holder.execute("SELECT pg_advisory_xact_lock(33)")
-    cursor = reader.execute(SQL)
+    cursor = reader.cursor()
+    cursor._streams = True
+    cursor.execute(SQL)
     def release():
         while not holder.execute("SELECT 1 FROM pg_locks WHERE objid = 33 AND NOT granted").fetchall():
             gevent.sleep(0.01)
@@ -138,7 +142,7 @@ with quorate.connect(sys.argv[1]) as holder, quorate.connect(sys.argv[1], timeou
     job = gevent.spawn(release)
     print(cursor.fetch_arrow_table().num_rows)
     job.get()
-    cursor = reader.execute("SELECT 1 / (9000 - n) FROM generate_series(1, 9000) n")
+    cursor.execute("SELECT 1 / (9000 - n) FROM generate_series(1, 9000) n")
     cursor.arrow_batch_rows = 100
     try:
         cursor.fetch_arrow_table()

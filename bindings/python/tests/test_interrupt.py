@@ -15,6 +15,7 @@ import pytest
 import quorate
 
 import programs
+from streams import streaming
 
 # A program that a shell starts in the background ignores SIGINT, and Python leaves it ignored.
 HANDLED = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
@@ -70,6 +71,7 @@ QUERY = """
         connection.execute(%r).fetchall()
     except KeyboardInterrupt as error:
         print("interrupted", type(error.__cause__).__name__, error.__cause__.kind)
+    connection.rollback()
     print(connection.execute("SELECT 1").fetchall())
 """
 
@@ -143,6 +145,7 @@ def test_a_signal_from_just_before_the_wait_is_seen_within_a_second(picodata: st
         with pytest.raises(KeyboardInterrupt):
             connection.execute("SELECT pg_sleep(60)")
         assert time.monotonic() - start < 5
+        connection.rollback()
         assert connection.execute("SELECT 1").fetchall() == [(1,)]
 
 
@@ -254,10 +257,12 @@ def test_rows_are_cancelled_after_an_error_in_one_of_them(picodata: str) -> None
     # Python's parser does not read a document that is this deep.
     document = "(CASE n WHEN 50 THEN repeat('[', 5000) || repeat(']', 5000) ELSE '1' END)::json"
     with quorate.connect(picodata, timeout=10) as connection:
-        cursor = connection.execute(f"SELECT {document} FROM (SELECT generate_series(1, 1000000000) AS n) AS many")
+        cursor = streaming(connection)
+        cursor.execute(f"SELECT {document} FROM (SELECT generate_series(1, 1000000000) AS n) AS many")
         with pytest.raises(quorate.DataError):
             cursor.fetchall()
         cancelled(connection, cursor.fetchall)
+        connection.rollback()
 
 
 def test_reading_a_table_of_arrow_is_cancelled(dqlite: str) -> None:
@@ -300,6 +305,7 @@ def test_a_signal_handler_may_cancel(picodata: str) -> None:
             connection.execute("SELECT pg_sleep(60)")
         except quorate.OperationalError as error:
             print(error.kind)
+        connection.rollback()
         print(connection.execute("SELECT 7").fetchall())
     """
     process = run(program, picodata)
@@ -407,7 +413,7 @@ def test_interrupted_rows_do_not_look_complete(picodata: str, by_signal: bool) -
         raise Enough
 
     with quorate.connect(picodata, autocommit=True) as connection:
-        cursor = connection.execute("SELECT i, repeat('x', 9000), pg_sleep(0.02) FROM generate_series(1, 500) i")
+        cursor = streaming(connection).execute("SELECT i, repeat('x', 9000), pg_sleep(0.02) FROM generate_series(1, 500) i")
         # More than were received ahead, so that the signal meets a wait for the server.
         assert cursor.fetchmany(130)[0][0] == 1
         before = signal.signal(signal.SIGALRM, raise_it if by_signal else lambda *_: connection.cancel())

@@ -104,6 +104,7 @@ def test_a_statement_is_cancelled_over_tls(server: TlsServer) -> None:
         with pytest.raises(quorate.OperationalError, match="cancel"):
             connection.execute("SELECT pg_sleep(600)")
         canceller.join()
+        connection.rollback()
         wait_for(lambda: not server.sql(sleeping))
 
 

@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 import quorate
 
+from streams import streaming
+
 DAY = datetime.date(2024, 1, 1)
 # PostgreSQL expressions whose value is odd in rows 3 and 4 of 6, and the value in the other rows.
 ODD = {
@@ -116,11 +118,12 @@ def test_many_rows_around_an_odd_one(picodata: str) -> None:
 
 def test_an_error_of_the_server_ends_the_rows(picodata: str) -> None:
     with quorate.connect(picodata) as connection:
-        cursor = connection.execute("SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i")
+        cursor = streaming(connection).execute("SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i")
         with pytest.raises(quorate.DataError) as caught:
             cursor.fetchall()
         assert caught.value.sqlstate == "22012"
         assert cursor.fetchall() == []
+        connection.rollback()
 
 
 def test_the_error_names_the_column_of_the_value(picodata: str) -> None:

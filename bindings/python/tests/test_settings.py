@@ -11,6 +11,7 @@ def test_isolation_level_on_dqlite_is_that_of_sqlite3(dqlite: str) -> None:
         assert connection.isolation_level == "IMMEDIATE"
         connection.execute("CREATE TABLE t (a)")
         connection.execute("INSERT INTO t VALUES (1)")
+        connection.commit()
         connection.isolation_level = None
         connection.execute("INSERT INTO t VALUES (2)")
         assert (connection.isolation_level, pool.query_row("SELECT count(*) FROM t")) == (None, (2,))
@@ -35,8 +36,9 @@ def test_the_characteristics_of_postgresql_are_those_of_psycopg(picodata: str, t
                 connection.read_only = False
             connection.commit()
         for write in (f"CREATE TABLE {table} (a int)", "VACUUM"):
-            with pytest.raises(quorate.OperationalError):
+            with pytest.raises(quorate.InternalError):
                 connection.execute(write)
+            connection.rollback()
         connection.isolation_level = connection.read_only = connection.deferrable = None
         assert connection.execute(f"SELECT {names}").fetchone() == ("read committed", "off", "off")
 

@@ -57,6 +57,8 @@ def test_a_thread_waits_no_longer_than_the_timeout(picodata: str) -> None:
         connection.cancel()
         waiting.join()
         assert ended == ["cancelled"]
+        connection.timeout = 20
+        connection.rollback()
 
 
 def test_threads_share_a_connection(url: str, table: str) -> None:

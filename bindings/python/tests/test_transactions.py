@@ -49,6 +49,7 @@ def test_every_write_on_postgresql_is_rolled_back(picodata: str, filled: str, ki
         assert ids(picodata, filled) == [1, 2]
         with pytest.raises(quorate.ProgrammingError):
             connection.execute(f"SELECT * FROM {filled}_copy")
+        connection.rollback()
 
 
 def test_many_writes_on_postgresql_are_rolled_back(picodata: str, filled: str) -> None:
@@ -67,6 +68,7 @@ def test_a_lock_is_held_until_the_end(picodata: str, filled: str) -> None:
             second.execute(f"{query} NOWAIT").fetchall()
         assert caught.value.sqlstate == "55P03"
         first.commit()
+        second.rollback()
         assert second.execute(f"{query} NOWAIT").fetchall() == [(1,)]
 
 
@@ -76,26 +78,23 @@ def test_statements_that_need_autocommit_run(picodata: str, filled: str) -> None
         assert not connection.in_transaction
         connection.execute(f"CREATE INDEX CONCURRENTLY ON {filled} (id)")
         connection.execute(f"DELETE FROM {filled}")
-        with pytest.raises(quorate.OperationalError, match="VACUUM"):
+        with pytest.raises(quorate.InternalError, match="VACUUM"):
             connection.execute(f"VACUUM {filled}")
         connection.rollback()
     assert ids(picodata, filled) == [1, 2]
 
 
-def test_the_connection_works_after_a_failed_first_statement(picodata: str, filled: str) -> None:
+def test_the_program_ends_a_transaction_that_has_failed(picodata: str, filled: str) -> None:
     with quorate.connect(picodata) as connection:
-        for wrong in ("SELECT * FROM missing", "SELECT 1 / 0"):
-            with pytest.raises(quorate.DatabaseError):
-                connection.execute(wrong).fetchall()
-        assert connection.execute("SELECT 1").fetchall() == [(1,)]
-        connection.execute(f"DELETE FROM {filled}")
-        # After an error in the middle of a transaction, the program must end the transaction.
-        with pytest.raises(quorate.ProgrammingError):
-            connection.execute("SELECT * FROM missing")
-        with pytest.raises(quorate.OperationalError) as caught:
-            connection.execute("SELECT 1")
-        assert caught.value.sqlstate == "25P02"
-        connection.rollback()
+        for before in ([], [f"DELETE FROM {filled}"]):
+            for text in before:
+                connection.execute(text)
+            with pytest.raises(quorate.ProgrammingError):
+                connection.execute("SELECT * FROM missing")
+            with pytest.raises(quorate.InternalError) as caught:
+                connection.execute("SELECT 1")
+            assert caught.value.sqlstate == "25P02"
+            connection.rollback()
 
 
 def test_a_table_can_change_after_a_statement_was_prepared(picodata: str, filled: str) -> None:

@@ -119,6 +119,13 @@ def say(reply: str) -> None:
     print(reply, flush=True)
 
 
+def streaming(connection: quorate.Connection) -> quorate.Cursor:
+    """Return the cursor that SQLAlchemy gets for `stream_results`. Unlike `stream`, it can leave all rows unread."""
+    cursor = connection.cursor()
+    cursor._streams = True
+    return cursor
+
+
 class Runner:
     pool: quorate.Pool
     watch: quorate.Watch
@@ -183,9 +190,8 @@ class Runner:
                 return self.on_connection(connection, verb, text, words)
             return self.on_pool(verb, timeout, text, words)
         if verb == "leave":
-            return self.leave(
-                connection.execute(text) if connection else self.pool.query(text, timeout=timeout), *parameters(words)
-            )
+            left = streaming(connection).execute(text) if connection else self.pool.query(text, timeout=timeout)
+            return self.leave(left, *parameters(words))
         if verb in self.kept:
             return self.take(verb, text)
         if verb == "open" and "report_values" in text:

@@ -222,7 +222,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
                 if number != self._number or reader is not self._reader:
                     raise self._misuse(_REPLACED)
         finally:
-            if reader is self._reader and reader is not None and not reader.done and not self._session.closed:
+            if reader is self._reader and reader is not None and reader._handle is not None and not self._session.closed:
                 try:
                     self._drop()
                 except Error as error:

@@ -258,8 +258,8 @@ class Pool(Source, Closing):
         """Send several statements in one round trip. Return the result of each, in order: its rows, or a Result if it
         has none, or its error.
 
-        This is not a transaction: a statement that fails does not stop the later ones, unless it was refused within a
-        transaction of the batch; see docs/transactions.md.
+        This is not a transaction: a statement that fails does not stop the later ones, unless it is within a transaction of
+        the batch, which is then rolled back; see docs/transactions.md.
         """
 
         def checked(one: Any) -> tuple[str, Parameters]:

@@ -143,7 +143,7 @@ class PostgresqlDialect(OverQuorate, base.PGDialect):
         connection = self.own(dbapi_connection)
         was_idle = not connection.in_transaction
         try:
-            return super().get_isolation_level(dbapi_connection)
+            return super().get_isolation_level(dbapi_connection)  # type: ignore[no-untyped-call]
         finally:
             # The settings of a connection cannot be changed in the transaction that the query has begun.
             if was_idle:

@@ -3,7 +3,7 @@
 An iterator is asked for a row only when the one before has run, and while the connection is free. The program can see how far
 it has got, and its code may use the connection. With the option `read_ahead`, it counts as a list.
 
-The rows of a list are sent many at once, and the server goes on after one that fails. So such a part is undone, and its rows
+The rows of a list are sent many at once, and a server may go on after one that fails. So such a part is undone, and its rows
 are run one by one. So are all rows that may call a function of the program, which must not be called twice, and all
 that may roll the transaction back, which a row after the first error must not do.
 
