@@ -1030,6 +1030,7 @@ fn a_trigger_is_one_statement_and_attach_is_refused_by_the_server() {
 #[test]
 fn results_count_rows_and_name_the_last_row_id() {
     let db = database();
+    let mut connection = db.acquire().unwrap();
     for (sql, expected) in [
         ("INSERT INTO t VALUES (-5, 'a')", (-5, 1)),
         (
@@ -1048,7 +1049,7 @@ fn results_count_rows_and_name_the_last_row_id() {
         ("DELETE FROM t WHERE id < 0", (2, 2)),
         ("DELETE FROM t", (2, 4)),
     ] {
-        let done = db
+        let done = connection
             .exec(sql, ())
             .unwrap_or_else(|error| panic!("{sql}: {error}"));
         assert_eq!(result(done), expected, "{sql}");
