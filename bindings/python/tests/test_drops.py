@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 import quorate
@@ -35,7 +35,7 @@ def in_a_batch(pool: quorate.Pool, *statements: str) -> None:
 
 
 @pytest.mark.parametrize("run", [in_a_script, in_a_transaction, in_a_batch])
-def test_a_transaction_keeps_the_referring_rows_or_is_refused(pool, run):
+def test_a_transaction_keeps_the_referring_rows_or_is_refused(pool: quorate.Pool, run: Callable[..., None]) -> None:
     statements = ("INSERT INTO item VALUES (7)", DROP)
     if is_stock():
         with pytest.raises(quorate.NotSupportedError, match=r'rows of "item".*foreign_keys = OFF'):
@@ -50,12 +50,14 @@ def test_a_transaction_keeps_the_referring_rows_or_is_refused(pool, run):
 
 @pytest.mark.parametrize("run", [in_a_script, in_a_transaction, in_a_batch])
 @pytest.mark.parametrize("before", [(), ("INSERT INTO item VALUES (7)", "DROP TABLE item")])
-def test_a_table_to_which_no_row_refers_is_dropped(pool, run, before):
+def test_a_table_to_which_no_row_refers_is_dropped(
+    pool: quorate.Pool, run: Callable[..., None], before: tuple[str, ...]
+) -> None:
     run(pool, *before, DROP)
     assert pool.query_row("SELECT count(*) FROM sqlite_master WHERE name = 'a\"box'") == (0,)
 
 
-def test_no_result_has_the_row_id_of_another_user(pool):
+def test_no_result_has_the_row_id_of_another_user(pool: quorate.Pool) -> None:
     assert pool.exec('INSERT INTO "a""box" VALUES (2)').last_insert_id == 2
     assert pool.exec('INSERT OR IGNORE INTO "a""box" VALUES (7)').last_insert_id == 0
     assert pool.exec("UPDATE item SET box = 7").last_insert_id == 0
@@ -68,7 +70,7 @@ def test_no_result_has_the_row_id_of_another_user(pool):
         assert connection.execute("SELECT last_insert_rowid()").fetchone() == (2,)
 
 
-def test_a_pool_accepts_the_pragmas_that_change_nothing_and_no_other(dqlite):
+def test_a_pool_accepts_the_pragmas_that_change_nothing_and_no_other(dqlite: str) -> None:
     names = """analysis_limit automatic_index busy_timeout cache_size cell_size_check checkpoint_fullfsync defer_foreign_keys
         empty_result_callbacks foreign_keys full_column_names fullfsync ignore_check_constraints journal_size_limit
         legacy_alter_table query_only recursive_triggers reverse_unordered_selects short_column_names threads trusted_schema
