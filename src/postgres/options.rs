@@ -28,8 +28,6 @@ pub(crate) struct ConnectOptions {
     pub(crate) dialer: Dialer,
     /// Whether connections are encrypted; in an open session, whether its own is.
     pub(crate) encryption: Encryption,
-    /// Whether the program has chosen the mode of `encryption`.
-    pub(crate) has_sslmode: bool,
     /// The time limit for dialling, TLS and authentication together.
     pub(crate) connect_timeout: Duration,
     pub(crate) user: String,
@@ -110,7 +108,6 @@ impl ConnectOptions {
             server,
             dialer: Dialer::new(None, None, connect_timeout),
             encryption: Encryption::Never,
-            has_sslmode: true,
             connect_timeout,
             user: user.into(),
             password: None,

@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use quorate::{Batch, Config, Error, ErrorKind, LogLevel, Outcome, Pool, Result};
+use quorate::{Batch, Error, ErrorKind, Outcome, Pool, Result};
 use quorate_testing::fake_postgres::{
     Act, Ask, FakePostgres, authentication, columns, complete, failed, message, prepared, ran,
     ready, row, start,
@@ -986,7 +986,7 @@ fn asked_for_tls(server: &ScriptedServer) -> Vec<bool> {
         .collect()
 }
 
-/// With `prefer`, the driver uses plain text if the server has no TLS, and tries it once if the handshake fails.
+/// With `prefer`, the driver uses plain text if the server has no TLS, and never after a failed handshake.
 /// With `allow`, it tries plain text first.
 #[test]
 fn a_server_that_chooses_tls_gets_at_most_two_connections() {
@@ -1002,35 +1002,6 @@ fn a_server_that_chooses_tls_gets_at_most_two_connections() {
     };
     for (mode, scripts, expected) in [
         ("prefer", vec![refuse_tls_then_plain(b"N")], &[true][..]),
-        (
-            "prefer",
-            vec![answer(&asked, b"S"), open_for_plain.clone()],
-            &[true, false],
-        ),
-        (
-            "prefer",
-            vec![
-                answer(&asked, b"S\x15\x03\x03\0\x02\x02\x46"),
-                open_for_plain.clone(),
-            ],
-            &[true, false],
-        ),
-        (
-            "prefer",
-            vec![
-                answer(&asked, &[b"S", &start()[..]].concat()),
-                open_for_plain.clone(),
-            ],
-            &[true, false],
-        ),
-        (
-            "prefer",
-            vec![
-                vec![Step::Startup, Step::Send(b"S".to_vec()), Step::Reset],
-                open_for_plain.clone(),
-            ],
-            &[true, false],
-        ),
         ("allow", vec![open_for_plain.clone()], &[false]),
     ] {
         let server = ScriptedServer::start(scripts);
@@ -1054,6 +1025,31 @@ fn a_server_that_chooses_tls_gets_at_most_two_connections() {
             &[true],
         ),
         ("prefer", answer(&asked, b""), "closed", &[true]),
+        // The handshake fails.
+        (
+            "prefer",
+            answer(&asked, b"S"),
+            "plain text is not tried",
+            &[true],
+        ),
+        (
+            "prefer",
+            answer(&asked, b"S\x15\x03\x03\0\x02\x02\x46"),
+            "plain text is not tried",
+            &[true],
+        ),
+        (
+            "prefer",
+            answer(&asked, &[b"S", &start()[..]].concat()),
+            "plain text is not tried",
+            &[true],
+        ),
+        (
+            "prefer",
+            vec![Step::Startup, Step::Send(b"S".to_vec()), Step::Reset],
+            "plain text is not tried",
+            &[true],
+        ),
         // The server shares no algorithm with the driver.
         (
             "prefer",
@@ -1109,23 +1105,20 @@ fn a_server_that_chooses_tls_gets_at_most_two_connections() {
 }
 
 #[test]
-fn without_sslmode_a_server_that_works_only_in_plain_text_is_used_with_a_warning() {
+fn without_sslmode_plain_text_is_used_only_if_the_server_says_that_it_has_no_tls() {
     for answer in [&b"S\x15\x03\x03\0\x02\x02\x28"[..], &start()] {
         let server = ScriptedServer::start(vec![
             vec![Step::Startup, Step::Send(answer.to_vec()), Step::Hang],
             vec![Step::Startup, Step::Send(start()), Step::Hang],
         ]);
         let url = format!("postgres://u@{}/d?topology=off", server.address());
-        let mut config = Config::parse(&url).unwrap();
-        let (sender, messages) = std::sync::mpsc::channel();
-        config.set_log(move |level, text| drop(sender.send((level, text.to_owned()))));
-        let pool = Pool::with_config(config).unwrap();
-        drop(pool.within(SOON).acquire().unwrap());
-        assert_eq!(asked_for_tls(&server), [true, false]);
-        let mut warnings = messages
-            .try_iter()
-            .filter(|(level, _)| *level == LogLevel::Warn);
-        assert!(warnings.any(|(_, text)| text.contains("trying in plain text")));
+        let error = Pool::open(&url)
+            .unwrap()
+            .within(SOON)
+            .acquire()
+            .unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Tls, "{error}");
+        assert_eq!(asked_for_tls(&server), [true]);
     }
 }
 
@@ -1142,8 +1135,6 @@ fn timed_an_alternative_shares_the_deadline() {
     let in_handshake = vec![Step::Startup, Step::Send(b"S".to_vec()), Step::Hang];
     for (mode, scripts, connections) in [
         ("prefer", vec![in_handshake.clone()], 1),
-        ("prefer", vec![refused(b"S"), hang.clone()], 2),
-        ("prefer", vec![late(b"S"), hang.clone()], 2),
         ("allow", vec![late(&tls_required_error()), hang], 2),
         (
             "allow",

@@ -6,7 +6,6 @@ import json
 import logging
 import os
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -73,16 +72,7 @@ def test_beside_psql(server: TlsServer, case: Case, monkeypatch: pytest.MonkeyPa
     assert result == (case.quorate or case.psql), message
     assert case.error in message
     if result != REFUSED:
-        assert (logging.WARNING in levels) == ((case.psql, result) == (TLS, PLAIN))
-
-
-def test_a_program_without_a_log_is_told_once_that_our_limit_leads_to_plain_text(server: TlsServer) -> None:
-    server.become("only CBC ciphers")
-    program = "import quorate, sys\nfor _ in range(2):\n    with quorate.Pool(sys.argv[1]) as pool: pool.ping()"
-    environment = {**os.environ, "PGPASSWORD": PASSWORD, "PYTHONPATH": str(Path(quorate.__file__).parents[1])}
-    command = [sys.executable, "-c", program, url_of(server, "postgres")]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True)
-    assert (done.returncode, done.stderr.count("trying in plain text")) == (0, 1), done.stderr
+        assert logging.WARNING not in levels
 
 
 def test_the_page_has_the_table() -> None:

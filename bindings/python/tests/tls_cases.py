@@ -152,7 +152,7 @@ CASES = [
     Case("RSA-PSS key", VERIFY, TLS, REFUSED, NO_KEY, "unsupported type"),
     Case("RSA-PSS key", BOUND, TLS, REFUSED, NO_KEY, "supported type"),
     Case("only CBC ciphers", "sslmode=prefer", TLS, REFUSED, "rustls has no CBC ciphers", "plain text is not tried"),
-    Case("only CBC ciphers", "", TLS, PLAIN, "the same; a warning is logged"),
+    Case("only CBC ciphers", "", TLS, REFUSED, "the same", "plain text is not tried"),
 ]
 
 

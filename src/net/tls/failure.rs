@@ -1,6 +1,5 @@
 //! Converts errors of rustls to errors that say what to change.
 
-use std::error::Error as _;
 use std::fmt;
 use std::sync::Arc;
 
@@ -66,24 +65,6 @@ pub(super) fn failure(
         _ => format!("the peer breaks the tls protocol: {error}"),
     };
     Error::new(ErrorKind::Tls, message).with_source(error)
-}
-
-/// Reports whether a session that verifies no certificate may have failed for lack of an algorithm in this library.
-pub(crate) fn is_own_limit(error: &Error) -> bool {
-    let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
-    match causes.find_map(|cause| cause.downcast_ref()) {
-        Some(rustls::Error::AlertReceived(alert)) => matches!(
-            alert,
-            AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity
-        ),
-        Some(rustls::Error::PeerIncompatible(problem)) => !matches!(
-            problem,
-            PeerIncompatible::ServerDoesNotSupportTls12Or13
-                | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
-        ),
-        Some(rustls::Error::InvalidCertificate(_) | rustls::Error::PeerMisbehaved(_)) => true,
-        _ => false,
-    }
 }
 
 /// Returns the error of a failed session with a client.

@@ -37,7 +37,6 @@ use std::str::FromStr;
 use crate::error::{Error, ErrorKind, Result};
 pub(crate) use crate::net::tls::acceptor::TlsAcceptor;
 pub(crate) use crate::net::tls::connector::TlsConnector;
-pub(crate) use crate::net::tls::failure::is_own_limit;
 use crate::net::tls::pem::Source;
 pub(crate) use crate::net::tls::recheck::Recheck;
 pub(crate) use crate::net::tls::revocation::RevocationFiles;

@@ -2,14 +2,12 @@
 //!
 //! With `prefer` and `allow`, the other way is tried only if the server has not begun authentication: a 28000 before
 //! that comes from pg_hba.conf, while one after the password means that the role may not log in. Neither mode
-//! verifies a certificate, since a connection that is refused for it would fall back to plain text.
+//! verifies a certificate, since an attacker could as well answer that the server has no TLS.
 //!
-//! Without `sslmode`, a server that works in plain text must keep working, whatever becomes of TLS. So there, a limit of
-//! this library is a warning, and with `sslmode=prefer` an error.
+//! A failed handshake is an error in every mode: the server has offered TLS, so its program expects to be encrypted.
 
 use std::os::fd::AsFd;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::event::PollFlags;
 
@@ -19,7 +17,6 @@ use crate::net::address::Address;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::{Socket, disconnected};
-use crate::net::tls::is_own_limit;
 use crate::postgres::cancel_request::CancelRequest;
 use crate::postgres::channel::Channel;
 use crate::postgres::encryption::Encryption;
@@ -47,19 +44,13 @@ pub(crate) struct Refused {
 enum Reason {
     /// The server may not admit the user in this way, encrypted or not.
     NotAdmitted,
-    /// TLS has failed, as it would with libpq.
     TlsFailed,
-    /// TLS has failed, and may work with a library that has more algorithms.
-    OwnLimit,
-    /// The server does not know the request for TLS.
-    NotUnderstood,
     Other,
 }
 
 impl Reason {
     fn of(error: &Error) -> Reason {
         match error.kind() {
-            ErrorKind::Tls if is_own_limit(error) => Reason::OwnLimit,
             ErrorKind::Tls => Reason::TlsFailed,
             _ if error.sqlstate() == Some(NOT_ADMITTED) => Reason::NotAdmitted,
             _ => Reason::Other,
@@ -103,18 +94,13 @@ pub(crate) fn connect(
     })
 }
 
-/// Whether this process was told that a limit of this library has led to plain text. The first time, it is told even if it
-/// takes no messages.
-static HAS_TOLD_LIMIT: AtomicBool = AtomicBool::new(false);
-
 /// Opens a session with the encryption that the options prefer, and retries with the other one if they allow that.
 ///
 /// | the server | `allow` | `prefer` |
 /// | --- | --- | --- |
 /// | accepts the first way | plain text | TLS |
 /// | has no TLS (`N`) | – | plain text, over the same connection |
-/// | fails in the handshake | – | plain text, with a warning |
-/// | shares no algorithm with this library | – | an error; without `sslmode`, as in the line above |
+/// | fails in the handshake | – | an error |
 /// | refuses with 28000 before authentication | TLS | plain text |
 /// | refuses after that | its error | its error |
 fn open(
@@ -129,9 +115,8 @@ fn open(
         Err(refused) => refused,
     };
     let second = match (second, refused.reason) {
-        (Some(second), Reason::NotAdmitted | Reason::TlsFailed) => second,
-        (Some(second), Reason::OwnLimit | Reason::NotUnderstood) if !options.has_sslmode => second,
-        (Some(_), Reason::OwnLimit) => {
+        (Some(second), Reason::NotAdmitted) => second,
+        (Some(_), Reason::TlsFailed) => {
             return Err(refused.error.and(
                 "plain text is not tried, since the server offers tls: set sslmode to `disable` for that",
             ));
@@ -145,25 +130,14 @@ fn open(
     let first = refused.error;
     let text = first.message();
     let logger = &options.logger;
-    match (&second, refused.reason) {
-        (Encryption::Never, Reason::NotAdmitted) => {
-            logger.info(format_args!("{address}: {tried}: {text}; trying {next}"));
-        }
-        (Encryption::Never, Reason::OwnLimit) if !HAS_TOLD_LIMIT.swap(true, Ordering::Relaxed) => {
-            logger.warn_anyway(&format!(
-                "{address}: {tried}: {text}; trying {next}. Set sslmode to `require` to forbid that, or to `disable`"
-            ));
-        }
-        (Encryption::Never, _) => {
-            logger.warn(format_args!("{address}: {tried}: {text}; trying {next}"));
-        }
+    match second {
+        Encryption::Never => logger.info(format_args!("{address}: {tried}: {text}; trying {next}")),
         // With `allow`, this is normal.
         _ => logger.debug(format_args!("{address}: {tried}: {text}; trying {next}")),
     }
     open_as(second, address, options, turn, call).map_err(|again| {
         // If the server refuses both ways, its first error says more.
         let (error, how, other, how_other) = match again.reason {
-            _ if refused.reason == Reason::NotUnderstood => return again.error,
             Reason::Other => (again.error, next, first, tried),
             _ => (first, tried, again.error, next),
         };
@@ -298,10 +272,7 @@ pub(super) fn request_tls(socket: &mut Socket, call: &Call<'_>) -> Result<bool, 
         }
         _ => {
             let text = "the server does not understand a request for tls: correct its address, or set sslmode to `disable`";
-            return Err(Refused {
-                error: Error::new(ErrorKind::Tls, text),
-                reason: Reason::NotUnderstood,
-            });
+            return Err(Error::new(ErrorKind::Tls, text).into());
         }
     };
     Err(Error::new(ErrorKind::Connect, text).into())

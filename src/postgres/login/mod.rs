@@ -144,7 +144,6 @@ impl Login {
                 dialer: Dialer::new(None, config.dial.clone(), config.dial_timeout)
                     .with_keepalive(&config.keepalive),
                 encryption: Encryption::for_hosts(&own.tls(&config.tls), &config.hosts)?,
-                has_sslmode: config.has_sslmode(),
                 connect_timeout: config.dial_timeout,
                 database: Some(config.name().to_owned()),
                 application_name: own.application_name.clone(),

@@ -160,7 +160,7 @@ fn sslmode_is_ignored_on_a_unix_socket() {
     }
 }
 
-/// An untrusted certificate is accepted, and a failed handshake is not final.
+/// An untrusted certificate is accepted, but a failed handshake is final.
 #[test]
 fn no_certificate_is_verified() {
     let expired = cluster(PostgresOptions::new().expired_tls());
@@ -183,15 +183,11 @@ fn no_certificate_is_verified() {
             .setting("ssl_min_protocol_version", "TLSv1")
             .setting("ssl_max_protocol_version", "TLSv1.1"),
     );
-    let mut session = open_as(&old, Prefer, user("anyhow", PASSWORD)).unwrap();
-    assert!(!is_encrypted(&mut session));
-    let error = open_as(&old, Prefer, user("encrypted", PASSWORD));
+    let error = open_as(&old, Prefer, user("anyhow", PASSWORD));
     let error = error.err().unwrap();
     assert_eq!(error.kind(), ErrorKind::Tls);
     assert!(
-        error
-            .message()
-            .contains("in plain text: pg_hba.conf rejects"),
+        error.message().contains("plain text is not tried"),
         "{error}"
     );
 }
