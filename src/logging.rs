@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::io::Write;
 use std::sync::Arc;
 
-use crate::error::{Error, ErrorField};
+use crate::error::{Error, ErrorField, ErrorKind};
 use crate::lock::Mutex;
 use crate::topology::{Change, Instance, InstanceState};
 
@@ -152,6 +152,32 @@ impl fmt::Display for Notice {
     }
 }
 
+/// Returns the server's code for an error: its SQLSTATE, or SQLite's number.
+pub(crate) fn code_of(error: &Error) -> Option<String> {
+    let number = || error.code().map(|code| code.to_string());
+    error.sqlstate().map(str::to_owned).or_else(number)
+}
+
+/// Returns what stands for an error whose message may repeat a value, and `None` for one that is only about the call.
+pub(crate) fn without_values(error: &Error) -> Option<String> {
+    let is_about_the_call = matches!(
+        error.kind(),
+        ErrorKind::Closed
+            | ErrorKind::Timeout
+            | ErrorKind::PoolTimeout
+            | ErrorKind::Cancelled
+            | ErrorKind::Connect
+            | ErrorKind::Tls
+            | ErrorKind::NoLeader
+            | ErrorKind::Disconnected
+    );
+    let kind = error.kind().as_str();
+    match code_of(error) {
+        Some(code) => Some(format!("{kind} (code {code})")),
+        None => (!is_about_the_call).then(|| kind.to_owned()),
+    }
+}
+
 /// The most different warnings of `warn_once`.
 const MOST_WARNED: usize = 1000;
 
@@ -165,6 +191,8 @@ pub(crate) struct Logger {
     log: Option<Arc<LogFn>>,
     event: Option<Arc<EventFn>>,
     notice: Option<Arc<NoticeFn>>,
+    /// The option `report_values`.
+    pub(crate) has_values: bool,
     /// The keys of `warn_once`.
     warned: Arc<Mutex<BTreeSet<u64>>>,
 }
@@ -184,11 +212,32 @@ impl Logger {
 
     /// Reports a notice to the program's function for them, or else as a message.
     pub(crate) fn notice(&self, notice: &Notice) {
-        let text = notice.message();
-        match &self.notice {
-            Some(tell) => tell(notice),
-            None if notice.level() == LogLevel::Warn => self.warn(format_args!("warning: {text}")),
-            None => self.debug(format_args!("notice: {text}")),
+        if let Some(tell) = &self.notice {
+            return tell(notice);
+        }
+        let (level, name) = match notice.level() {
+            LogLevel::Warn => (LogLevel::Warn, "warning"),
+            _ => (LogLevel::Debug, "notice"),
+        };
+        match self.has_values {
+            true => self.write(level, format_args!("{name}: {}", notice.message())),
+            false => self.write(
+                level,
+                format_args!(
+                    "the server sent a {name} (code {}), whose text may repeat a value: set a callback for notices, or \
+                     report_values=on",
+                    notice.sqlstate()
+                ),
+            ),
+        }
+    }
+
+    /// Returns what the log may say of an error that a statement of the program may have caused.
+    pub(crate) fn shown(&self, error: &Error) -> String {
+        match (self.has_values, without_values(error), error.node()) {
+            (false, Some(rest), Some(node)) => format!("{node}: {rest}"),
+            (false, Some(rest), None) => rest,
+            _ => error.to_string(),
         }
     }
 
@@ -246,6 +295,7 @@ impl Logger {
 
     /// Tells of an error that no call returns. `may_write` is false if its statement is known to have changed nothing.
     pub(crate) fn unseen(&self, error: &Error, may_write: bool) {
+        let error = self.shown(error);
         let message = format!("a query whose rows were dropped has failed: {error}");
         match may_write {
             true => self.warn_anyway(&message),

@@ -152,7 +152,7 @@ const SHARED: &[OptionEntry] = &[
     ]),
     field!("multiplexing", pool.multiplexing, multiplexing),
     field!("log_slow", hook.slow, limit),
-    field!("report_values", hook.has_values, switch),
+    field!("report_values", logger.has_values, switch),
 ];
 
 /// The largest values that Linux accepts (`MAX_TCP_KEEPCNT` and `MAX_TCP_KEEPIDLE` in its `include/net/tcp.h`).

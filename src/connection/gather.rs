@@ -284,7 +284,10 @@ impl Writing<'_> {
             return self.trip.failed(&master.rows[..master.sent], error);
         }
         let (logger, count) = (&self.pool.config.logger, master.rows.len());
-        logger.debug(format_args!("{error}; sending {count} rows one by one"));
+        logger.debug(format_args!(
+            "{}; sending {count} rows one by one",
+            logger.shown(&error)
+        ));
         (self.remaining).add(master.rows, error.outcome() == Outcome::Rejected);
     }
 }

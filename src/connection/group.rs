@@ -183,7 +183,8 @@ fn start(pool: &Arc<PoolInner>, runner: Runner) {
         if let Err(error) = run(&own, runner) {
             let logger = &own.config.logger;
             logger.debug(format_args!(
-                "the waiting writes run without group commit: {error}"
+                "the waiting writes run without group commit: {}",
+                logger.shown(&error)
             ));
             own.groups.give_up(runner);
         }

@@ -206,14 +206,16 @@ impl Reporter {
         let hook = &self.pool.config.hook;
         self.open.push_back(Open {
             sql,
-            params: params.filter(|_| hook.has_values).map(OwnedParams::from),
+            params: params
+                .filter(|_| self.pool.config.logger.has_values)
+                .map(OwnedParams::from),
             sets,
             receiver: hook.begin(),
         });
     }
 
     fn push_all(&mut self, items: &[BatchItem]) {
-        let has_values = self.pool.config.hook.has_values;
+        let has_values = self.pool.config.logger.has_values;
         for item in items {
             let before = self.open.len();
             self.push(Arc::clone(&item.sql), None, 1);
@@ -275,7 +277,7 @@ impl Reporter {
                 },
                 database: config.name(),
                 dialect: config.dialect(),
-                has_values: config.hook.has_values,
+                has_values: config.logger.has_values,
                 attempts: &running.attempts,
             };
             config.hook.end(open.receiver, &report, &config.logger);

@@ -85,7 +85,11 @@ fn until_answered<R>(
         if attempt.deadline.has_passed() {
             limit = limit.saturating_mul(2);
         }
-        (recovering.pool.config.logger).debug(format_args!("{error}; reading the page again"));
+        let logger = &recovering.pool.config.logger;
+        logger.debug(format_args!(
+            "{}; reading the page again",
+            logger.shown(&error)
+        ));
         // That the time is up says less than what it was spent on.
         let error = reason
             .filter(|_| error.kind() == ErrorKind::Timeout)

@@ -27,8 +27,6 @@ pub(crate) struct Hook {
     begin: Option<Arc<dyn Fn() -> Receiver + Send + Sync>>,
     /// The option `log_slow`.
     pub(crate) slow: Option<Duration>,
-    /// The option `report_values`.
-    pub(crate) has_values: bool,
 }
 
 impl Hook {

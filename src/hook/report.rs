@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use crate::error::{Error, ErrorKind};
+use crate::logging::without_values;
 use crate::sql::{self, Dialect};
 use crate::value::ValueRef;
 use crate::value::params::ParamsRef;
@@ -67,7 +68,11 @@ impl Report<'_> {
     pub(super) fn shown_sql(&self) -> String {
         match self.has_values {
             true => shortened(self.sql, SHOWN_TEXT),
-            false => sql::redacted(self.sql, self.dialect, SHOWN_TEXT),
+            false if self.dialect.is_postgres() => {
+                sql::redacted(self.sql, self.dialect, SHOWN_TEXT)
+            }
+            // The first step limits the length.
+            false => sql::without_values(&sql::redacted(self.sql, self.dialect, SHOWN_TEXT)),
         }
     }
 
@@ -91,31 +96,9 @@ impl Report<'_> {
     /// Returns the error as a text. A message that may repeat a value is left out unless values are wanted.
     pub(super) fn shown_error(&self) -> Option<String> {
         let error = self.error?;
-        let is_about_the_call = matches!(
-            error.kind(),
-            ErrorKind::Closed
-                | ErrorKind::Timeout
-                | ErrorKind::PoolTimeout
-                | ErrorKind::Cancelled
-                | ErrorKind::Connect
-                | ErrorKind::Tls
-                | ErrorKind::NoLeader
-                | ErrorKind::Disconnected
-        );
-        let kind = error.kind().as_str();
-        Some(match code_of(error) {
-            _ if self.has_values => shortened(&error.to_string(), SHOWN_TEXT),
-            Some(code) => format!("{kind} (code {code})"),
-            None if is_about_the_call => shortened(&error.to_string(), SHOWN_TEXT),
-            None => kind.to_owned(),
-        })
+        let rest = without_values(error).filter(|_| !self.has_values);
+        Some(rest.unwrap_or_else(|| shortened(&error.to_string(), SHOWN_TEXT)))
     }
-}
-
-/// Returns the server's code for an error: its SQLSTATE, or SQLite's number.
-pub(super) fn code_of(error: &Error) -> Option<String> {
-    let number = || error.code().map(|code| code.to_string());
-    error.sqlstate().map(str::to_owned).or_else(number)
 }
 
 /// Returns the name of a kind or an outcome as Python and C spell it: `pool_timeout`.

@@ -4,7 +4,8 @@
 use std::borrow::Cow;
 use std::time::SystemTime;
 
-use crate::hook::report::{Report, code_of, name_of, shortened};
+use crate::hook::report::{Report, name_of, shortened};
+use crate::logging::code_of;
 use crate::net::address::Address;
 use crate::sql;
 use crate::value::Value;

@@ -309,7 +309,8 @@ impl PoolInner {
         if self.backend.report(endpoint, error) {
             let logger = &self.config.logger;
             // An error that names its node already prints the name.
-            match error.node() {
+            let (node, error) = (error.node(), logger.shown(error));
+            match node {
                 Some(_) => logger.debug(format_args!("{error}; reading the topology again")),
                 None => logger.debug(format_args!(
                     "{endpoint}: {error}; reading the topology again"

@@ -272,7 +272,8 @@ impl PoolInner {
             let address = &endpoint.address;
             self.report(address, &error);
             self.config.logger.debug(format_args!(
-                "{address}: opening a connection failed after its call had returned: {error}"
+                "{address}: opening a connection failed after its call had returned: {}",
+                self.config.logger.shown(&error)
             ));
         }
     }

@@ -275,7 +275,8 @@ impl Schedule {
                 && !stop.is_cancelled()
             {
                 logger.debug(format_args!(
-                    "the minimum number of connections cannot be kept open: {error}"
+                    "the minimum number of connections cannot be kept open: {}",
+                    logger.shown(&error)
                 ));
             }
             self.check = Deadline::after(inner.config.pool.health_check_period);

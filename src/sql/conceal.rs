@@ -1,4 +1,4 @@
-//! What can be shown of another client's statement. SQLite takes some names for strings, so these are hidden too.
+//! What can be shown of a statement of SQLite. That takes some names for strings, so these are hidden too.
 //!
 //! Source: <https://sqlite.org/quirks.html#double_quoted_string_literals_are_accepted>.
 
@@ -48,13 +48,32 @@ fn may_be_string(sql: &str, before: &[Token], token: Token, next: Option<&Token>
     // The argument of a pragma and the default of a column need no quotes at all.
     let is_argument = back(0).is_some_and(|one| matches!(one.text(sql), "=" | "("))
         && before.iter().any(|one| one.is_word(sql, "pragma"));
+    // The columns that an INSERT lists: `INTO t ("a", "b")`.
+    let is_listed = |one: &&Token| {
+        matches!(
+            one.kind,
+            TokenKind::Comma | TokenKind::QuotedName | TokenKind::Word
+        )
+    };
+    let is_inserted = || {
+        let count = before.iter().rev().take_while(is_listed).count();
+        back(count).is_some_and(|one| one.kind == TokenKind::Open)
+            && follows(
+                if is_dot(back(count + 2)) {
+                    count + 4
+                } else {
+                    count + 2
+                },
+                "into",
+            )
+    };
     let is_name = is_dot(back(0))
         || is_dot(next)
         || BEFORE_NAME.iter().any(|word| follows(0, word))
         || follows(0, "from") && !follows(1, "distinct");
     is_argument
         || follows(0, "default") && !token.is_word(sql, "values")
-        || token.text(sql).starts_with('"') && !is_name
+        || token.text(sql).starts_with('"') && !is_name && !is_inserted()
 }
 
 #[cfg(test)]
@@ -69,6 +88,10 @@ mod tests {
                 r#"UPDATE "t" SET "a" = ? WHERE "t"."b" IS DISTINCT FROM ?"#,
             ),
             (r#"SELECT `a`, [b] FROM "t""#, r#"SELECT `a`, [b] FROM "t""#),
+            (
+                r#"INSERT INTO "t" ("a", b, "c") VALUES ("s", "s")"#,
+                r#"INSERT INTO "t" ("a", b, "c") VALUES (?, ?)"#,
+            ),
             ("PRAGMA main.key = s", "PRAGMA main.key = ?"),
             (
                 "CREATE TABLE t (a DEFAULT s)",

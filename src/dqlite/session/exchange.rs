@@ -202,7 +202,7 @@ impl DqliteSession {
             self.ahead.note_finalized();
             if !self.channel.is_acknowledgement() {
                 // A statement that the server no longer knows need not be finalized.
-                let error = self.channel.unexpected("EMPTY");
+                let error = self.logger.shown(&self.channel.unexpected("EMPTY"));
                 self.logger.debug(format_args!(
                     "{}: dropping a statement: {error}",
                     self.address

@@ -61,8 +61,8 @@ impl PostgresSession {
             && backoff.pause(&waiting).is_ok()
         {
             let node = self.node().unwrap_or_default();
-            (self.options.logger)
-                .debug(format_args!("{node}: {error}; sending the statement again"));
+            let (logger, shown) = (&self.options.logger, self.options.logger.shown(error));
+            logger.debug(format_args!("{node}: {shown}; sending the statement again"));
             self.recoveries.retries = self.recoveries.retries.saturating_add(1);
             let known = self.statements.get(run.sql).map(Arc::clone);
             match self.run_once(run, known, response, call) {

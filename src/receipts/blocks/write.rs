@@ -101,7 +101,8 @@ impl Writer<'_> {
             // Alone, it gets the error that it has without the option, or none.
             Err(error) if is_refusal(&error) && !is_about_values(&error) => {
                 (self.store.config.logger).debug(format_args!(
-                    "exactly_once: the block of a write was refused: {error}"
+                    "exactly_once: the block of a write was refused: {}",
+                    self.store.config.logger.shown(&error)
                 ));
                 (self.store).explain_lack("the server rejects it in a block with its receipt");
                 match self.session.exec(sql, params, call) {
@@ -293,7 +294,8 @@ impl Writer<'_> {
         let settled = match call.check() {
             Ok(()) => {
                 store.backend.report(self.endpoint, &error);
-                (store.config.logger).debug(format_args!("{error}; asking for the receipt {text}"));
+                let (logger, shown) = (&store.config.logger, store.config.logger.shown(&error));
+                logger.debug(format_args!("{shown}; asking for the receipt {text}"));
                 // An instance has many texts for a master that it has lost. Trying again is worth it after each.
                 if error.kind() == ErrorKind::Database {
                     error = error.with_kind(ErrorKind::Disconnected);

@@ -62,7 +62,10 @@ impl ReceiptSession {
         let store = &*self.store;
         store.backend.report(&self.endpoint, &error);
         let logger = &store.config.logger;
-        logger.debug(format_args!("{error}; asking for the receipt {token}"));
+        logger.debug(format_args!(
+            "{}; asking for the receipt {token}",
+            logger.shown(&error)
+        ));
         let told = settle(&*store.backend, &store.config, question, call);
         let results = after_settling(told, error, &token)?;
         self.take_rollback();

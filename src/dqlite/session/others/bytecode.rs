@@ -112,6 +112,7 @@ impl DqliteSession {
             Ok(Program::unlisted(has_fail))
         });
         let log = |error: &Error| {
+            let error = self.logger.shown(error);
             self.logger.debug(format_args!(
                 "{}: cannot get the SQLite bytecode of a failed write: {error}",
                 self.address
