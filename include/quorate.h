@@ -3027,6 +3027,16 @@ quorate_status quorate_connection_in_transaction(const struct quorate_connection
                                                  struct quorate_error **out_error);
 
 /**
+ * Reports in `out_lost` whether the connection has lost a session that cannot be replaced, so that every statement returns
+ * `QUORATE_STATUS_CLOSED`. A connection pool of your own closes such a connection. Never blocks.
+ *
+ * Since 0.7.0.
+ */
+quorate_status quorate_connection_is_lost(const struct quorate_connection *connection,
+                                          bool *out_lost,
+                                          struct quorate_error **out_error);
+
+/**
  * Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and transaction are
  * invalidated. The handle stays valid, returns `QUORATE_STATUS_CLOSED` from now on, and must still be freed. Closing a
  * second time does nothing, and neither does closing in a child process that has inherited the connection. Blocks for
@@ -5020,8 +5030,8 @@ quorate_status quorate_connection_refuse_listen(const struct quorate_connection 
  * `quorate_connection_socket` is readable.
  *
  * If the connection was lost, first returns the notifications that were already received, and then
- * `QUORATE_STATUS_DISCONNECTED` until the connection listens again. Notifications sent in the meantime are missed: run
- * LISTEN again, which reconnects, and then read what has changed. Returns `QUORATE_STATUS_MISUSE` for a wait in a
+ * `QUORATE_STATUS_DISCONNECTED` from every wait. Notifications sent in the meantime are missed: run
+ * LISTEN on another connection, and then read what has changed. Returns `QUORATE_STATUS_MISUSE` for a wait in a
  * transaction, where the server sends none.
  *
  * Since 0.2.0.

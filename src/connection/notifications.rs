@@ -12,7 +12,6 @@ use crate::pool::driver::Session;
 use crate::pool::inbox::{Inbox, Notification, lost, no_notifications};
 use crate::sql::{Dialect, Facts, Text};
 
-const CHANNELS: &str = "SELECT count(*) FROM pg_catalog.pg_listening_channels()";
 /// The longest name of a channel, in bytes. LISTEN would cut a longer one, which `pg_notify` refuses.
 const MAX_CHANNEL: usize = 63;
 
@@ -60,8 +59,8 @@ impl Connection {
     /// # Errors
     ///
     /// [`ErrorKind::Disconnected`] if the connection was lost, after all notifications that were received before. Later
-    /// ones were missed: run LISTEN again, which reconnects, and then read what has changed. The error is returned until
-    /// the connection listens again. [`ErrorKind::Misuse`] for a wait in a transaction, where the server sends none.
+    /// ones were missed: listen on another connection, and then read what has changed.
+    /// [`ErrorKind::Misuse`] for a wait in a transaction, where the server sends none.
     /// [`ErrorKind::Closed`] if the pool is closed.
     pub fn wait_for_notification(
         &mut self,
@@ -75,7 +74,11 @@ impl Connection {
             return kept.map(Some);
         }
         if inbox.is_lost() {
-            self.check_listens_again(until)?;
+            // Only a session that has run no statement, and so no LISTEN, is ever replaced.
+            if self.session.lost_session_state || self.session.peek().is_none_or(Session::is_broken)
+            {
+                return Err(lost(None));
+            }
             inbox.note_listening();
         }
         let received = self.receive_notification(&inbox, until);
@@ -144,22 +147,6 @@ impl Connection {
             inbox
         });
         Some(Arc::clone(inbox))
-    }
-
-    /// Fails unless the session that has replaced a lost one listens, which a function may have made it do.
-    fn check_listens_again(&mut self, until: Deadline) -> Result<()> {
-        if self.session.peek().is_none_or(Session::is_broken) {
-            return Err(lost(None));
-        }
-        let (own, limit) = (self.deadline, self.next_deadline().min(until));
-        self.deadline = Some(limit);
-        let channels = self.query_row::<i64>(CHANNELS, ());
-        self.deadline = own;
-        match channels {
-            Ok(1..) => Ok(()),
-            Err(error) if error.kind() == ErrorKind::Cancelled => Err(error.into_rolled_back()),
-            _ => Err(lost(None)),
-        }
     }
 
     /// Receives into the inbox. If the connection is lost, the inbox gets that error.

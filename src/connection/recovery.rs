@@ -70,14 +70,14 @@ pub(super) struct RecoveringSession {
     pub(super) unseen: Option<Error>,
     /// Whether a savepoint had opened the transaction in which the last error occurred.
     pub(super) by_savepoint: bool,
-    /// Whether settings were lost with their session, and no call has reported that yet.
+    /// Whether state was lost with its session. That stays so if no other session can be given it.
     pub(super) lost_session_state: bool,
+    /// Whether all state is that of a failed attempt at a transaction, whose next attempt has run nothing yet.
+    pub(super) starts_anew: bool,
     /// `Some` once a session has had state.
     pub(super) settings: Option<Box<Settings>>,
     /// How the program has switched foreign keys since another pool last passed the connection on.
     pub(super) left_foreign_keys: Option<bool>,
-    /// How it has switched them, if it has run nothing since.
-    pub(super) unused_foreign_keys: Option<bool>,
     /// Whether the session is no longer the one that was checked out.
     #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
     pub(super) is_replaced: bool,
@@ -142,9 +142,9 @@ impl RecoveringSession {
             unseen: None,
             by_savepoint: false,
             lost_session_state: false,
+            starts_anew: false,
             settings: None,
             left_foreign_keys: None,
-            unused_foreign_keys: None,
             is_replaced: false,
             answer,
             waited: Duration::ZERO,
@@ -250,10 +250,9 @@ impl RecoveringSession {
                 self.sent = Moment::recent();
             }
             if self.begun == Begun::Next {
-                let was_marked = lease.peek().is_some_and(Session::has_session_state);
                 let first = self.run_first(sql, call, &mut retries, &mut operation);
                 if !matches!(first, Ok(None)) {
-                    self.note_settings(sql, first.as_ref().err(), true, was_marked);
+                    self.note_settings(sql, first.as_ref().err(), true);
                 }
                 match first? {
                     Some(result) => return Ok(result),
@@ -271,8 +270,6 @@ impl RecoveringSession {
             let session = lease.session()?;
             let was_in_transaction = session.in_transaction();
             let was_marked = session.has_session_state();
-            // A statement that was sent ahead has marked the session already.
-            let had_state = was_marked && !is_submitted;
             // The response time of a statement that was sent before is not that of this call.
             let began = (self.pool.cluster.measures_latency() && !is_submitted).then(system::now);
             let restored = carried::restore(&mut self.counters, session, call);
@@ -299,7 +296,7 @@ impl RecoveringSession {
                     if let Some(own) = contending {
                         self.end_contending(own.contender);
                     }
-                    self.note_settings(sql, None, was_in_transaction, had_state);
+                    self.note_settings(sql, None, was_in_transaction);
                     return Ok(result);
                 }
                 Err(error) => error,
@@ -326,7 +323,7 @@ impl RecoveringSession {
             self.lost_session_state |=
                 was_marked && (self.lease.is_none() || retries.has_suspect_text);
             if let Err(error) = &failed {
-                self.note_settings(sql, Some(error), was_in_transaction, had_state);
+                self.note_settings(sql, Some(error), was_in_transaction);
             }
             failed?;
         }
@@ -419,6 +416,7 @@ impl RecoveringSession {
         if !gone || !is_transient(&error) || backoff.pause(call).is_err() {
             return Err(error);
         }
+        let error = self.pool.config.logger.shown(&error);
         self.pool.config.logger.debug(format_args!(
             "{error}; retrying the statement, which was not applied"
         ));

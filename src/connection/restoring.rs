@@ -1,6 +1,7 @@
-//! The steps of a call that keep the session and the [`Settings`] of its connection in step.
-
-use std::sync::Arc;
+//! Whether a connection gets another session after it has lost one, and the steps that give that its [`Settings`].
+//!
+//! It gets none if the lost one may have had state that cannot be made again. On PostgreSQL that is so after any statement of the
+//! program. Picodata keeps no state for a session.
 
 use crate::connection::Connection;
 use crate::connection::recovery::{RecoveringSession, Retries};
@@ -8,20 +9,42 @@ use crate::connection::settings::{Ran, Settings, is_query_only};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::Session;
-use crate::sql::{self, Effect, Text};
+use crate::sql::Text;
 use crate::value::params::{BatchItem, ParamsRef};
 
 impl RecoveringSession {
+    /// Reports whether the program may rely on something in its session, or in one that it has lost.
+    pub(super) fn has_state(&self) -> bool {
+        self.lost_session_state
+            || self.settings.as_ref().is_some_and(|one| !one.is_empty())
+            || self.peek().is_some_and(Session::has_session_state)
+    }
+
+    /// Reports whether the state of a session, if it has any, is more than settings.
+    fn is_irreplaceable(&self) -> bool {
+        self.settings
+            .as_ref()
+            .is_none_or(|one| one.has_other_state())
+    }
+
     /// Fails if `sql` would run without something that a lost session had, and that the next one cannot be given.
     #[cold]
     pub(super) fn check_settings(&mut self, sql: &Text<'_>) -> Result<()> {
-        let is_lost = std::mem::take(&mut self.lost_session_state);
-        let misses_state = is_lost && self.settings.as_mut().is_none_or(|one| one.note_lost());
-        let checked = match &self.settings {
-            _ if misses_state => Err(session_state_lost()),
-            Some(settings) => settings.check(sql),
-            None => Ok(()),
+        if self.lost_session_state && self.starts_anew {
+            (self.lost_session_state, self.settings) = (false, None);
+        }
+        if self.lost_session_state && self.is_irreplaceable() {
+            self.lease = None;
+            self.lose_unbegun();
+            return Err(session_state_lost());
+        }
+        let Some(settings) = &mut self.settings else {
+            return Ok(());
         };
+        if std::mem::take(&mut self.lost_session_state) {
+            settings.note_lost();
+        }
+        let checked = settings.check(sql);
         checked.inspect_err(|_| self.lose_unbegun())
     }
 
@@ -47,69 +70,64 @@ impl RecoveringSession {
         failed.inspect_err(|_| self.lose_unbegun())
     }
 
-    /// Records what a call has left in its session. `had_state` says whether that had state before.
+    /// Records what a call has left in its session.
     #[inline]
     pub(super) fn note_settings(
         &mut self,
         sql: &Text<'_>,
         error: Option<&Error>,
         was_in_transaction: bool,
-        had_state: bool,
     ) {
-        let Some(session) = self.peek().filter(|session| session.has_session_state()) else {
-            return;
-        };
-        let ran = Ran {
-            has_succeeded: error.is_none(),
-            is_unknown: error.is_some_and(|error| error.outcome() == Outcome::Unknown),
-            was_in_transaction,
-            is_in_transaction: session.in_transaction(),
-        };
-        self.follow(sql, &ran, had_state);
+        self.starts_anew = self.starts_anew && sql.is_own() && sql.starts_with("BEGIN");
+        if self.follows_settings() {
+            let ran = Ran {
+                has_succeeded: error.is_none(),
+                is_unknown: error.is_some_and(|error| error.outcome() == Outcome::Unknown),
+                was_in_transaction,
+            };
+            self.follow(sql, &ran);
+        }
+    }
+
+    #[inline]
+    fn follows_settings(&self) -> bool {
+        !self.pool.config.dialect().is_postgres()
+            && self.peek().is_some_and(Session::has_session_state)
     }
 
     #[inline(never)]
-    fn follow(&mut self, sql: &Text<'_>, ran: &Ran, had_state: bool) {
-        let (texts, dialect) = (self.pool.backend.texts(), self.pool.config.dialect());
-        // State that no text explains is reported when it is lost.
+    fn follow(&mut self, sql: &Text<'_>, ran: &Ran) {
+        let texts = self.pool.backend.texts();
+        // State that no text explains cannot be restored.
         if self.settings.is_some() || texts.facts(sql).marks {
-            // SQLite applies a pragma when it prepares it.
-            let new = || Settings::new(dialect, had_state && dialect.is_postgres());
-            self.settings.get_or_insert_with(new).note(sql, texts, ran);
-            (self.unused_foreign_keys)
-                .take_if(|_| !sql.is_empty() && texts.facts(sql).verb != sql::Keyword::Pragma);
-            let may_mark = dialect.is_postgres() || !sql::is_ordinary(sql);
-            // The first statements of a text that fails have run.
-            let has_run =
-                || ran.has_succeeded || !dialect.is_postgres() && texts.facts(sql).has_several();
-            if may_mark && texts.facts(sql).marks && has_run() {
-                self.note_dropped(sql, ran.was_in_transaction);
-            }
+            self.settings.get_or_insert_default().note(sql, texts, ran);
         }
     }
 
     /// Records what a batch that was sent may leave in its session.
-    pub(super) fn note_batch_settings(&mut self, items: &[BatchItem], was_in_transaction: bool) {
-        if self.peek().is_some_and(Session::has_session_state) {
-            let dialect = self.pool.config.dialect();
-            let settings = (self.settings).get_or_insert_with(|| Settings::new(dialect, true));
+    pub(super) fn note_batch_settings(&mut self, items: &[BatchItem], _: bool) {
+        if self.follows_settings() {
             let texts = self.pool.backend.texts();
-            settings.note_batch(items, texts);
-            // Many batches repeat one statement.
-            let equals = items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql));
-            let counted = equals.map(|equal| &*equal[0].sql).filter(|sql| {
-                let facts = texts.facts_of(sql);
-                facts.marks || facts.effect != Effect::None
-            });
-            // A statement may end with a comment.
-            let script = counted.collect::<Vec<_>>().join("\n;");
-            self.note_dropped(&script, was_in_transaction);
-            self.unused_foreign_keys = None;
+            self.settings
+                .get_or_insert_default()
+                .note_batch(items, texts);
         }
     }
 }
 
 impl Connection {
+    /// Reports whether the connection has lost a session that cannot be replaced, so that every statement fails with
+    /// [`ErrorKind::Closed`]. Never blocks, and so does not notice a server that has gone silent.
+    pub fn is_lost(&mut self) -> bool {
+        let own = &mut self.session;
+        if own.pool.is_forked() {
+            return false;
+        }
+        let session = own.lease.as_mut().and_then(|lease| lease.session().ok());
+        let has_ended = session.is_some_and(|one| one.has_session_state() && one.has_ended());
+        (has_ended || own.lost_session_state) && own.is_irreplaceable()
+    }
+
     /// Makes the open transaction refuse writes. SQLite has only a setting of the session for that, which is put back before
     /// the first call after the transaction, however that has ended.
     pub(crate) fn refuse_writes(&mut self) -> Result<()> {
@@ -132,18 +150,18 @@ impl Connection {
             Ok(())
         });
         if is_changed && self.session.lease.is_some() {
-            let new = || Settings::new(dialect, had_state);
+            let new = || Settings::new(had_state);
             (self.session.settings.get_or_insert_with(new)).note_read_only();
         }
         done
     }
 }
 
-/// Returns the error of the first call that would run without a temporary table or a lock.
+/// Returns the error of each call after the loss of a session that cannot be replaced.
 fn session_state_lost() -> Error {
     Error::new(
         ErrorKind::Closed,
-        "the connection was lost after an earlier error, and with it the temporary tables, attached databases and locks of \
-         its session, and the settings that functions have made; set them up again before you continue",
+        "the connection was lost, and is not replaced, since its session may have had settings, temporary tables or locks; close \
+         it, and open another one",
     )
 }

@@ -50,6 +50,8 @@ pub(crate) struct Attempts {
     retries: u32,
     /// The error of the previous attempt.
     before: Option<Error>,
+    /// Whether the session had state before the first attempt, which a later one would not make again.
+    had_state: bool,
 }
 
 impl Attempts {
@@ -62,6 +64,7 @@ impl Attempts {
             deadline,
             retries: 0,
             before: None,
+            had_state: connection.session.has_state(),
         }
     }
 
@@ -74,7 +77,7 @@ impl Attempts {
     /// # Errors
     ///
     /// There is no next attempt. The error is that of the whole transaction.
-    pub(crate) fn again(&mut self, connection: &Connection, error: Error) -> Result<()> {
+    pub(crate) fn again(&mut self, connection: &mut Connection, error: Error) -> Result<()> {
         match next(error.kind(), error.outcome(), self.retries) {
             Next::Stop => return Err(error),
             Next::ReportPrevious => return Err(self.before.take().unwrap_or(error)),
@@ -86,9 +89,13 @@ impl Attempts {
             return Err(error);
         }
         let logger = &connection.session.pool.config.logger;
-        logger.debug(format_args!("retrying the transaction: {error}"));
+        logger.debug(format_args!(
+            "retrying the transaction: {}",
+            logger.shown(&error)
+        ));
         self.retries = self.retries.saturating_add(1);
         self.before = Some(error);
+        connection.session.starts_anew = !self.had_state;
         Ok(())
     }
 }

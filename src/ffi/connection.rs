@@ -299,6 +299,20 @@ pub unsafe extern "C" fn quorate_connection_in_transaction(
     })
 }
 
+/// Reports in `out_lost` whether the connection has lost a session that cannot be replaced, so that every statement returns
+/// `QUORATE_STATUS_CLOSED`. A connection pool of your own closes such a connection. Never blocks.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_is_lost(
+    connection: *const quorate_connection,
+    out_lost: *mut bool,
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, Out(out_lost, "out_lost"), || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        Ok(inside.connection()?.is_lost())
+    })
+}
+
 /// Returns the connection to its pool, after rolling back a transaction on it. Its rows, results and transaction are
 /// invalidated. The handle stays valid, returns `QUORATE_STATUS_CLOSED` from now on, and must still be freed. Closing a
 /// second time does nothing, and neither does closing in a child process that has inherited the connection. Blocks for

@@ -66,8 +66,8 @@ pub unsafe extern "C" fn quorate_connection_refuse_listen(
 /// `quorate_connection_socket` is readable.
 ///
 /// If the connection was lost, first returns the notifications that were already received, and then
-/// `QUORATE_STATUS_DISCONNECTED` until the connection listens again. Notifications sent in the meantime are missed: run
-/// LISTEN again, which reconnects, and then read what has changed. Returns `QUORATE_STATUS_MISUSE` for a wait in a
+/// `QUORATE_STATUS_DISCONNECTED` from every wait. Notifications sent in the meantime are missed: run
+/// LISTEN on another connection, and then read what has changed. Returns `QUORATE_STATUS_MISUSE` for a wait in a
 /// transaction, where the server sends none.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_connection_wait_for_notification(

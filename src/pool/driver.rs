@@ -274,10 +274,20 @@ pub(crate) trait Session: Results {
     /// If the number has changed, something may have been applied in between.
     fn transactions_ended(&self) -> u64;
 
-    /// Reports whether a statement has visibly left something in the session, which its user would miss in another one:
-    /// a setting, a temporary table, a lock. What was there at the last
+    /// Reports whether a statement may have left something in the session, which its user would miss in another one: a setting,
+    /// a temporary table, a lock. On PostgreSQL any statement may, by a function, a trigger or a view. What was there at the last
     /// [`accept_session_state`](Session::accept_session_state) does not count.
     fn has_session_state(&self) -> bool;
+
+    /// Reports whether a text or the server has shown such state.
+    fn has_visible_state(&self) -> bool {
+        self.has_session_state()
+    }
+
+    /// Like [`is_broken`](Session::is_broken), but may look whether the server has closed a session that was unused for a while.
+    fn has_ended(&mut self) -> bool {
+        self.is_broken()
+    }
 
     /// Reports whether [`reset`](Session::reset) has anything to undo, also what a function may have left.
     #[cfg(feature = "r2d2")]

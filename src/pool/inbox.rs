@@ -159,8 +159,8 @@ impl Inbox {
 
 /// Returns the error for notifications that were lost with their session.
 pub(crate) fn lost(cause: Option<Error>) -> Error {
-    let text = "the connection was lost, so notifications may have been missed; run LISTEN again, and then read what \
-                has changed meanwhile";
+    let text = "the connection was lost, so notifications may have been missed; listen on another connection, and then \
+                read what has changed meanwhile";
     match cause {
         Some(cause) => cause.with_kind(ErrorKind::Disconnected).and(text),
         None => Error::new(ErrorKind::Disconnected, text),

@@ -16,6 +16,7 @@ use crate::postgres::error::{Cause, Failure};
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::settings::Settings;
 use crate::postgres::unasked::Unasked;
+use crate::postgres::unnoticed::Hiding;
 
 /// The size of a message's tag and length, in bytes. The length counts itself but not the tag.
 const HEADER: usize = 5;
@@ -72,6 +73,7 @@ pub(crate) struct Channel {
     /// The settings that the server has reported for the session.
     pub(crate) settings: Settings,
     pub(crate) unasked: Unasked,
+    pub(crate) hiding: Hiding,
     /// How often the server has warned that it no longer waits for a synchronous standby.
     pub(crate) unreplicated: u64,
 }
@@ -177,6 +179,7 @@ impl Channel {
             end: None,
             settings: Settings::default(),
             unasked: Unasked::new(options),
+            hiding: Hiding::default(),
             unreplicated: 0,
         }
     }

@@ -35,6 +35,7 @@ const SYNC: u8 = b'S';
 
 /// The size of a Sync, which ends the messages of a [`Template`], in bytes.
 pub(crate) const SYNC_SIZE: usize = 5;
+const EXECUTE_SIZE: usize = 10;
 
 /// The code for a statement in Describe and Close. Describing the statement, not the portal, is
 /// known to work on Picodata.
@@ -227,9 +228,14 @@ pub(crate) fn begin_transaction(out: &mut Vec<u8>) -> Result<()> {
 /// Appends the messages that run a text without parameters or rows in a portal, with no Sync.
 pub(crate) fn command(text: &str, portal: &str, out: &mut Vec<u8>) -> Result<()> {
     parse("", text, std::iter::empty(), out)?;
+    run_command("", portal, out)
+}
+
+/// Like [`command`], for a statement that is prepared already.
+pub(crate) fn run_command(statement: &str, portal: &str, out: &mut Vec<u8>) -> Result<()> {
     message(BIND, out, |out| {
         put_text(portal, out)?;
-        put_text("", out)?;
+        put_text(statement, out)?;
         // No formats of parameters, no values, and no formats of columns.
         (0..3).try_for_each(|_| put_count(0, out))
     })?;
@@ -238,7 +244,6 @@ pub(crate) fn command(text: &str, portal: &str, out: &mut Vec<u8>) -> Result<()>
 
 /// Has the request at the end of `out` run a [`command`] between its Bind and its Execute.
 pub(crate) fn command_after_bind(text: &str, out: &mut Vec<u8>) -> Result<()> {
-    const EXECUTE_SIZE: usize = 10;
     // The portal without a name is taken.
     const PORTAL: &str = "quorate_command";
     out.truncate(out.len().saturating_sub(EXECUTE_SIZE + SYNC_SIZE));
@@ -247,6 +252,13 @@ pub(crate) fn command_after_bind(text: &str, out: &mut Vec<u8>) -> Result<()> {
         out.push(b'P');
         put_text(PORTAL, out)
     })?;
+    execute(out)
+}
+
+/// Has the request at the end of `out` describe another statement before its Execute.
+pub(crate) fn describe_after_bind(name: &str, out: &mut Vec<u8>) -> Result<()> {
+    out.truncate(out.len().saturating_sub(EXECUTE_SIZE + SYNC_SIZE));
+    describe(name, out)?;
     execute(out)
 }
 
@@ -286,7 +298,7 @@ fn of_statement(tag: u8, name: &str, out: &mut Vec<u8>) -> Result<()> {
     })
 }
 
-fn parse(
+pub(crate) fn parse(
     name: &str,
     text: &str,
     types: impl ExactSizeIterator<Item = u32>,

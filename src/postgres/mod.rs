@@ -8,7 +8,7 @@
 //! | `login` | opens sessions: TLS and authentication; `options`, `encryption`, `reset_rule`: their options |
 //! | `session` | runs one statement at a time, or a batch; `cancellations`: the threads that stop one |
 //! | `kind` | how a text is sent |
-//! | `statements` | a prepared statement; `narrow_params`: when its types are checked |
+//! | `statements` | a prepared statement; `narrow_params`: when its types are checked; `unnoticed`: what outdates it without the server's knowledge |
 //! | `response` | reads the response to a request, message by message, and its rows |
 //! | `channel` | sends and receives whole messages, and counts the outstanding responses |
 //! | `message` | encodes the messages that run a statement, and decodes the server's description of one. No I/O |
@@ -45,6 +45,7 @@ pub(crate) mod session;
 pub(crate) mod settings;
 pub(crate) mod statements;
 pub(crate) mod unasked;
+pub(crate) mod unnoticed;
 pub(crate) mod value;
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use crate::postgres::message::{CopyFormat, Described};
 use crate::postgres::outcome::Evidence;
 use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::server_error::ServerError;
+use crate::postgres::unnoticed::Prelude;
 
 /// The command tags of a commit and of a rollback, whichever of them was requested.
 const COMMITTED: &[u8] = b"COMMIT\0";
@@ -108,6 +109,15 @@ pub(crate) const TO_TEXT: &[Part] = &[
 ];
 /// The response to preparing a text.
 pub(crate) const TO_PARSE: &[Part] = &[Part::Parsed, Part::Parameters, Part::Columns];
+/// The same with its witness.
+pub(crate) const TO_PARSE_WITNESSED: &[Part] = &[
+    Part::Parsed,
+    Part::Parameters,
+    Part::Columns,
+    Part::Own(PARSE_COMPLETE_TAG),
+    Part::Own(PARAMETER_DESCRIPTION_TAG),
+    Part::Own(ROW_DESCRIPTION_TAG),
+];
 /// The response to a simple query.
 pub(crate) const TO_QUERY: &[Part] = &[Part::Results];
 /// The responses to a COPY, which is a simple query.
@@ -145,6 +155,10 @@ pub(crate) struct Response {
     pub(crate) shares_sync: bool,
     /// Whether the request has a row limit, at which the rows end without a command tag.
     pub(crate) is_limited: bool,
+    /// The command before the statement's Bind, until it has completed.
+    pub(crate) prelude: Option<Prelude>,
+    /// Whether the request prepares a witness, or describes one that has not been answered yet.
+    pub(crate) has_witness: bool,
 }
 
 /// The progress of reading a response, as far as it has been received.
@@ -176,6 +190,8 @@ impl Response {
             has_selected: false,
             shares_sync: false,
             is_limited: false,
+            prelude: None,
+            has_witness: false,
         }
     }
 
@@ -305,6 +321,9 @@ impl Response {
 
     /// Processes a message that is neither a row nor the end.
     fn read(&mut self, head: Head, channel: &mut Channel) -> Result<(), Failure> {
+        if (self.has_witness || self.prelude.is_some()) && self.read_check(head, channel) {
+            return Ok(());
+        }
         let body = channel.body(head);
         if head.tag == ERROR_RESPONSE_TAG {
             let answer = ServerError::parse(body).map_err(Failure::broken)?;
@@ -400,6 +419,37 @@ impl Response {
             _ => return Err(Failure::broken(unexpected(head.tag))),
         }
         Ok(())
+    }
+
+    /// Processes a message of the [checks](crate::postgres::unnoticed) around a Bind. Returns false if it is another one. The
+    /// statement counts as bound only when its witness has been described.
+    fn read_check(&mut self, head: Head, channel: &mut Channel) -> bool {
+        let is_at_bind = self.is_unbound() || self.is_in_check() || self.parts == TO_MANY;
+        if !is_at_bind || self.error.is_some() {
+            return false;
+        }
+        match (head.tag, self.prelude) {
+            (CLOSE_COMPLETE_TAG | PARSE_COMPLETE_TAG, Some(_))
+            | (BIND_COMPLETE_TAG, _)
+            | (PARAMETER_DESCRIPTION_TAG, None) => {}
+            (DATA_ROW_TAG, Some(_)) => {
+                let body = channel.stream.consumed(channel.body(head).len());
+                channel.hiding.note_row(body);
+            }
+            (COMMAND_COMPLETE_TAG, Some(prelude)) => {
+                channel.hiding.note_done(prelude);
+                self.prelude = None;
+            }
+            (ROW_DESCRIPTION_TAG, None) => {
+                (self.has_witness, self.evidence.has_begun) = (false, true);
+                match self.parts == TO_MANY {
+                    true => self.takes_rows = true,
+                    false => self.go_on(),
+                }
+            }
+            _ => return false,
+        }
+        true
     }
 
     /// Moves on to the next part.

@@ -9,7 +9,7 @@
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
 //! | `pipeline` | the statements of several callers in one round trip |
 //! | `commit` | a COMMIT behind statements of the driver |
-//! | `stop` | cancels a statement whose call has ended; `unread_rows`: ends a query early without undoing it |
+//! | `stop` | cancels a statement whose call has ended; `late_stop`: if that takes longer; `unread_rows`: ends a query early without undoing it |
 //! | `copy` | COPY from and to the program; `listen`: waits for notifications |
 //! | `reset` | undoes what a user has left in the session |
 //! | `state` | the flags of the transaction, and of what a user has left |
@@ -20,6 +20,7 @@ mod batch;
 mod commit;
 mod copy;
 mod declared;
+mod late_stop;
 mod listen;
 mod pipeline;
 mod prepare;
@@ -41,6 +42,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::Moment;
 use crate::net::socket::{Idle, Socket};
@@ -69,6 +71,7 @@ use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::Response;
 use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
+use crate::postgres::session::late_stop::LateStop;
 use crate::postgres::session::prepare::Names;
 use crate::postgres::session::run::Run;
 use crate::postgres::session::state::{Doubts, Leftovers, Transaction};
@@ -123,6 +126,7 @@ pub(crate) struct PostgresSession {
     copy: Option<Box<copy::RunningCopy>>,
     /// A request that the server had not passed on in time, until the session is given up.
     cancel_request: Option<CancelRequest>,
+    late_stop: Option<Arc<Mutex<LateStop>>>,
 }
 
 impl PostgresSession {
@@ -159,6 +163,7 @@ impl PostgresSession {
             sent_ahead: Moment::LONG_AGO,
             copy: None,
             cancel_request: None,
+            late_stop: None,
         }
     }
 
@@ -173,6 +178,9 @@ impl PostgresSession {
         self.resumption = None;
         if self.channel.is_broken {
             return Err(given_up());
+        }
+        if let Some(stop) = self.late_stop.clone() {
+            self.finish_stop(&stop, call)?;
         }
         if self.was_closed() {
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
@@ -407,7 +415,7 @@ impl Session for PostgresSession {
     }
 
     fn idle(&mut self) -> Idle {
-        if self.reading.is_open() || !self.batch.is_empty() {
+        if self.reading.is_open() || !self.batch.is_empty() || self.late_stop.is_some() {
             return Idle::UnexpectedData;
         }
         if self
@@ -430,7 +438,7 @@ impl Session for PostgresSession {
     }
 
     fn in_transaction(&self) -> bool {
-        let idle = !self.reading.is_open() && self.batch.is_empty();
+        let idle = !self.reading.is_open() && self.batch.is_empty() && self.late_stop.is_none();
         let status = self.channel.transaction_status().filter(|_| idle);
         status.map_or(self.transaction.is_open(), |status| status != b'I')
     }
@@ -440,7 +448,15 @@ impl Session for PostgresSession {
     }
 
     fn has_session_state(&self) -> bool {
+        self.leftovers.is_possible() || self.has_visible_state()
+    }
+
+    fn has_visible_state(&self) -> bool {
         self.leftovers.is_visible() || self.channel.has_changed_settings()
+    }
+
+    fn has_ended(&mut self) -> bool {
+        self.channel.is_broken || self.was_closed()
     }
 
     #[cfg(feature = "r2d2")]
@@ -449,7 +465,7 @@ impl Session for PostgresSession {
     }
 
     fn reset(&mut self) -> bool {
-        self.start_reset()
+        self.late_stop.is_none() && self.start_reset()
     }
 
     fn accept_session_state(&mut self) {
@@ -670,8 +686,11 @@ impl Results for PostgresSession {
 
 impl DeferredBegin for PostgresSession {
     fn may_begin_later(&mut self) -> bool {
+        // If the session cannot be replaced, the call that begins must fail: only then does another pool take a new connection.
         self.options.server == Server::Postgres
+            && !(self.has_session_state() && self.has_ended())
             && self.channel.is_at_rest()
+            && self.late_stop.is_none()
             && !self.in_transaction()
     }
 
@@ -692,6 +711,7 @@ impl DeferredBegin for PostgresSession {
         match self.reading.is_open() || status.is_some_and(|status| status != b'I') {
             _ if self.is_broken() => BeginStatus::Lost,
             _ if is_unsent => BeginStatus::Unsent,
+            _ if self.late_stop.is_some() && self.transaction.is_open() => BeginStatus::Open,
             true => BeginStatus::Open,
             false => BeginStatus::Lost,
         }

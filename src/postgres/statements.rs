@@ -12,7 +12,7 @@ use crate::net::traffic::Weight;
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
 use crate::postgres::kind::Kind;
-use crate::postgres::message::{Described, Template};
+use crate::postgres::message::{self, Described, Template};
 use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
@@ -20,6 +20,7 @@ use crate::postgres::picodata::weight::Runs;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
+use crate::postgres::unnoticed::Prelude;
 use crate::postgres::value::check::Checks;
 use crate::postgres::value::decode::Form;
 use crate::postgres::value::encode::{BINARY, TEXT, base, check_doubles, is_decimal_text};
@@ -37,6 +38,12 @@ const RECOGNISED_BY: usize = 24;
 pub(crate) struct Prepared {
     /// `None` if the statement is parsed again each time it is run.
     pub(crate) name: Option<Box<str>>,
+    /// The name of its [witness](crate::postgres::unnoticed).
+    pub(crate) witness: Option<Box<str>>,
+    /// Whether the server keeps it, and it may name a table.
+    may_be_hidden: bool,
+    /// Whether it asks for a number that an earlier statement has taken from a sequence.
+    pub(crate) recalls_number: bool,
     /// The types of its parameters.
     pub(crate) params: Box<[Type]>,
     checks: Checks,
@@ -221,6 +228,18 @@ impl Prepared {
             shape,
             server,
             template: Template::new(name, &asked.text, server, params.iter(), &formats)?,
+            witness: None,
+            recalls_number: server == Server::Postgres
+                && ["currval", "lastval"]
+                    .iter()
+                    .any(|word| sql::names(asked.sql, word))
+                && !sql::names(asked.sql, "nextval"),
+            may_be_hidden: name.is_some()
+                && !asked.kind.facts.is_own
+                && (asked.kind.facts.verb.is_dml()
+                    || ["from", "into", "update", "table"]
+                        .iter()
+                        .any(|word| sql::names(asked.sql, word))),
             name: asked.name,
             checks: match asked.kind.facts.is_own || params.is_empty() {
                 true => Checks::default(),
@@ -272,8 +291,10 @@ impl Prepared {
     pub(crate) fn request(
         &self,
         given: StatementParams<'_>,
+        prelude: Option<Prelude>,
         requests: &mut Requests<'_>,
     ) -> Result<Response> {
+        let prelude = self.write_prelude(prelude, requests.messages)?;
         match given {
             StatementParams::Values(params) => {
                 let values = self.bind(params)?;
@@ -301,7 +322,30 @@ impl Prepared {
             Some(_) => TO_PREPARED,
             None => TO_TEXT,
         };
-        Ok(Response::new(parts, requests.end()).of(self.kind.evidence()))
+        let has_witness = self.write_witness(requests.messages)?;
+        let mut response = Response::new(parts, requests.end()).of(self.kind.evidence());
+        (response.prelude, response.has_witness) = (prelude, has_witness);
+        Ok(response)
+    }
+
+    /// Writes the command that is due before a Bind, and returns it, unless this statement needs none.
+    #[inline]
+    pub(crate) fn write_prelude(
+        &self,
+        due: Option<Prelude>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Prelude>> {
+        let prelude = due.filter(|_| self.may_be_hidden);
+        prelude.map(|one| one.write(out).map(|()| one)).transpose()
+    }
+
+    /// Has the request at the end of `out` describe the witness. Returns false if there is none.
+    #[inline]
+    pub(crate) fn write_witness(&self, out: &mut Vec<u8>) -> Result<bool> {
+        match &self.witness {
+            Some(name) => message::describe_after_bind(name, out).map(|()| true),
+            None => Ok(false),
+        }
     }
 
     /// Writes the messages that run a named statement with these parameters.

@@ -262,6 +262,14 @@ impl Session for ReceiptSession {
         self.reported.has_session_state(self.inner.as_deref())
     }
 
+    fn has_visible_state(&self) -> bool {
+        (self.inner.as_deref()).map_or_else(|| self.has_session_state(), Session::has_visible_state)
+    }
+
+    fn has_ended(&mut self) -> bool {
+        self.is_broken() || self.inner().is_ok_and(Session::has_ended)
+    }
+
     #[cfg(feature = "r2d2")]
     fn needs_reset(&self) -> bool {
         self.inner.as_deref().is_none_or(Session::needs_reset)

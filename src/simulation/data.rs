@@ -69,6 +69,9 @@ impl Statement {
             "SELECT 1 WHERE pg_catalog.to_regclass('_pico_instance') IS NOT NULL" | DEFINITIONS => {
                 Statement::Nothing
             }
+            _ if sql.starts_with("SELECT pg_catalog.lag(") || sql.contains("pg_my_temp_schema") => {
+                Statement::Nothing
+            }
             _ if sql.contains("pg_locks") => Statement::One,
             _ if sql.contains("CREATE VIRTUAL") || sql.contains("wait_event_type") => {
                 Statement::Nothing

@@ -28,6 +28,7 @@
 //! | `row_insert` | does it insert one row? which text inserts many in the same way? |
 //! | `marks` | which text has numbers for Picodata's own `?`? |
 //! | `tables` | which table does it write, and does it name others? |
+//! | `stored_columns` | into which columns does it store values? |
 //! | `table_query` | can its rows be read page by page? |
 //! | `block_write` | does a write do the same in a block of Picodata, and how are its rows counted there? |
 //! | `work` | does it need a receipt, and can it run in the transaction that has one? |
@@ -63,6 +64,7 @@ mod spans;
 mod split;
 mod sqlite;
 pub(crate) mod statement_cache;
+mod stored_columns;
 mod table_query;
 mod tables;
 mod texts;
@@ -106,7 +108,7 @@ pub(crate) use crate::sql::placeholder::{
 pub(crate) use crate::sql::redact::{command_and_table, redacted};
 pub(crate) use crate::sql::row_insert::{RowInsert, inserts_one_row};
 pub(crate) use crate::sql::session::{SessionEffect, only_sets_up_session};
-pub(crate) use crate::sql::settings::{ALL_SETTINGS, Changes, Setting, is_on};
+pub(crate) use crate::sql::settings::{Changes, Setting, is_on};
 pub(crate) use crate::sql::shape::{Keyword, Statements, command, is_ddl, shape};
 pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::spans::Span;
@@ -115,6 +117,7 @@ pub(crate) use crate::sql::sqlite::{
     Attached, Pragma, attached, calls_optimize, dropped_table, has_conflict_clause, pragma,
     selects_from_target, vacuums_into, with_texts,
 };
+pub(crate) use crate::sql::stored_columns::query_of_stored;
 pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{
     has_insert, is_call, may_name_several_tables, may_name_table, written_table,

@@ -201,7 +201,7 @@ fn a_request_that_arrives_after_its_settlement_is_refused() {
         let mut connection = pool.acquire().unwrap();
         connection.exec(INSERT, [0]).unwrap();
         // What precedes the request that commits: BEGIN, and on PostgreSQL the statement.
-        let before = if url.starts_with("dqlite") { 24 } else { 120 };
+        let before = if url.starts_with("dqlite") { 24 } else { 160 };
         proxy.hold_after(Direction::ToServer, before);
         let cancel = connection.cancel_handle();
         let error = std::thread::scope(|scope| {

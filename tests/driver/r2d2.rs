@@ -131,10 +131,10 @@ fn what_a_customizer_sets_holds_at_each_checkout() {
             let (user, process): (String, i32) = connection.query_row(who, ()).unwrap();
             assert_eq!(user, "clerk", "{sql}, checkout {round}");
             if round == 2 {
-                // The user goes on in a new session, which the next one must not get.
+                // The next user must not get the lost connection.
                 let end = format!("SELECT pg_terminate_backend({process}, 60000)");
                 admin.exec(end, ()).unwrap();
-                assert!((0..3).any(|_| connection.ping().is_ok()));
+                assert!((0..3).all(|_| connection.ping().is_err()));
             }
         }
     }

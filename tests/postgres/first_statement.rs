@@ -71,7 +71,9 @@ fn a_connection_lost_before_the_first_statement_is_replaced() {
     // Its response is lost: nothing of it was applied, so it can be sent again.
     transaction.commit().unwrap();
     connection.exec(INSERT, [2]).unwrap();
-    let mut transaction = connection.begin(MODE).unwrap();
+    // Only a connection that has run nothing since its checkout is replaced.
+    drop(connection);
+    let mut transaction = pool.begin(MODE).unwrap();
     proxy.cut_after(1);
     transaction.exec(INSERT, [3]).unwrap();
     // The second one is not the first any more.

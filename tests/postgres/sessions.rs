@@ -141,39 +141,26 @@ fn configured_settings_are_kept() {
     assert_eq!(text(&pool, seen), first);
 }
 
-/// A statement that did not reach the server is retried on another
-/// connection, but not in another schema.
 #[test]
-fn a_lost_session_has_its_settings_restored_and_its_tables_reported() {
-    let (cluster, pool) = start();
-    let mut connection = pool.acquire().unwrap();
-    let path = |connection: &mut quorate::Connection| {
-        connection.query_row::<String>("SELECT current_setting('search_path')", ())
-    };
-    let end = |connection: &mut quorate::Connection| {
-        let pid: i32 = connection.query_row("SELECT pg_backend_pid()", ()).unwrap();
-        let ended = format!("SELECT pg_terminate_backend({pid}, 10000)");
-        assert_eq!(cluster.sql(&ended), "t");
-    };
-    end(&mut connection);
-    // The first response may be the server's message that it closes the connection.
-    let errors = [(); 2].map(|()| path(&mut connection).err());
-    assert!(errors[1].is_none(), "{errors:?}");
-    connection.exec("SET search_path TO app", ()).unwrap();
-    end(&mut connection);
-    let paths = [(); 2].map(|()| path(&mut connection).ok());
-    assert!(paths[0].as_ref().is_none_or(|path| path == "app"));
-    assert_eq!(paths[1].as_deref(), Some("app"));
-    connection.exec("CREATE TEMP TABLE t (n int)", ()).unwrap();
-    end(&mut connection);
-    let errors = [(); 3].map(|()| path(&mut connection).err());
-    let told = errors
-        .iter()
-        .flatten()
-        .find(|error| error.kind() == ErrorKind::Closed);
-    assert!(told.unwrap().message().contains("temporary"), "{errors:?}");
-    assert!(errors[2].is_none(), "{errors:?}");
-    assert_eq!(path(&mut connection).unwrap(), "app");
+fn a_transaction_is_repeated_on_another_session_only_if_the_lost_one_had_run_nothing_before() {
+    let (_cluster, pool) = start();
+    for has_run in [false, true] {
+        let (mut connection, mut runs) = (pool.acquire().unwrap(), 0);
+        if has_run {
+            connection.exec("SELECT 1", ()).unwrap();
+        }
+        let done = connection.transaction(TransactionMode::Deferred, |transaction| {
+            runs += 1;
+            transaction.exec("SELECT 1", ())?;
+            transaction.exec(
+                "SELECT pg_terminate_backend(pg_backend_pid()) WHERE $1",
+                [runs == 1],
+            )
+        });
+        let expected = has_run.then_some(ErrorKind::Closed);
+        assert_eq!(done.err().map(|error| error.kind()), expected);
+        assert_eq!(connection.is_lost(), has_run);
+    }
 }
 
 #[test]
@@ -319,11 +306,11 @@ fn a_text_without_a_statement_does_nothing() {
 fn a_connection_that_the_server_has_closed_is_replaced_before_a_statement_is_sent() {
     let cluster = PostgresCluster::start(&PostgresOptions::new().user("app", "", Auth::Trust));
     let pool = Pool::open(&format!("postgres://app@{}/postgres", cluster.address())).unwrap();
-    // A program that keeps connections, such as database/sql, does not ask the pool for each call.
-    let mut connection = pool.acquire().unwrap();
     let select =
         |connection: &mut Connection| connection.query_row::<(i32,)>("SELECT pg_backend_pid()", ());
-    let first = select(&mut connection).unwrap();
+    let first = select(&mut pool.acquire().unwrap()).unwrap();
+    // The pool is not asked again between the checkout and the first call.
+    let mut connection = pool.acquire().unwrap();
     let end = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'app'";
     cluster.sql(end);
     std::thread::sleep(std::time::Duration::from_millis(100));

@@ -278,8 +278,8 @@ fn a_batch_sees_the_columns_that_it_has_changed() {
 #[test]
 fn a_lost_transaction_is_unknown_only_if_it_had_ended_before() {
     let (cluster, pool) = start();
-    let mut connection = pool.acquire().unwrap();
-    let mut lose = |begin: &[&str], expected: &str| {
+    let lose = |begin: &[&str], expected: &str| {
+        let mut connection = pool.acquire().unwrap();
         for sql in begin {
             connection.exec(sql, ()).unwrap();
         }
@@ -290,11 +290,13 @@ fn a_lost_transaction_is_unknown_only_if_it_had_ended_before() {
         let error = connection.exec("SELECT 1", ()).unwrap_err();
         assert!(error.message().contains(expected), "{error}");
         connection.exec("ROLLBACK", ()).unwrap();
-        // A complete transaction leaves nothing behind.
-        connection.begin(MODE).unwrap().commit().unwrap();
+        assert_eq!(
+            connection.begin(MODE).unwrap_err().kind(),
+            ErrorKind::Closed
+        );
     };
     lose(&["BEGIN"], "nothing of it was applied");
-    lose(&["BEGIN"], "nothing of it was applied");
+    let mut connection = pool.acquire().unwrap();
     let mut transaction = connection.begin(MODE).unwrap();
     transaction.exec("COMMIT AND CHAIN", ()).unwrap();
     let (pid,): (i32,) = transaction

@@ -557,6 +557,10 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "quorate_connection_change_user",
         "depends on an option: the tests of Go and Python",
     ),
+    (
+        "quorate_connection_is_lost",
+        "needs a session that ends: the tests of Go",
+    ),
     ("quorate_retry_", "has no state: steps.c"),
     ("quorate_status_is_transient", "has no state: steps.c"),
     (

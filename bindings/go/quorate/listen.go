@@ -27,7 +27,7 @@ func Listen(ctx context.Context, conn *sql.Conn, channel string) error {
 // session; the timeout option does not apply. Notifications that arrive during other calls are queued for this one.
 //
 // An error of kind KindDisconnected means that the connection was lost, and that notifications may have been missed. Call
-// Listen again, which reconnects, and then query for what has changed.
+// Listen on another connection, and then query for what has changed.
 func WaitForNotification(ctx context.Context, conn *sql.Conn) (next *Notification, err error) {
 	err = withConn(conn, func(own *sqldriver.Conn) error {
 		next, err = own.Native().WaitForNotification(ctx)

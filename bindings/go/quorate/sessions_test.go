@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -147,4 +148,31 @@ func TestOnlyAlwaysResetsASessionInThePoolOfDatabaseSQL(t *testing.T) {
 			t.Errorf("%s: the session was replaced", option)
 		}
 	}
+}
+
+// sql.DB takes another connection for one whose session has ended. A sql.Conn cannot, and runs nothing without its state.
+func TestOnlyThePoolOfDatabaseSQLReplacesALostSession(t *testing.T) {
+	cluster, ctx := testcluster.Picodata(t), context.Background()
+	db, other := openPostgres(t, cluster), openPostgres(t, cluster)
+	db.SetMaxOpenConns(1)
+	end := func(on querier) {
+		ask[bool](t, other, "SELECT pg_terminate_backend($1, 20000)", ask[int](t, on, "SELECT pg_backend_pid()"))
+		// The driver looks at the socket of a session that was unused for 20 ms.
+		time.Sleep(50 * time.Millisecond)
+	}
+	end(db)
+	ask[int](t, db, "SELECT 1")
+	end(db)
+	tx, err := db.Begin()
+	must(t, err)
+	ask[int](t, tx, "SELECT 1")
+	must(t, tx.Commit())
+	end(db)
+	conn, err := db.Conn(ctx)
+	must(t, err)
+	end(conn)
+	if _, err := conn.ExecContext(ctx, "SELECT 1"); !errors.Is(err, driver.ErrBadConn) {
+		t.Errorf("the lost connection returned %v", err)
+	}
+	ask[int](t, db, "SELECT 1")
 }

@@ -56,6 +56,8 @@ class Delay:
                 due, data = late.get()
                 time.sleep(max(0.0, due - time.monotonic()))
                 if not data:
+                    # Closing alone tells the peer nothing while another thread reads.
+                    target.shutdown(socket.SHUT_RDWR)
                     target.close()
                     return
                 target.sendall(data)

@@ -57,7 +57,7 @@ def test_a_listener_that_never_waits_is_logged(picodata: str) -> None:
     assert any("listens no longer" in text for text in messages)
 
 
-def test_notify_handlers_are_called_after_calls_and_a_loss_is_raised_once(picodata: str, table: str) -> None:
+def test_notify_handlers_are_called_after_calls_and_a_loss_is_raised(picodata: str, table: str) -> None:
     heard: list[object] = []
 
     def handler(notify: quorate.Notify) -> None:
@@ -69,24 +69,15 @@ def test_notify_handlers_are_called_after_calls_and_a_loss_is_raised_once(picoda
         with connection.transaction():
             connection.execute("SELECT pg_notify(?, n::text) FROM generate_series(1, 2) n", (table,))
         assert heard == ["1", "2"]
+        connection.remove_notify_handler(handler)
+        connection.execute(f"NOTIFY {table}, '3'")
+        assert (heard, next(connection.notifies(timeout=20)).payload) == (["1", "2"], "3")
         [(pid,)] = connection.execute("SELECT pg_backend_pid()").fetchall()
         connection.pool.exec("SELECT pg_terminate_backend(?)", (pid,))
-        errors: list[str] = []
-
-        def runs_after_it_is_told() -> bool:
-            try:
-                connection.execute("SELECT 1")
-            except quorate.Error as error:
-                errors.append(str(error))
-                return False
-            return any("may have been missed" in text for text in errors)
-
-        wait_for(runs_after_it_is_told)
-        connection.execute(f"LISTEN {table}")
-        connection.execute(f"NOTIFY {table}, '3'")
-        connection.remove_notify_handler(handler)
-        connection.execute(f"NOTIFY {table}, '4'")
-        assert (heard, next(connection.notifies(timeout=20)).payload) == (["1", "2", "3"], "4")
+        with pytest.raises(quorate.OperationalError, match="may have been missed"):
+            next(connection.notifies(timeout=20))
+        with pytest.raises(quorate.InterfaceError, match="is not replaced"):
+            connection.execute("SELECT 1")
 
 
 def test_an_event_loop_waits_for_the_socket(picodata: str, table: str) -> None:

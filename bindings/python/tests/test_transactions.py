@@ -340,14 +340,15 @@ def test_begin_after_an_error(picodata: str, filled: str) -> None:
         with pytest.raises(quorate.ProgrammingError, match="open already"):
             connection.begin()
         connection.rollback()
-        # A transaction that was lost is run again as a whole, as its error says.
+        # A transaction that was lost is run again as a whole, on another connection.
         connection.execute(f"INSERT INTO {filled} VALUES (3)")
         process = connection.execute("SELECT pg_backend_pid()").fetchone()
         other.execute("SELECT pg_terminate_backend(?)", process).fetchall()
         with pytest.raises(quorate.OperationalError, match="run it again"):
             connection.begin()
-        connection.begin()
-        connection.execute(f"INSERT INTO {filled} VALUES (4)")
+        with pytest.raises(quorate.InterfaceError, match="is not replaced"):
+            connection.begin()
+        other.execute(f"INSERT INTO {filled} VALUES (4)")
     assert ids(picodata, filled) == [1, 2, 4]
 
 

@@ -87,7 +87,7 @@ impl GatheredInserts for PostgresSession {
         let values = rows.iter().filter_map(|row| plan.rows.get(*row));
         let values: Vec<_> = values.flatten().map(Value::as_ref).collect();
         let params = StatementParams::Values(ParamsRef::Positional(&values));
-        let response = (self.channel).queue(|requests| prepared.request(params, requests))?;
+        let response = (self.channel).queue(|requests| prepared.request(params, None, requests))?;
         self.note_sent(&prepared.kind);
         // What the socket does not accept now is sent while the response is awaited.
         self.channel.send_now();

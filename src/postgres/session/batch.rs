@@ -31,6 +31,7 @@ use crate::postgres::statements::{
     Prepared, StatementParams, ToDescribe, Typing, format_of_text, in_order, rewritten, style_of,
     untyped,
 };
+use crate::postgres::unnoticed::{Prelude, may_hide};
 use crate::postgres::value::encode::check_doubles;
 use crate::sql::{Dialect, Placeholders, Text};
 use crate::value::params::{BatchItem, Params, check_count};
@@ -193,18 +194,26 @@ impl PostgresSession {
         };
         let last = kinds.iter().rposition(|(_, kind)| !kind.facts.is_empty());
         let flushed = last.filter(|_| self.flushes()).unwrap_or(0);
+        let prelude = match kinds.iter().any(|(_, kind)| may_hide(&kind.facts)) {
+            true => self.channel.hiding.early_prelude(),
+            false => self.channel.hiding.prelude(),
+        };
+        let mut due = prelude;
         let mut steps = self.channel.queue(|requests| {
             let mut steps = VecDeque::with_capacity(kinds.len());
             for (index, ((item, kind), prepared)) in kinds.iter().zip(found).enumerate() {
                 let written = request(
                     item,
                     *kind,
-                    prepared.as_deref(),
+                    prepared.as_deref().map(|known| (known, due)),
                     &options,
                     dialect,
                     requests,
                 );
                 let (mut response, style) = written.map_err(|error| (index, error))?;
+                due.take_if(|_| response.as_ref().is_some_and(|one| one.prelude.is_some()));
+                // The answer to a question would come too late for this batch, so one is enough.
+                due = due.or(prelude.filter(|one| one.discards() && may_hide(&kind.facts)));
                 if let Some(response) = &mut response
                     && (plan.shares(index) || index < flushed)
                 {
@@ -482,15 +491,15 @@ fn has_same_text(one: &BatchItem, other: &BatchItem) -> bool {
 fn request(
     item: &BatchItem,
     kind: Kind,
-    prepared: Option<&Prepared>,
+    prepared: Option<(&Prepared, Option<Prelude>)>,
     options: &ConnectOptions,
     dialect: Dialect,
     requests: &mut Requests<'_>,
 ) -> Result<(Option<Response>, Placeholders)> {
     let (option, server) = (options.placeholders, options.server);
     item.params.with_values(|params| {
-        if let Some(prepared) = prepared {
-            let response = prepared.request(StatementParams::Values(params), requests)?;
+        if let Some((prepared, prelude)) = prepared {
+            let response = prepared.request(StatementParams::Values(params), prelude, requests)?;
             return Ok((Some(response), prepared.style(option)));
         }
         if kind.facts.is_empty() {

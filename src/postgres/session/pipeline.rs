@@ -39,8 +39,10 @@ impl PostgresSession {
         {
             return None;
         }
+        let prelude = self.channel.hiding.prelude();
         let queued: Result<_> = self.channel.queue(|requests| {
-            let mut response = prepared.request(StatementParams::Values(params), requests)?;
+            let mut response =
+                prepared.request(StatementParams::Values(params), prelude, requests)?;
             if request.wanted == Wanted::FirstRow && kind.may_stop_at_first_row() {
                 message::limit_to_one_row(requests.messages);
                 response.is_limited = true;

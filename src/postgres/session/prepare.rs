@@ -9,14 +9,17 @@ use crate::pool::driver::Session;
 use crate::postgres::channel::Channel;
 use crate::postgres::error::{Cause, Failure, placed};
 use crate::postgres::kind::Kind;
-use crate::postgres::message;
+use crate::postgres::message::{self, SYNC_SIZE};
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::own_writes::Tables;
-use crate::postgres::response::{Progress, Response, TO_CLOSE, TO_PARSE, TO_QUERY};
+use crate::postgres::response::{
+    Progress, Response, TO_CLOSE, TO_PARSE, TO_PARSE_WITNESSED, TO_QUERY,
+};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::retryable;
 use crate::postgres::statements::{Prepared, ToDescribe, Typing, rewritten, style_of};
+use crate::postgres::unnoticed::{witness_name, witness_of};
 use crate::sql::{Text, names_present};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
@@ -258,6 +261,8 @@ impl PostgresSession {
             (column, kind)
         });
         let mut prepared = Prepared::new(asked, params, columns.collect(), &self.options)?;
+        let name = prepared.name.as_deref().filter(|_| said.has_witness);
+        prepared.witness = name.map(|name| witness_name(name).into());
         prepared.narrow.transaction = self.in_transaction().then(|| self.transactions_ended());
         prepared.naming = self.naming();
         prepared.runs = self.doubts.runs.remove(sql).unwrap_or(1).into();
@@ -296,9 +301,18 @@ impl PostgresSession {
         let closes =
             !dropped.is_empty() || !replaced.is_empty() || self.options.has_other_servers();
         let queued = self.channel.queue(|requests| {
-            let names = dropped.iter().filter_map(|known| known.name.as_deref());
-            for name in names.chain(replaced.iter().copied()) {
+            let names = dropped
+                .iter()
+                .flat_map(|known| [&known.name, &known.witness]);
+            for name in names
+                .flatten()
+                .map(|name| &**name)
+                .chain(replaced.iter().copied())
+            {
                 message::close(name, requests.messages)?;
+            }
+            for name in replaced.iter().filter(|_| !is_picodata) {
+                message::close(&witness_name(name), requests.messages)?;
             }
             if closes {
                 message::sync(requests.messages)?;
@@ -318,7 +332,27 @@ impl PostgresSession {
                     false => self.options.pooler.edition_of(asked.sql, &asked.text),
                 };
                 message::prepare(name, &text, &declared, requests.messages)?;
-                responses.push(Response::new(TO_PARSE, requests.end()));
+                let may_need = !name.is_empty() && !is_picodata && !asked.kind.facts.is_own;
+                let witness = may_need
+                    .then(|| witness_of(&asked.text, self.dialect))
+                    .flatten();
+                if let Some(witness) = &witness {
+                    // Without a Sync between them, the table stays locked, and both see the same columns.
+                    let (text, out) = (
+                        self.options.pooler.edition_of(asked.sql, witness),
+                        &mut *requests.messages,
+                    );
+                    out.truncate(out.len() - SYNC_SIZE);
+                    message::prepare(&witness_name(name), &text, &[], out)?;
+                }
+                let parts = if witness.is_some() {
+                    TO_PARSE_WITNESSED
+                } else {
+                    TO_PARSE
+                };
+                let mut response = Response::new(parts, requests.end());
+                response.has_witness = witness.is_some();
+                responses.push(response);
                 if in_savepoints {
                     let end = if asked.typing.releases { RELEASE } else { UNDO };
                     message::query(end, requests.messages)?;
@@ -413,6 +447,7 @@ impl PostgresSession {
     /// Forgets the statement of a text after the server has found it outdated.
     pub(crate) fn forget_stale(&mut self, sql: &str) {
         self.doubts.add();
+        self.channel.hiding.note_stale();
         self.statements.remove(sql);
         self.options.pooler.note_outdated(sql, false);
         if let Some(observer) = &self.options.observer {

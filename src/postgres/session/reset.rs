@@ -19,6 +19,7 @@ use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::pooler;
 use crate::postgres::session::PostgresSession;
+use crate::postgres::statements::Prepared;
 use crate::sql::SessionEffect;
 use crate::thread;
 
@@ -27,11 +28,18 @@ impl PostgresSession {
     #[inline]
     pub(crate) fn note_sent(&mut self, kind: &Kind) {
         self.leftovers.note_sent(&kind.facts);
+        self.channel.hiding.note_sent(&kind.facts);
         self.doubts.note_sent(kind, self.channel.transactions_ended);
         self.channel.stream.add_weight(kind.weight);
         if kind.facts.listens {
             self.note_listening();
         }
+    }
+
+    /// Reports whether a user's first statement could get the `lastval()` of an earlier user, whose INSERT needs no reset otherwise.
+    #[inline]
+    pub(super) fn would_recall_others(&self, prepared: &Prepared) -> bool {
+        prepared.recalls_number && !self.leftovers.is_possible()
     }
 
     /// Sends the reset if one is due. Returns false if the session cannot be reset.

@@ -163,6 +163,9 @@ impl PostgresSession {
             }
             self.check_tier(&prepared, call)?;
         }
+        if !is_sent && self.would_recall_others(&prepared) {
+            self.run_internal("DISCARD SEQUENCES", call)?;
+        }
         let sending = match is_sent {
             true => Sending::Done,
             false if was_known && self.needs_check(&prepared) => Sending::Checked,
@@ -221,7 +224,7 @@ impl PostgresSession {
         let node = self.node().unwrap_or_default();
         self.options.logger.debug(format_args!(
             "{node}: preparing a statement again: {}",
-            failure.error
+            self.options.logger.shown(&failure.error)
         ));
         let again = self.prepare_text(sql, kind, params, call)?;
         if has_misfit && again.params == old.params {
@@ -256,11 +259,12 @@ impl PostgresSession {
                 && prepared.kind.may_stop_at_first_row()
                 && !self.transaction.is_due()
                 && !self.in_transaction();
+            let prelude = self.channel.hiding.prelude();
             let queued = self.queue_prepared(|requests| {
                 if sending == Sending::Checked {
                     message::command(SAVEPOINT, "", requests.messages)?;
                 }
-                let mut response = prepared.request(run.given, requests)?;
+                let mut response = prepared.request(run.given, prelude, requests)?;
                 if sending == Sending::Checked {
                     let before = requests.messages.len();
                     message::command_after_bind(RELEASE, requests.messages)?;
@@ -428,7 +432,7 @@ impl PostgresSession {
     ) -> Option<Submission> {
         let is_at_rest =
             self.channel.is_at_rest() && !self.reading.is_open() && self.batch.is_empty();
-        if !is_at_rest || !self.follows_settings() {
+        if !is_at_rest || self.late_stop.is_some() || !self.follows_settings() {
             return None;
         }
         // In a transaction, the call itself must find that the connection is closed, because the transaction is lost then.
@@ -439,9 +443,13 @@ impl PostgresSession {
         self.channel.command_tag.clear();
         self.keep_status();
         self.channel.stream.expect(ResponsePattern::One);
+        let (given, prelude) = (
+            StatementParams::Values(params),
+            self.channel.hiding.prelude(),
+        );
         let queued = self
             .channel
-            .queue(|requests| prepared.request(StatementParams::Values(params), requests));
+            .queue(|requests| prepared.request(given, prelude, requests));
         // The call itself reports what is wrong with the parameters.
         let Ok(response) = queued else {
             return None;
@@ -463,6 +471,7 @@ impl PostgresSession {
     ) -> Option<Arc<Prepared>> {
         let prepared = self.statements.get(sql).map(Arc::clone)?;
         let must_wait = !prepared.serves(params)
+            || prepared.recalls_number
             || self.needs_check(&prepared)
             || self.doubts_strings(&prepared, params)
             || self.must_check_types(&prepared, params)

@@ -80,15 +80,19 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<u64, Failure> {
         self.drain(call).map_err(Failure::waiting)?;
+        let prelude = self.channel.hiding.prelude();
         self.note_sent(&prepared.kind);
         let queued = self.queue_prepared(|requests| {
             let out = &mut *requests.messages;
             if is_checked {
                 message::command(SAVEPOINT, "", out)?;
             }
+            let (prelude, mut has_witness) = (prepared.write_prelude(prelude, out)?, false);
             for (index, set) in sets.iter().enumerate() {
                 let written = prepared.write(ParamsRef::Positional(set), out);
                 written.map_err(|error| error.with_item(index))?;
+                // The first Bind has locked the table for all.
+                has_witness |= index == 0 && prepared.write_witness(out)?;
                 if is_checked && index == 0 {
                     message::command_after_bind(RELEASE, out)?;
                 }
@@ -98,6 +102,7 @@ impl PostgresSession {
             let count = u32::try_from(sets.len()).unwrap_or(u32::MAX);
             let evidence = Evidence::of(prepared.kind.atomicity, count);
             let mut response = Response::new(TO_MANY, requests.end()).of(evidence);
+            (response.prelude, response.has_witness) = (prelude, has_witness);
             if is_checked {
                 response.expect_check();
             }

@@ -61,6 +61,7 @@ impl Transaction {
 /// What statements have left in a session since its checkout.
 pub(super) struct Leftovers {
     is_visible: bool,
+    is_possible: bool,
     most: SessionEffect,
     is_leaving: bool,
 }
@@ -68,6 +69,7 @@ pub(super) struct Leftovers {
 impl Leftovers {
     pub(super) const NONE: Self = Leftovers {
         is_visible: false,
+        is_possible: false,
         most: SessionEffect::None,
         is_leaving: false,
     };
@@ -75,6 +77,14 @@ impl Leftovers {
     pub(super) fn note_sent(&mut self, facts: &Facts) {
         self.is_visible |= facts.marks;
         self.most = self.most.max(facts.leaves);
+        let only_controls = facts.effect != Effect::None && !facts.has_several();
+        self.is_possible |=
+            facts.listens || facts.leaves != SessionEffect::None && !facts.is_own && !only_controls;
+    }
+
+    /// Reports whether the current user has sent a statement that may run code on the server.
+    pub(super) fn is_possible(&self) -> bool {
+        self.is_possible
     }
 
     /// Reports whether a text has shown that it leaves something which the user would miss in another session.
@@ -89,7 +99,7 @@ impl Leftovers {
 
     /// Records that they were undone, or are accepted for every user.
     pub(super) fn clear(&mut self) {
-        (self.is_visible, self.most) = (false, SessionEffect::None);
+        (self.is_visible, self.is_possible, self.most) = (false, false, SessionEffect::None);
     }
 
     /// Reports whether the session has sent the BEGIN with which it leaves a pooler.

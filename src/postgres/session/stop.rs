@@ -2,7 +2,7 @@
 //! when it next writes, which is after it has got its lock and committed.
 //!
 //! The call itself waits a moment for the cancellation, which tells the outcome and keeps the session. Whatever takes
-//! longer is left to a thread, and the session is given up.
+//! longer is left to a thread, and the session is given up, unless `late_stop` keeps it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,19 +103,26 @@ impl PostgresSession {
     /// the session up if the server does not respond in time.
     pub(super) fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
         let call = Call::until(Deadline::after(STOP_TIMEOUT));
-        if self.cancel(&call).is_err() {
-            self.give_up();
+        if let Err(error) = self.cancel(&call) {
+            // Of a request that was written in part, nothing tells when it has arrived.
+            let is_known = error.outcome() != Outcome::Unknown || self.cancel_request.is_some();
+            match error.ends_call() && is_known {
+                true => self.stop_later(false),
+                false => self.give_up(),
+            }
             return Outcome::Unknown;
         }
         let ended = response.map(|response| response.finish(&mut self.channel, &call));
-        let (outcome, is_in_step) = match ended {
-            Some(Err(failure)) if failure.is_answer() => (failure.error.outcome(), true),
-            Some(Err(_)) => (Outcome::Unknown, false),
+        let (outcome, rest) = match ended {
+            Some(Err(failure)) if !failure.is_answer() => (Outcome::Unknown, Err(failure)),
+            Some(Err(failure)) => (failure.error.outcome(), self.channel.drain(&call)),
             // The statement had already finished.
-            Some(Ok(_)) | None => (Outcome::Unknown, true),
+            Some(Ok(_)) | None => (Outcome::Unknown, self.channel.drain(&call)),
         };
-        if !is_in_step || self.channel.drain(&call).is_err() {
-            self.give_up();
+        match rest.map_err(|failure| failure.cause) {
+            Ok(()) => {}
+            Err(Cause::CallEnded) => self.stop_later(true),
+            Err(_) => self.give_up(),
         }
         outcome
     }

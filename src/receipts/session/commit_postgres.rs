@@ -49,7 +49,7 @@ enum Attempt {
 
 impl ReceiptSession {
     pub(super) fn commit_postgres(&mut self, call: &Call<'_>) -> Result<ExecResult> {
-        if self.activity.is_plain && !self.holder.asks_first() && !self.has_session_state() {
+        if self.activity.is_plain && !self.holder.asks_first() && !self.has_visible_state() {
             match self
                 .holder
                 .take()

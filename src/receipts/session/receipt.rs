@@ -44,7 +44,7 @@ impl ReceiptSession {
             return Ok(self.holder.has_receipt());
         }
         let (store, is_postgres) = (Arc::clone(&self.store), self.dialect.is_postgres());
-        let is_elsewhere = self.in_transaction() || is_postgres && self.has_session_state();
+        let is_elsewhere = self.in_transaction() || is_postgres && self.has_visible_state();
         let taken = match is_elsewhere {
             true => store.take_new_elsewhere(if_missing, call),
             false => store.take_new(self.inner()?, if_missing, call),

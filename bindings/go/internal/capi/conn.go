@@ -250,7 +250,7 @@ func (c *Conn) InTransaction() bool {
 }
 
 // ChangeUser tells the connection that database/sql passes it to its next user. It reports whether the connection is
-// open and in no transaction.
+// open, not lost, and in no transaction.
 func (c *Conn) ChangeUser() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

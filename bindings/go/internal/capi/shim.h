@@ -542,7 +542,9 @@ static inline bool qg_in_transaction(const quorate_connection *connection)
 
 static inline bool qg_change_user(const quorate_connection *connection)
 {
-    return !qg_in_transaction(connection) && quorate_connection_change_user(connection, NULL) == QUORATE_STATUS_OK;
+    bool is_lost = false;
+    return !qg_in_transaction(connection) && quorate_connection_change_user(connection, NULL) == QUORATE_STATUS_OK &&
+           quorate_connection_is_lost(connection, &is_lost, NULL) == QUORATE_STATUS_OK && !is_lost;
 }
 
 static inline qg_rows_buffer *qg_rows_buffer_new(size_t values, size_t bytes)

@@ -375,6 +375,14 @@ impl Shell {
                 self.notes.push(text.into());
             }
         }
+        // A script would go on without the state, and nobody would read the note.
+        let is_watched = self.is_terminal && self.depth == 0;
+        if is_watched && !connection.in_transaction() && connection.is_lost() {
+            let text = "the next statement opens a new session, without the settings, temporary tables and locks of the lost one";
+            self.notes.push(text.into());
+            (self.connection, self.listens) = (None, false);
+            return;
+        }
         let node = connection.node();
         if node.is_empty() || node == self.node {
             return;
