@@ -1,4 +1,4 @@
-"""A runner for SQLAlchemy, quorate.sqlite3 and psycopg. ../conformance/protocol.py describes what it reads and prints."""
+"""A runner for SQLAlchemy, quorate.sqlite3, `Cursor.stream` and psycopg, with the lines of ../conformance/protocol.py."""
 
 from __future__ import annotations
 
@@ -14,18 +14,14 @@ import sqlalchemy
 from sqlalchemy.dialects import registry
 
 
-class Runner(logging.Handler):
+class Runner:
     def __init__(self, interface: str) -> None:
-        super().__init__()
-        logging.getLogger("sqlalchemy").addHandler(self)
         self.interface, self.url = interface, ""
         self.connection: Any = None
         self.left: list[object] = []
         self.warnings: list[str] = []
-
-    def emit(self, record: logging.LogRecord) -> None:
-        """SQLAlchemy logs the error of a cursor's `close`."""
-        self.log(record.levelno, f"a close has failed: {record.getMessage()}")
+        # Python prints the error of a generator that is dropped.
+        sys.unraisablehook = lambda raised: self.warnings.append(f"a stream has failed: {raised.exc_value}")
 
     def log(self, level: int, message: str) -> None:
         self.warnings += [message] * (level >= logging.WARNING)
@@ -35,6 +31,8 @@ class Runner(logging.Handler):
             return psycopg.connect(self.url, autocommit=autocommit)
         if self.interface == "sqlite3":
             return quorate.sqlite3.connect(self.url, isolation_level=None if autocommit else "DEFERRED")
+        if self.interface == "stream":
+            return quorate.connect(self.url, autocommit=autocommit, log=self.log)
         level = {"isolation_level": "AUTOCOMMIT"} if autocommit else {}
         arguments = {"log": self.log}
         url = f"quorate+{self.url}".replace("quorate+postgres:", "postgresql+quorate:")
@@ -78,7 +76,8 @@ class Runner(logging.Handler):
         elif verb == "exec":
             self.execute(text)
         elif verb == "leave":
-            self.leave(self.execute(text), int(values[0]), bytes.fromhex(values[1]).decode())
+            run = self.connection.cursor().stream if self.interface == "stream" else self.execute
+            self.leave(run(text), int(values[0]), bytes.fromhex(values[1]).decode())
         elif verb != "close":
             raise ValueError(f"unknown call {verb}")
         return "ok"

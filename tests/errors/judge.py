@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from playing import Story
-from programs import BEFORE, PEERS, VICTIM, Program
+from programs import BEFORE, PEERS, PYTHON, VICTIM, Program
 
 
 def faults(program: Program, story: Story, marks: set[int]) -> Iterator[str]:
@@ -29,7 +29,10 @@ def faults(program: Program, story: Story, marks: set[int]) -> Iterator[str]:
     if program.interface in PEERS:
         return
     # The error behind a victim's rows may come with any later call, or in the log if it has no transaction.
-    is_excused = bool(errors) or (story.is_logged and commit is None)
+    is_excused = bool(errors) or (story.is_logged and commit is None and program.interface not in PYTHON)
+    # Python's `execute` returns when its statement has ended.
+    if program.interface in PYTHON and not program.is_transaction and VICTIM in sent - story.unanswered - set(failed) - marks:
+        yield "late error: the victim's own call has succeeded"
     if not is_excused and (lost := succeeded - marks):
         yield f"lost error: {lost} vanished, and no call has failed"
     is_committed = not commit.reply.is_error if commit else not program.is_transaction

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass, fields
 
-# The number of a victim's rows, and the bytes of each. Python's pool receives 1 MiB with the statement, and its cursor 64 MiB.
+# The number of a victim's rows, and the bytes of each. Python keeps the last in a file.
 SIZES = {"small": (10, 1), "large": (40, 100_000), "huge": (160, 1 << 20)}
 MAX_MESSAGE = 4 << 20
 QUOTA = 16 << 20
@@ -47,7 +47,8 @@ SCHEMAS = {
         CREATE INDEX of_program ON mark (program)""",
     "picodata": "CREATE TABLE mark (program INT, step INT, PRIMARY KEY (program, step))",
 }
-OURS = ("rust", "c", "go", "python", "sqlalchemy", "sqlite3")
+PYTHON = ("python", "sqlalchemy", "sqlite3")
+OURS = ("rust", "c", "go", *PYTHON, "stream")
 PEERS = ("psycopg", "pgx")
 AXES: dict[str, tuple[str, ...]] = {
     "database": ("postgres",) * 5 + ("dqlite",) * 5 + ("picodata",),
@@ -117,6 +118,8 @@ class Program:
             self.cause == "cancel"
             and (not is_calls or self.scope == "pool" or (self.interface == "go" and self.rest == "keep")),
             self.rest == "drop" and self.interface == "go",
+            # A stream begins with its first row.
+            self.interface == "stream" and (self.victim == "write" or self.read == "none"),
             self.rest == "keep"
             and (self.scope == "pool" or self.interface == "rust" or (self.interface == "go" and not self.is_transaction)),
             # A program that makes one call can only read all.

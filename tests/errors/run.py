@@ -22,13 +22,13 @@ import servers
 from dqlite_testing import DqliteNodes, default_program
 from not_run import report
 from playing import Player, Story
-from programs import AFTER, AXES, MAX_MESSAGE, PEERS, QUOTA, SCHEMAS, Program, draw
+from programs import AXES, MAX_MESSAGE, PEERS, QUOTA, SCHEMAS, Program, draw
 from protocol import COMMANDS, ROOT, Failure, Runner
 
 HERE = Path(__file__).resolve().parent
 PLAYERS = {
     **COMMANDS,
-    **{name: [sys.executable, str(HERE / "dbapi.py"), name] for name in ("sqlalchemy", "sqlite3", "psycopg")},
+    **{name: [sys.executable, str(HERE / "dbapi.py"), name] for name in ("sqlalchemy", "sqlite3", "stream", "psycopg")},
     "pgx": [str(ROOT / "target/conformance/pgx")],
 }
 # The deadlines of a victim, in milliseconds. On a busy machine the first can pass in another statement.
@@ -137,10 +137,10 @@ class Site:
 
 def has_peers(program: Program) -> bool:
     """Report whether plain drivers must leave the same marks. They have no deadline, cancel or checks like ours."""
-    # After an error in its first query, Python begins a new transaction.
-    is_repaired = program.interface in ("python", "sqlalchemy") and (program.scope, program.reaction) == ("first", "go on")
-    is_same = program.cause not in ("deadline", "cancel", "misuse") and program.size != "huge" and not is_repaired
-    return program.database == "postgres" and program.form == "calls" and is_same
+    is_same = program.cause not in ("deadline", "cancel", "misuse")
+    # Nor do they run a statement beside a stream. Outside of a transaction, ours then raises the error of the stream's write.
+    is_beside = (program.interface, program.rest) == ("stream", "keep") and not program.is_transaction
+    return program.database == "postgres" and program.form == "calls" and is_same and not is_beside
 
 
 def trial(site: Site, program: Program, limit: int, counts: Counter[str]) -> list[str]:
@@ -152,9 +152,7 @@ def trial(site: Site, program: Program, limit: int, counts: Counter[str]) -> lis
         their_story, their_marks = site.play(theirs, limit)
         counts[f"also through {peer}"] += 1
         faults += [f"{peer}: {fault}" for fault in judge.faults(theirs, their_story, their_marks)]
-        # Outside of a transaction, Python's next call raises the error of a large result in place of running.
-        spent = {call.step for call in story.errors if call.step == AFTER and not program.is_transaction}
-        if marks != their_marks - spent:
+        if marks != their_marks:
             faults.append(f"differs: {peer} leaves {their_marks or 'nothing'}\n{their_story}\n    ours:")
     if not faults:
         way = judge.reached(program, story)
