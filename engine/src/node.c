@@ -201,11 +201,15 @@ static void dqlite_version(sqlite3_context *context, int count, sqlite3_value **
 	sqlite3_result_text(context, sqlite3_user_data(context), -1, SQLITE_TRANSIENT);
 }
 
-/* For a client that has undone some INSERTs, since a rollback leaves last_insert_rowid() as it is. */
+/* For a client that has undone some INSERTs, since a rollback leaves last_insert_rowid() as it is. A second argument is
+ * total_changes(). */
 static void set_row_id(sqlite3_context *context, int count, sqlite3_value **arguments)
 {
-	(void)count;
-	sqlite3_set_last_insert_rowid(sqlite3_context_db_handle(context), sqlite3_value_int64(arguments[0]));
+	sqlite3 *db = sqlite3_context_db_handle(context);
+	sqlite3_set_last_insert_rowid(db, sqlite3_value_int64(arguments[0]));
+	if (count > 1) {
+		quorate_set_total_changes(db, sqlite3_value_int64(arguments[1]));
+	}
 }
 
 /* With a true argument, DROP TABLE ignores foreign keys from now on (plain-drops.change). Unlike the pragma, it works in a transaction. */
@@ -291,7 +295,10 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	quorate_blobs_begin(leader->conn);
 	quorate_blob_rows_begin(leader->conn);
 	quorate_trees_begin(leader->conn);
-	sqlite3_create_function(leader->conn, "quorate_set_rowid", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL, NULL);
+	for (int count = 1; count <= 2; count++) {
+		sqlite3_create_function(leader->conn, "quorate_set_rowid", count, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL,
+					NULL);
+	}
 	sqlite3_create_function(leader->conn, "quorate_keep_referring_rows", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, keep_referring_rows,
 				NULL, NULL);
 	/* A schema that used the function could not be read by other nodes. */

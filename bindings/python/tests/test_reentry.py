@@ -417,6 +417,8 @@ def test_rows_after_an_error_are_not_counted(module, level):
         with pytest.raises(module.IntegrityError):
             db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (1,), (3,), (4,)])
         assert db.total_changes == 2
+        if not os.environ.get("QUORATE_TEST_LIBDQLITE"):
+            assert db.execute("SELECT total_changes()").fetchone() == (2,)
 
 
 @with_both

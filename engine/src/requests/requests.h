@@ -75,6 +75,7 @@ bool quorate_is_brief(const struct client *client, const char *sql);
 
 /* engine/changes/counters.change. No statement may be running. */
 void quorate_set_changes(sqlite3 *db, sqlite3_int64 count);
+void quorate_set_total_changes(sqlite3 *db, sqlite3_int64 count);
 void quorate_forget_counters(sqlite3 *db);
 
 /* native.c. The first runs a statement, or its next part, in place of `work->work`. The second is such a function for any connection. */

@@ -52,12 +52,15 @@ impl Turn<'_, '_> {
             return one_by_one(error);
         }
         if let Err(error) = self.next().and_then(write) {
-            let restored = is_of_statement(&error).then(|| self.restore(before));
             self.abandon_transaction();
+            let restored = is_of_statement(&error).then(|| self.restore(before));
             return one_by_one(not_applied(restored.and_then(Result::err).unwrap_or(error)));
         }
         match self.end(true) {
-            Err(error) if error.outcome() != Outcome::Unknown => one_by_one(error),
+            Err(error) if error.outcome() != Outcome::Unknown => {
+                let restored = is_of_statement(&error).then(|| self.restore(before));
+                one_by_one(restored.and_then(Result::err).unwrap_or(error))
+            }
             ended => ended.map(|()| true),
         }
     }
@@ -79,9 +82,8 @@ impl Turn<'_, '_> {
             return Ok(true);
         };
         self.go_on_to_clean_up();
-        let restored = self.restore(before);
         let undone = (self.exec(&format!("ROLLBACK TO {name}"))).and_then(|()| release(self));
-        match restored.and(undone) {
+        match undone.and_then(|()| self.restore(before)) {
             Ok(()) => one_by_one(error),
             // The error has ended the whole transaction.
             Err(next) if next.kind() == ErrorKind::Database => Err(error),
@@ -100,6 +102,11 @@ impl Turn<'_, '_> {
     }
 
     fn restore(&mut self, (rowid, changes): Counters) -> Result<()> {
+        match self.exec(&format!("SELECT quorate_set_rowid({rowid}, {changes})")) {
+            // A node of 0.6 takes only the first argument.
+            Err(error) if error.code() == Some(1) => {}
+            set => return set,
+        }
         let now: i64 = self.next()?.query_row("SELECT total_changes()", ())?;
         self.session.undone_changes += now.saturating_sub(changes);
         match self.exec(&format!("SELECT quorate_set_rowid({rowid})")) {
