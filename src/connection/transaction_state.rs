@@ -259,6 +259,10 @@ impl RecoveringSession {
         } else if self.transaction == TransactionState::Sound && self.may_have_rolled_back(error) {
             self.transaction = TransactionState::NeedsCheck(NeedsCheck::Statement);
         }
+        if !gone && error.is_torn() {
+            let error = || error.for_later_calls("an earlier write has failed halfway");
+            self.unseen.get_or_insert_with(error);
+        }
     }
 
     /// Reports whether SQLite may have rolled back the transaction because of an error. A statement that was refused

@@ -1,5 +1,5 @@
-//! The errors after which a transaction refuses all but a rollback: that of any statement of a batch, and that of a write which no
-//! call has returned, because the program did not read the rows that it came behind.
+//! The errors after which a transaction refuses all but a rollback: that of any statement of a batch, that of a script or a write
+//! which has stopped halfway, and that of a write which no call has returned, because the program did not read its rows.
 //!
 //! PostgreSQL refuses by itself, and its errors get the reason. Outside of a transaction no later call depends on an error that is
 //! not read, so it is logged.
@@ -29,7 +29,7 @@ impl Error {
         }
     }
 
-    fn for_later_calls(&self, context: &str) -> Error {
+    pub(super) fn for_later_calls(&self, context: &str) -> Error {
         Error::new(self.later_kind(), self.message()).context(context)
     }
 }

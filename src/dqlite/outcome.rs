@@ -195,16 +195,17 @@ impl Doubt {
 
     /// Returns the error of a write about which this doubt remains.
     pub(super) fn unsettled(self, error: Error) -> Error {
-        error.with_outcome(Outcome::Unknown).and(match self {
-            Doubt::Fail(_) => {
+        let error = error.with_outcome(Outcome::Unknown);
+        match self {
+            Doubt::Fail(_) => error.and(
                 "the changes that the statement made before the error may be kept, as OR FAIL, ON CONFLICT FAIL and \
-                 RAISE(FAIL) do; ABORT undoes them"
-            }
-            Doubt::NoJournal => {
+                 RAISE(FAIL) do; ABORT undoes them",
+            ),
+            Doubt::NoJournal => error.torn().and(
                 "in a transaction, SQLite may keep what the statement wrote before such an error, to tables or to indexes \
-                 alone; roll back, to undo it"
-            }
-        })
+                 alone; roll back, to undo it",
+            ),
+        }
     }
 }
 

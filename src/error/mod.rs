@@ -81,6 +81,8 @@ struct Detail {
     has_suspect_text: bool,
     /// Whether another call reports it, so that to retry that call would not run the statement again.
     is_of_previous: bool,
+    /// Whether a write may have stopped halfway and was not undone, which it has not asked for as by OR FAIL.
+    is_torn: bool,
 }
 
 impl Error {
@@ -108,6 +110,7 @@ impl Error {
                 item: None,
                 has_suspect_text: false,
                 is_of_previous: false,
+                is_torn: false,
             }),
         }
     }
@@ -271,6 +274,7 @@ impl Error {
                 item: detail.item,
                 has_suspect_text: detail.has_suspect_text,
                 is_of_previous: detail.is_of_previous,
+                is_torn: detail.is_torn,
             }),
         }
     }
@@ -296,6 +300,16 @@ impl Error {
     pub(crate) fn of_previous_statement(mut self) -> Self {
         self.detail.is_of_previous = true;
         self.and("this error is from the previous statement, whose rows were not all read")
+    }
+
+    /// Records that the transaction may have a part of the write.
+    pub(crate) fn torn(mut self) -> Self {
+        self.detail.is_torn = true;
+        self
+    }
+
+    pub(crate) fn is_torn(&self) -> bool {
+        self.detail.is_torn
     }
 
     /// Appends a semicolon and `text` to the message.

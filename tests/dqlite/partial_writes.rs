@@ -102,7 +102,7 @@ fn a_write_is_rejected_only_if_it_has_kept_nothing() {
 }
 
 #[test]
-fn a_write_without_a_journal_may_keep_rows_in_a_transaction() {
+fn no_part_of_a_write_without_a_journal_is_committed() {
     let db = database();
     let mut connection = db.acquire().unwrap();
     for sql in [
@@ -118,12 +118,13 @@ fn a_write_without_a_journal_may_keep_rows_in_a_transaction() {
 
         connection.exec("BEGIN", ()).unwrap();
         let error = connection.exec(sql, ()).unwrap_err();
-        connection.exec("COMMIT", ()).unwrap();
-        let has_kept = take_rows(&mut connection) > 0;
-        assert!(
-            !has_kept || error.outcome() == Outcome::Unknown,
+        let is_committed = connection.exec("COMMIT", ()).is_ok();
+        assert_eq!(
+            is_committed,
+            error.outcome() == Outcome::Rejected,
             "{sql}: {error}"
         );
+        assert_eq!(take_rows(&mut connection), 0, "{sql}");
     }
 }
 

@@ -108,6 +108,7 @@ impl DqliteSession {
             self.drop_transaction();
         }
         let yields_rows = error.code() == Some(SQLITE_ROW);
+        let error = self.with_leftovers(error);
         error
             .with_outcome(Outcome::Unknown)
             .context(match yields_rows {
