@@ -118,7 +118,7 @@ fn protocol_violations_are_named() {
     let cases: Vec<(Vec<u8>, &str)> = vec![
         (
             header(1 << 29, RESULT),
-            "4294967296 bytes, more than the 67108864",
+            "4294967296 bytes, more than the 4294967295",
         ),
         (header(u32::MAX, ROWS), "34359738360 bytes"),
         (header(0, RESULT), "0 bytes"),

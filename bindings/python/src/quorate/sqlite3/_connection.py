@@ -73,7 +73,8 @@ class Connection(Functions, errors.HasExceptions):
         url, is_read_only = place_of(database, uri)
         cached = max(0, int(cached_statements)) if isinstance(cached_statements, int) else cached_statements
         # As in sqlite3, a statement takes as long as it needs.
-        wanted = {"timeout": "0s", "busy_timeout": max(0.0, float(timeout)), "statement_cache": cached, "placeholders": "sqlite"}
+        wanted = {"timeout": "0s", "busy_timeout": max(0.0, float(timeout)), "statement_cache": cached}
+        wanted["placeholders"] = "sqlite"
         options: dict[str, Any] = {name: value for name, value in wanted.items() if not sets_option(url, name)}
         own = re.findall(r"[?&]on_connect=([^&]*)", url)
         settings = ["PRAGMA foreign_keys = OFF", *["PRAGMA query_only = ON"] * is_read_only, *map(unquote, own)]
