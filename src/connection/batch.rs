@@ -559,9 +559,8 @@ impl Connection {
         for (index, item) in batch.items().iter().enumerate() {
             (self.check_counters(&item.sql)).map_err(|error| error.with_item(index))?;
         }
-        let drops = self.drops_of(|| batch.items().iter().map(|item| &*item.sql));
         if (self.session.transaction != TransactionState::Sound || self.session.unseen.is_some())
-            && self.begin_after_failure(batch, drops.is_none())?
+            && self.begin_after_failure(batch)?
         {
             return Ok(());
         }
@@ -585,9 +584,6 @@ impl Connection {
         let fails_transaction = is_dqlite && purpose == Purpose::Batch;
         self.session.write_of_batch = self.session.first_write(batch.items());
         let started = self.start_reading(&Text::none(), |session, call| {
-            if let Some(drops) = &drops {
-                drops.prepare(session, call)?;
-            }
             if roles.need_parts(session, fails_transaction && batch.len() > 1) {
                 return Paced::start(batch.items(), &roles, session, call).map(Some);
             }
@@ -601,8 +597,7 @@ impl Connection {
         });
         self.session.write_of_batch = None;
         let paced = started?;
-        self.session
-            .note_batch_settings(batch.items(), by_savepoint.is_some());
+        self.session.note_batch_settings(batch.items());
         let may_end = |item: &BatchItem, by_savepoint| {
             let facts = self.session.texts().facts_of(&item.sql);
             // INSERT OR ROLLBACK ends the transaction if it fails, and the statements after it are then applied at once.
@@ -631,17 +626,17 @@ impl Connection {
     /// Handles a batch for a transaction that may be lost or have failed. Returns true if it is to be sent in parts, from the
     /// statement that ends that state, and false if it is sent as usual.
     #[cold]
-    fn begin_after_failure(&mut self, batch: &Batch, may_wait: bool) -> Result<bool> {
+    fn begin_after_failure(&mut self, batch: &Batch) -> Result<bool> {
         let verified = self.verify_transaction(self.next_deadline());
         let is_dqlite = !self.dialect().is_postgres();
         let by_savepoint = (self.session.lease.as_mut()).is_some_and(Lease::was_begun_by_savepoint);
         let roles = Roles::of(batch.items(), self.session.texts(), Some(by_savepoint));
         match (self.session.transaction.lost(), self.unseen_error()) {
-            (Some(_), _) if may_wait && roles.has_rollback() => {}
+            (Some(_), _) if roles.has_rollback() => {}
             (Some(lost), _) => return Err(lost.error()),
             (None, Some(error)) if is_dqlite && !batch.is_empty() => {
                 verified?;
-                if !may_wait || !roles.has_way_out() {
+                if !roles.has_way_out() {
                     return Err(self.session.judge(&Text::none(), error));
                 }
             }

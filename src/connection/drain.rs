@@ -205,9 +205,6 @@ impl Connection {
     /// Tells a connection that another pool than the driver's passes it to its next user. Users of such pools expect
     /// their settings to stay, so the session is reset only with `session_reset=always`. Never blocks.
     pub(crate) fn change_user(&mut self) {
-        if self.session.left_foreign_keys.is_some() {
-            self.session.leave_settings();
-        }
         let pool = &self.session.pool;
         if pool.config.pool.session_reset != SessionReset::Always
             || pool.is_forked()

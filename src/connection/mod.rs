@@ -10,7 +10,7 @@
 //! | `many` | one statement with many sets of parameters; `trip`: the outcomes of those in one round trip |
 //! | `gather` | how they go to the masters of Picodata |
 //! | `dispatch` | whether a statement of a pool runs alone, in a group or in a round |
-//! | `pool_call` | a call of a pool leaves no transaction open; `dropped_settings`: nor a setting |
+//! | `pool_call` | a call of a pool leaves no transaction open, and no setting for the next one |
 //! | `group` | writes of several callers that share a commit; `counters`: what that means for `last_insert_rowid()` |
 //! | `contending` | a write that waits for the lock leaves the last connection to reads; `lock_wait`: its state |
 //! | `bounds` | deadlines that apply for a part of the time |
@@ -33,7 +33,6 @@ pub(crate) mod copy_streams;
 mod counters;
 pub(crate) mod dispatch;
 mod drain;
-mod dropped_settings;
 mod gather;
 pub(crate) mod group;
 mod lock_wait;
@@ -473,7 +472,7 @@ impl Connection {
         now: Moment,
         sql: &Text<'_>,
         reads: Reads,
-        mut operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
+        operation: impl FnMut(&mut dyn Session, &Call<'_>) -> Result<R>,
     ) -> Result<R> {
         if self.copy.is_some() {
             self.leave_copy(sql)?;
@@ -486,7 +485,6 @@ impl Connection {
         }
         let ends_unseen = self.session.unseen.is_some() && self.check_unseen(sql, deadline)?;
         self.check_counters(sql)?;
-        let drops = self.drops_of(|| [sql.as_str()]);
         self.scan = None;
         self.session.batch_may_end = None;
         self.session.batch_contender = None;
@@ -496,12 +494,7 @@ impl Connection {
         if !self.session.is_submitted {
             call.check_at(now)?;
         }
-        let done = self.session.attempt(sql, &call, |session, call| {
-            if let Some(drops) = &drops {
-                drops.prepare(session, call)?;
-            }
-            operation(session, call)
-        });
+        let done = self.session.attempt(sql, &call, operation);
         if ends_unseen && done.is_ok() {
             self.session.unseen = None;
         }
@@ -549,7 +542,6 @@ impl Drop for Connection {
         {
             lease.discard();
         }
-        self.drop_unused_setting();
         self.drop_parked(|_| true);
         self.roll_back();
         self.end_listening();

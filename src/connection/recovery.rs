@@ -76,8 +76,6 @@ pub(super) struct RecoveringSession {
     pub(super) starts_anew: bool,
     /// `Some` once a session has had state.
     pub(super) settings: Option<Box<Settings>>,
-    /// How the program has switched foreign keys since another pool last passed the connection on.
-    pub(super) left_foreign_keys: Option<bool>,
     /// Whether the session is no longer the one that was checked out.
     #[cfg_attr(not(feature = "r2d2"), allow(dead_code))]
     pub(super) is_replaced: bool,
@@ -144,7 +142,6 @@ impl RecoveringSession {
             lost_session_state: false,
             starts_anew: false,
             settings: None,
-            left_foreign_keys: None,
             is_replaced: false,
             answer,
             waited: Duration::ZERO,

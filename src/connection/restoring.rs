@@ -105,7 +105,7 @@ impl RecoveringSession {
     }
 
     /// Records what a batch that was sent may leave in its session.
-    pub(super) fn note_batch_settings(&mut self, items: &[BatchItem], _: bool) {
+    pub(super) fn note_batch_settings(&mut self, items: &[BatchItem]) {
         if self.follows_settings() {
             let texts = self.pool.backend.texts();
             self.settings

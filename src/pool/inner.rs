@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
 use crate::config::Config;
@@ -38,8 +37,6 @@ pub(crate) struct PoolInner {
     pub(crate) timings: Arc<Timings>,
     /// The reasons for a slow or less safe way that were logged, which each is once.
     pub(crate) explained: Mutex<BTreeSet<&'static str>>,
-    /// See `connection/dropped_settings`.
-    pub(crate) dropped_foreign_keys: AtomicU8,
     pub(super) watches: Watches,
     pub(super) endpoints: Mutex<Endpoints>,
     /// The threads that open connections or run groups.
@@ -68,7 +65,6 @@ impl PoolInner {
             signal: Signal::default(),
             groups: Arc::default(),
             explained: Mutex::default(),
-            dropped_foreign_keys: AtomicU8::default(),
             watches: Watches::default(),
             endpoints: Mutex::default(),
             connect_threads: Arc::new(Queue::new(u32::MAX)),

@@ -49,7 +49,6 @@ pub(super) struct Session {
 impl Session {
     /// Makes dqlite enforce foreign keys again, as on a new connection, for the next user of this one.
     pub(super) fn end(&self, connection: &mut Connection) {
-        connection.drop_unused_setting();
         if self.transaction.is_own() || self.has_set_foreign_keys {
             connection.roll_back();
         }
