@@ -42,7 +42,8 @@ impl Connection {
         };
         if let Err(error) = session.abandon_rows(&call) {
             self.session.pool.config.logger.debug(format_args!(
-                "the rows of a call that failed cannot be closed: {error}"
+                "the rows of a call that failed cannot be closed: {}",
+                self.session.pool.config.logger.shown(&error)
             ));
         }
         if session.in_transaction() && has_lost_transaction(session) {
@@ -195,8 +196,9 @@ impl Connection {
         self.session.lease = Some(lease);
         if let Some(error) = failure {
             self.session.pool.config.logger.debug(format_args!(
-                "{}: closing the connection: {error}",
-                self.node()
+                "{}: closing the connection: {}",
+                self.node(),
+                self.session.pool.config.logger.shown(&error)
             ));
             self.session.discard();
         }
@@ -226,9 +228,6 @@ impl Connection {
     pub(crate) fn drop_savepoint(&mut self, depth: u32) {
         let end = clean_up_deadline(DROP_TIMEOUT, self.deadline);
         self.session.unseen = None;
-        if let Some(settings) = &mut self.session.settings {
-            settings.note_partly_rolled_back();
-        }
         for (sql, facts) in undo_statements(depth) {
             self.undo_until(Some(end), &Text::known(&sql, facts));
         }

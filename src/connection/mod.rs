@@ -237,9 +237,6 @@ impl Connection {
         if self.is_open_on_server() {
             self.undo_until(self.deadline, &Text::rollback());
         }
-        if let Some(settings) = &mut self.session.settings {
-            settings.note_rolled_back();
-        }
         self.session.transaction = TransactionState::Sound;
         (self.session.begun, self.session.unseen) = (Begun::No, None);
     }

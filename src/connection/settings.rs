@@ -94,10 +94,6 @@ impl Settings {
         }
     }
 
-    pub(super) fn note_rolled_back(&mut self) {}
-
-    pub(super) fn note_partly_rolled_back(&mut self) {}
-
     /// Reports whether the loss of the session would go unnoticed.
     pub(super) fn can_restore(&self) -> bool {
         !self.has_other_state && self.made.iter().all(|one| one.statement.is_some())

@@ -524,9 +524,6 @@ impl Connection {
             self.undo_until(end, &Text::rollback());
         }
         self.session.reporter = reporter;
-        if let Some(settings) = &mut self.session.settings {
-            settings.note_rolled_back();
-        }
         self.forget_transaction();
     }
 

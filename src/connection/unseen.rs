@@ -8,6 +8,7 @@ use crate::connection::Connection;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::transaction_state::TransactionState;
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::logging::without_values;
 use crate::net::deadline::Deadline;
 use crate::sql::{Keyword, Text, Work};
 
@@ -75,10 +76,14 @@ impl RecoveringSession {
     /// Adds such an error to the one with which PostgreSQL refuses a statement or a commit after it.
     pub(super) fn with_unseen(&self, error: Error) -> Error {
         match &self.unseen {
-            Some(unseen) if self.pool.config.dialect().is_postgres() => error.and(format_args!(
-                "an earlier statement, whose rows were not all read, has failed: {}",
-                unseen.message()
-            )),
+            Some(unseen)
+                if self.pool.config.dialect().is_postgres() && without_values(&error).is_some() =>
+            {
+                error.and(format_args!(
+                    "an earlier statement, whose rows were not all read, has failed: {}",
+                    unseen.message()
+                ))
+            }
             _ => error,
         }
     }
