@@ -904,7 +904,7 @@ enum quorate_step
      */
     QUORATE_STEP_ROLL_BACK_ATTEMPT = 7,
     /**
-     * Has later transactions run `SET TRANSACTION` with `sql`, unless that is empty.
+     * Has the BEGIN of later transactions name `sql`, such as `ISOLATION LEVEL SERIALIZABLE`.
      */
     QUORATE_STEP_CHARACTERIZE = 8,
     /**

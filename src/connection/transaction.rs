@@ -33,13 +33,7 @@ impl std::fmt::Debug for Held<'_> {
 }
 
 pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Result<()> {
-    if connection.in_transaction() && connection.session.transaction.lost().is_none() {
-        return Err(Error::new(
-            ErrorKind::Misuse,
-            "a transaction is open already; use a savepoint",
-        ));
-    }
-    connection.session.unseen = None;
+    check_none_open(connection)?;
     if connection.begin_later()? {
         return Ok(());
     }
@@ -55,7 +49,34 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
         _ => Facts::BEGIN_LOCKED,
     };
     let was_unused = connection.session.is_unused;
-    if let Err(error) = connection.exec_text(&Text::known(mode.statement(), facts), ()) {
+    send_begin(connection, &Text::known(mode.statement(), facts))?;
+    connection.session.is_unused = was_unused && mode == TransactionMode::Deferred;
+    Ok(())
+}
+
+/// Begins a transaction of PostgreSQL whose BEGIN names `characteristics`, such as `ISOLATION LEVEL SERIALIZABLE`.
+pub(crate) fn begin_as(connection: &mut Connection, characteristics: &str) -> Result<()> {
+    check_none_open(connection)?;
+    let sql = format!("BEGIN {characteristics}");
+    send_begin(connection, &Text::new(&sql))?;
+    // An unused transaction may be begun again, by a plain BEGIN.
+    connection.session.is_unused = false;
+    Ok(())
+}
+
+fn check_none_open(connection: &mut Connection) -> Result<()> {
+    if connection.in_transaction() && connection.session.transaction.lost().is_none() {
+        return Err(Error::new(
+            ErrorKind::Misuse,
+            "a transaction is open already; use a savepoint",
+        ));
+    }
+    connection.session.unseen = None;
+    Ok(())
+}
+
+fn send_begin(connection: &mut Connection, sql: &Text<'_>) -> Result<()> {
+    if let Err(error) = connection.exec_text(sql, ()) {
         // It may have run before the call ended. The caller's next statement must not become a part of it.
         if connection.session.transaction.lost().is_none() {
             connection.roll_back();
@@ -63,7 +84,6 @@ pub(crate) fn begin(connection: &mut Connection, mode: TransactionMode) -> Resul
         return Err(error.into_rolled_back());
     }
     connection.session.note_begun();
-    connection.session.is_unused = was_unused && mode == TransactionMode::Deferred;
     Ok(())
 }
 

@@ -114,6 +114,14 @@ def test_the_level_of_a_connection_outlasts_a_reset(server: str) -> None:
             db.rollback()
 
 
+def test_the_level_is_named_in_begin(picodata: str) -> None:
+    texts: list[str] = []
+    with quorate.connect(picodata, isolation_level=3, on_statement=lambda report: texts.append(report.sql)) as db:
+        db.read_only = True
+        db.execute("SELECT 1")
+    assert texts == ["BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY", "SELECT 1", "COMMIT"]
+
+
 @pytest.mark.parametrize("begin", ["", "begin", "BEGIN"])
 def test_no_setting_ends_an_open_transaction(url: str, table: str, begin: str) -> None:
     with quorate.connect(url, autocommit=True) as db:

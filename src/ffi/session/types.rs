@@ -54,7 +54,7 @@ pub enum quorate_step {
     RollBackUnwritten = 6,
     /// Rolls back, and answers as `quorate_connection_can_roll_back` would have.
     RollBackAttempt = 7,
-    /// Has later transactions run `SET TRANSACTION` with `sql`, unless that is empty.
+    /// Has the BEGIN of later transactions name `sql`, such as `ISOLATION LEVEL SERIALIZABLE`.
     Characterize = 8,
     /// Runs `sql`, which begins no transaction and counts as no write.
     Exec = 9,

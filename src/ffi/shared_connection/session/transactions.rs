@@ -57,7 +57,11 @@ impl Turn<'_, '_> {
     }
 
     pub(super) fn begin(&mut self, mode: TransactionMode, is_implicit: bool) -> Result<()> {
-        transaction::begin(self.next()?, mode)?;
+        let characteristics = self.session.characteristics.clone();
+        match characteristics.is_empty() {
+            true => transaction::begin(self.next()?, mode)?,
+            false => transaction::begin_as(self.next()?, &characteristics)?,
+        }
         self.session.begun += 1;
         self.session.transaction = Transaction {
             number: self.session.begun,
@@ -65,12 +69,7 @@ impl Turn<'_, '_> {
             is_deferred: mode == TransactionMode::Deferred,
             ..Transaction::default()
         };
-        if self.session.characteristics.is_empty() {
-            return Ok(());
-        }
-        let set = self.exec(&format!("SET TRANSACTION {}", self.session.characteristics));
-        set.map_err(not_applied)
-            .inspect_err(|_| self.drop_transaction())
+        Ok(())
     }
 
     pub(super) fn begin_unless_open(&mut self, begin: i32) -> Result<bool> {
