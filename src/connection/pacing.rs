@@ -196,6 +196,8 @@ impl Paced {
                 })
             });
             self.sent = sent.inspect_err(|_| self.forget(1))?;
+            // The part may have another session than the batch had when it was sent.
+            (connection.session).note_batch_settings(&self.unsent.make_contiguous()[..self.sent]);
             self.forget(self.sent);
         }
         self.sent = self.sent.saturating_sub(1);
