@@ -436,6 +436,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_endpoints_free": (None, [c_void_p]),
     "quorate_connection_ping": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_connection_node": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_connection_is_lost": (c_int32, [c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_connection_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_connection_change_user": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_connection_free": (None, [c_void_p]),

@@ -8,7 +8,7 @@ import warnings
 import weakref
 from collections.abc import Iterable
 from contextlib import ExitStack, nullcontext, suppress
-from ctypes import byref, c_void_p
+from ctypes import byref, c_bool, c_void_p
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -60,6 +60,15 @@ class Connection(SqliteMethods, Notifications, errors.HasExceptions):
         with self._turn:
             invoke(library.quorate_connection_node, self._check(), byref(buffer))
         return buffer.text()
+
+    @property
+    def broken(self) -> bool:
+        """Whether the connection has lost a session that cannot be replaced, so that each statement fails."""
+        is_lost = c_bool()
+        if not self.closed:
+            with self._turn:
+                invoke(library.quorate_connection_is_lost, self._check(), byref(is_lost))
+        return is_lost.value
 
     def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
         """Return a new cursor. Its rows are created by `row_factory`, or by the connection's row factory."""

@@ -134,8 +134,7 @@ class Notifications(Session):
         """Return the socket's file descriptor, for use with `selectors` or asyncio's `add_reader`.
 
         It becomes readable when a notification arrives. Read notifications with `notifies(timeout=0)`, and do so after
-        any other call on the connection too. If the connection is lost, this returns -1 until it has reconnected with a
-        new descriptor.
+        any other call on the connection too. If the connection is lost, this returns -1.
         """
         handle, socket = self._check(), c.Socket()
         with self._turn:
@@ -155,7 +154,7 @@ class Notifications(Session):
         `close` and Ctrl-C interrupt the wait.
 
         Raise OperationalError of kind `disconnected` if the connection was lost, in which case notifications may have
-        been missed: listen again, which reconnects, and then query for what has changed. Raise ProgrammingError if a
+        been missed: listen on another connection, and query for what has changed. Raise ProgrammingError if a
         transaction is open, because the server sends no notifications during one.
         """
         if timeout is not None:

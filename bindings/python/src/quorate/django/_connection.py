@@ -50,6 +50,10 @@ class Connection(Functions):
         return self._session.native.closed
 
     @property
+    def broken(self) -> bool:
+        return self._session.native.broken
+
+    @property
     def inherited(self) -> bool:
         """Whether the connection belongs to the parent of this process."""
         return self._session.native.pool.inherited

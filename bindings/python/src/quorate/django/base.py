@@ -82,8 +82,9 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return Connection(self.database(conn_params))
 
     def is_usable(self) -> bool:
-        """Return whether the connection is open and belongs to this process. The driver reconnects automatically."""
-        return self.connection is not None and not self.connection.closed and not self.connection.inherited
+        """Return whether the connection is open and belongs to this process. The driver reconnects, unless state was lost."""
+        connection = self.connection
+        return connection is not None and not (connection.closed or connection.inherited or connection.broken)
 
     def close_if_health_check_failed(self) -> None:
         """Django calls this before each cursor and transaction. A forked child leaves the connection to its parent."""

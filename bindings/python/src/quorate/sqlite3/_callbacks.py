@@ -98,8 +98,6 @@ class Callbacks:
         self.are_defined = False
         self.is_cut_off = False
         """Whether the node's connection may have lost the functions."""
-        # Whether the program has set anything else in the session.
-        self._has_settings = False
         self.caller = 0
         """The thread that has run the last statement."""
         self._context = copy_context()
@@ -141,7 +139,6 @@ class Callbacks:
 
     def run(self, native: quorate.Connection, sql: str, execute: Callable[..., T], *arguments: Any) -> T:
         """Have `execute` run a statement that may call the functions."""
-        self._has_settings = self._has_settings or read(sql, True).changes_session
         if not self.are_defined:
             return execute(*arguments)
         native._calls_back = True
@@ -195,13 +192,7 @@ class Callbacks:
             raise NotSupportedError(_NO_NODE)
         name, secret = os.urandom(16).hex(), os.urandom(16)
         # For the driver this is a setting: it gives the session to no other user, and does not replace it in silence.
-        try:
-            native._do(c.STEP_EXEC, _MARK)
-        except Error as error:
-            # The driver reports the loss of a session with settings once. If the functions were all, nothing is lost.
-            if self._has_settings or error.kind != "closed" or native.in_transaction:
-                raise
-            native._do(c.STEP_EXEC, _MARK)
+        native._do(c.STEP_EXEC, _MARK)
         with socket.socket(socket.AF_UNIX) as listener:
             listener.bind(_SOCKET_PREFIX + name)
             listener.listen()
