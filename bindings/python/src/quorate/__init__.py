@@ -59,6 +59,7 @@ from quorate._library import library as _shared
 from quorate._process import PerProcess
 from quorate._row_outcomes import RowOutcome, RowOutcomes, RowRange
 from quorate._settings import IsolationLevel
+from quorate._shared_pool import SharedPool
 from quorate._values import Json
 from quorate.app import App, RolesFunction
 from quorate.cluster import Cluster, NodeInfo, NodeMetadata, NodeRole, NodeView
@@ -265,10 +266,13 @@ def connect(
         for old in [old for old, (until, _) in _refused.items() if until < now]:
             del _refused[old]
         pool = _pools.get(key)
+        if isinstance(pool, SharedPool) and pool.has_ended and key not in _refused:
+            del _pools[key]
+            pool = None
     if pool is None:
         # Opening the node of a directory takes time. If two threads open a pool, the second one uses the pool of the
         # first.
-        made = (DirectoryPool if runs_here(url) else Pool)(url, **options)
+        made = (DirectoryPool if runs_here(url) else SharedPool)(url, **options)
         with _pools_lock.get():
             pool = _pools.setdefault(key, made)
     try:
@@ -284,6 +288,8 @@ def connect(
             with _pools_lock.get():
                 _refused.setdefault(key, (time.monotonic() + _REFUSED_FOR, pool))
         raise
+    if isinstance(pool, SharedPool):
+        pool.has_served = True
     try:
         if detect_types:
             converters = Converters(detect_types)
