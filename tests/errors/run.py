@@ -28,6 +28,7 @@ from protocol import COMMANDS, ROOT, Failure, Runner
 HERE = Path(__file__).resolve().parent
 PLAYERS = {
     **COMMANDS,
+    "python": [*COMMANDS["python"], "execute"],
     **{name: [sys.executable, str(HERE / "dbapi.py"), name] for name in ("sqlalchemy", "sqlite3", "stream", "psycopg")},
     "pgx": [str(ROOT / "target/conformance/pgx")],
 }

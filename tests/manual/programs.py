@@ -65,7 +65,7 @@ PAGES = [
     Page("docs/python-porting.md", "python", re.escape("apple\n")),
     Page("docs/python-reference.md", "python", re.escape("(b'apple',)\n")),
     Page("docs/rust-porting.md", "rust", "box 1\n"),
-    Page("docs/transactions.md", "python", re.escape("[False, True, True, True]\n(1,)\n")),
+    Page("docs/transactions.md", "python", re.escape("[False, True, True, True]\n(100,)\n")),
     Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\ntimeout True\n(1,)\nbusy\n(0,)\n(2,)\n")),
     Page("docs/sql.md", "python", re.escape(EVERYDAY)),
     Page("docs/directory.md", "python", re.escape("(1,)\n(0,)\n")),

@@ -373,13 +373,12 @@ def test_a_delete_that_rolls_back_gives_the_next_transaction_no_snapshot(db, rec
 
 
 def test_a_blob_leaves_the_rows_of_returning_to_their_cursor(tmp_path):
-    with closing(ours.connect(f"dqlite://{tmp_path}/db?max_message=1048576")) as db:
+    with closing(ours.connect(tmp_path / "db")) as db:
         db.execute("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION SELECT i + 1 FROM n LIMIT 3000) SELECT x'00' AS v FROM n")
         with db.blobopen("t", "v", 1):
             rows = db.execute("DELETE FROM t RETURNING zeroblob(iif(rowid = 3000, 2000000, 1000))")
             assert rows.fetchone() == (bytes(1000),)
-            with pytest.raises(ours.Error, match="max_message"):
-                rows.fetchall()
+            assert rows.fetchall() == [(bytes(1000),)] * 2998 + [(bytes(2000000),)]
 
 
 @pytest.mark.parametrize("last", ["DELETE FROM t", "COMMIT", "RELEASE s", None])

@@ -56,3 +56,12 @@ def test_a_lost_connection_is_invalidated(picodata: str) -> None:
         with pytest.raises(sa.exc.OperationalError) as caught:
             db.exec_driver_sql("SELECT pg_terminate_backend(pg_backend_pid())")
         assert caught.value.connection_invalidated
+
+
+def test_a_connection_is_broken_once_its_session_is_lost(picodata: str) -> None:
+    with closing(quorate.connect(picodata, autocommit=True)) as db:
+        db.execute("SELECT 1")
+        assert not db.broken
+        with pytest.raises(quorate.OperationalError):
+            db.execute("SELECT pg_terminate_backend(pg_backend_pid())")
+        assert db.broken

@@ -120,9 +120,10 @@ def say(reply: str) -> None:
 
 
 def streaming(connection: quorate.Connection) -> quorate.Cursor:
-    """Return the cursor that SQLAlchemy gets for `stream_results`. Unlike `stream`, it can leave all rows unread."""
+    """Return the cursor that SQLAlchemy gets for `stream_results`. Unlike `stream`, it can leave all rows unread. With the
+    argument `execute`, return an ordinary one."""
     cursor = connection.cursor()
-    cursor._streams = True
+    cursor._streams = sys.argv[1:] != ["execute"]
     return cursor
 
 
