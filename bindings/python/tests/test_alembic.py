@@ -102,12 +102,25 @@ def test_a_failed_migration_changes_nothing(library: sa.Engine) -> None:
 
 
 def test_dangling_references_are_not_committed(library: sa.Engine) -> None:
-    with pytest.raises(sa.exc.IntegrityError, match="1 rows of 'page' refer to rows of 'book'"), library.begin() as connection:
+    with pytest.raises(sa.exc.IntegrityError, match="FOREIGN KEY constraint failed"), library.begin() as connection:
         operations = Operations(MigrationContext.configure(connection))
         with operations.batch_alter_table("author", recreate="always") as batch:
             batch.add_column(sa.Column("born", sa.Date))
         connection.exec_driver_sql("INSERT INTO page VALUES (2, 99)")
     assert rows(library) == ALL
+    enforced(library)
+
+
+def test_a_delete_after_a_rebuild_runs_its_actions_or_is_refused(library: sa.Engine) -> None:
+    refusal = pytest.raises(sa.exc.NotSupportedError, match="DELETE from 'author'")
+    with refusal if is_stock() else nullcontext(), library.begin() as connection:
+        operations = Operations(MigrationContext.configure(connection))
+        with operations.batch_alter_table("book", recreate="always") as batch:
+            batch.add_column(sa.Column("printed", sa.Date))
+        connection.exec_driver_sql("DELETE FROM page")
+        connection.exec_driver_sql("DELETE FROM author")
+        connection.exec_driver_sql("INSERT INTO author VALUES (1, 'another')")
+    assert rows(library) == (ALL if is_stock() else [[(1, "another")], [], []])
     enforced(library)
 
 

@@ -210,6 +210,8 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
     def do_execute(self, cursor: Any, statement: Any, parameters: Any, context: Any = None) -> None:
         if context is not None and context.isddl:
             rebuild.before_ddl(cursor.connection, context.compiled.statement)
+        else:
+            rebuild.before_statement(cursor.connection, statement)
         parent: Any = super()
         try:
             parent.do_execute(cursor, statement, parameters, context)
@@ -217,6 +219,11 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
             if len(parameters) <= _FEW or error.outcome != Outcome.NOT_SENT:
                 raise
             parent.do_execute(cursor, inline_parameters(statement, parameters), (), context)
+
+    def do_executemany(self, cursor: Any, statement: Any, parameters: Any, context: Any = None) -> None:
+        rebuild.before_statement(cursor.connection, statement)
+        parent: Any = super()
+        parent.do_executemany(cursor, statement, parameters, context)
 
     def do_commit(self, dbapi_connection: Any) -> None:
         parent: Any = super()
