@@ -276,27 +276,38 @@ impl Statement<'_> {
         Wanted::Value(parts.collect::<Vec<_>>().join("\0"))
     }
 
-    /// Reports whether each column of a SELECT is a call of `set_config`.
+    /// Reports whether a SELECT calls `set_config`, and nothing else in it could make use of that beyond showing it.
     fn only_selects_set_config(&self) -> bool {
         let is_call = |at: usize| {
             let at = at + 2 * usize::from(self.is_word(at, &["pg_catalog"]));
             self.is_word(at, &["set_config"])
                 && (self.tokens.get(at + 1)).is_some_and(|next| next.kind == TokenKind::Open)
         };
-        if !is_call(1) {
-            return false;
-        }
-        let mut depth = 0_usize;
+        let (mut depth, mut sets, mut has_other_column) = (0_usize, is_call(1), !is_call(1));
         for (at, token) in self.tokens.iter().enumerate() {
             match token.kind {
+                TokenKind::Open
+                    if depth == 0 && !self.is_word(at - 1, &["set_config", "current_setting"]) =>
+                {
+                    return false;
+                }
                 TokenKind::Open | TokenKind::OpenBracket => depth += 1,
                 TokenKind::Close | TokenKind::CloseBracket => depth = depth.saturating_sub(1),
-                TokenKind::Comma if depth == 0 && !is_call(at + 1) => return false,
-                _ if depth == 0 && self.is_word(at, &["from"]) => break,
+                TokenKind::Comma if depth == 0 && is_call(at + 1) => sets = true,
+                TokenKind::Comma if depth == 0 => has_other_column = true,
+                _ if depth == 0 && self.is_word(at, &["from", "where"]) => {
+                    let has_one_source = !self.has(&["join"])
+                        && (self.tokens[at..]
+                            .iter()
+                            .filter(|one| one.kind == TokenKind::Comma))
+                        .count()
+                            == 2;
+                    return sets && !has_other_column || is_call(at + 1) && has_one_source;
+                }
                 _ => {}
             }
         }
-        true
+        sets && (!has_other_column || self.marks_postgres())
     }
 
     fn keeps_advisory_lock(&self) -> bool {
@@ -366,6 +377,11 @@ mod tests {
                 true,
             ),
             ("SELECT set_config('a', '1', true), f()", "", false),
+            ("SELECT * FROM set_config('a', '1', false)", "", true),
+            ("SELECT * FROM set_config('a', '1', true), t", "", false),
+            ("SELECT user, set_config('role', 'a', false)", "", true),
+            ("SELECT set_config('role', 'a', true), user", "", false),
+            ("SELECT set_config('a', '1', true), n FROM t", "", false),
             ("SELECT pg_try_advisory_lock(n) FROM t", "", true),
             (
                 "SELECT pg_advisory_lock(1), pg_advisory_unlock(1)",
