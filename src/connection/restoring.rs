@@ -36,7 +36,7 @@ impl RecoveringSession {
         if self.lost_session_state && self.is_irreplaceable() {
             self.lease = None;
             self.lose_unbegun();
-            return Err(session_state_lost());
+            return Err(Error::new(ErrorKind::Closed, LOST));
         }
         let Some(settings) = &mut self.settings else {
             return Ok(());
@@ -157,11 +157,12 @@ impl Connection {
     }
 }
 
-/// Returns the error of each call after the loss of a session that cannot be replaced.
-fn session_state_lost() -> Error {
-    Error::new(
-        ErrorKind::Closed,
-        "the connection was lost, and is not replaced, since its session may have had settings, temporary tables or locks; close \
-         it, and open another one",
-    )
+const LOST: &str = "the connection was lost, and is not replaced, since its session may have had settings, temporary tables or \
+                    locks; close it, and open another one";
+
+impl Error {
+    /// Reports whether a connection is closed because it was lost, and not by its program.
+    pub(crate) fn is_of_lost_session(&self) -> bool {
+        self.message().starts_with(LOST)
+    }
 }

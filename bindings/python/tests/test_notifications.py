@@ -76,7 +76,7 @@ def test_notify_handlers_are_called_after_calls_and_a_loss_is_raised(picodata: s
         connection.pool.exec("SELECT pg_terminate_backend(?)", (pid,))
         with pytest.raises(quorate.OperationalError, match="may have been missed"):
             next(connection.notifies(timeout=20))
-        with pytest.raises(quorate.InterfaceError, match="is not replaced"):
+        with pytest.raises(quorate.OperationalError, match="is not replaced"):
             connection.execute("SELECT 1")
 
 

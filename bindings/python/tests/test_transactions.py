@@ -346,7 +346,7 @@ def test_begin_after_an_error(picodata: str, filled: str) -> None:
         other.execute("SELECT pg_terminate_backend(?)", process).fetchall()
         with pytest.raises(quorate.OperationalError, match="run it again"):
             connection.begin()
-        with pytest.raises(quorate.InterfaceError, match="is not replaced"):
+        with pytest.raises(quorate.OperationalError, match="is not replaced"):
             connection.begin()
         other.execute(f"INSERT INTO {filled} VALUES (4)")
     assert ids(picodata, filled) == [1, 2, 4]

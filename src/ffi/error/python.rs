@@ -134,6 +134,7 @@ fn class(whole: &quorate_error) -> &'static str {
         (Database, ..) => "DatabaseError",
         (Config | Misuse, ..) => "ProgrammingError",
         (Conversion | NoRows, ..) => "DataError",
+        (Closed, ..) if whole.error.is_of_lost_session() => "OperationalError",
         (Closed | Forked, ..) => "InterfaceError",
         (Constraint, ..) => "IntegrityError",
         (Unsupported, ..) => "NotSupportedError",
