@@ -182,9 +182,15 @@ fn an_empty_field_in_quotes_is_null_where_no_text_can_be() {
         fs::write(&path, "\"a\",\"b\",\"c\"\n\"\",\"\",\"\"\n").unwrap();
         let ended = run(&["--no-header", &url, &import, "select * from t"]);
         assert_eq!(ended.good(), ",\"\",\n");
-        // Here, the file has another way to write NULL.
         fs::write(&path, "a,b,c\n\"\",\"\",\n").unwrap();
-        assert_eq!(run(&[&url, &import]).status.code(), Some(1));
+        let ended = run(&[
+            "--no-header",
+            &url,
+            "delete from t",
+            &import,
+            "select * from t",
+        ]);
+        assert_eq!(ended.good(), ",\"\",\n");
     }
 }
 
@@ -276,7 +282,8 @@ fn a_damaged_file_is_not_imported_in_silence() {
         ("1,x,y\r\n2,\"12\"", 1, "cut off: line 3"),
         ("1,\"say \\\"hi\\\" now\",y\n", 1, "line 2 goes on after"),
         ("1,\"x,y\n2,\"x\",y\n", 1, "line 2 goes on after"),
-        ("1, \"x,y\"\n", 0, "line 2 has blanks before"),
+        ("1, \"x,y\"\n", 1, "line 2 has blanks before"),
+        ("1,x,y\n2, x, y\n", 1, "line 3 has a space behind each"),
         ("1,x,y\n2,first\nsecond,y\n", 0, ": 2, the first in line 3"),
     ] {
         let ended = pipe(&[&url, ".import - t"], &format!("a,b,c\n{rows}"));
@@ -285,7 +292,53 @@ fn a_damaged_file_is_not_imported_in_silence() {
     }
     let steps = ["--no-header", &url, ".import - t", "select count(*) from t"];
     let ended = pipe(&steps, "a,b,c\n3\" x,\"\"\"\",\"y\"");
-    assert_eq!(ended.good(), "5\n");
+    assert_eq!(ended.good(), "4\n");
+}
+
+#[test]
+fn a_file_as_people_or_pandas_write_it_gives_the_rows_of_the_clean_one() {
+    let options = PostgresOptions::new().user("app", "T0psecret", Auth::Trust);
+    let (postgres, cluster) = (PostgresCluster::start(&options), Cluster::start(1));
+    let clean = "id,city,n,ratio,born\n1,Paris,7,Infinity,1990-02-03\n2,\"Rome, Italy\",,,\n3,,8,-Infinity,1990-12-13\n";
+    let files = [
+        "id, city, n, ratio, born\n1, Paris, 7, Infinity, 1990/02/03\n2, \"Rome, Italy\", , , \n3, , 8, -Infinity, 1990/12/13",
+        "\"id\"; \"city\"; \"n\"; \"ratio\"; \"born\"\r\n1; \"Paris\"; 7; inf; 3 Feb 1990\r\n2; Rome, Italy; ; ;\r\n3;; 8; -inf; Dec 13, 1990\r\n",
+        "id | city        | n | ratio | born\n1  | Paris       | 7 | inf   | 03-Feb-1990\n2  | Rome, Italy |   |       |\n3  |             | 8 | -inf  | 1990.12.13\n",
+        "id,city,n,ratio,born\n1,Paris,7.0,inf,1990-2-3\n2,\"Rome, Italy\",\"\",\"\",\"\"\n3,,8.0,-inf,13 December 1990\n",
+    ];
+    for url in [
+        format!("dqlite://{}/app", cluster.address(0)),
+        format!("postgres://app@{}/postgres", postgres.address()),
+    ] {
+        run(&[
+            &url,
+            "create table t (id int, city text, n int, ratio real, born date)",
+        ])
+        .good();
+        let select = "select id, city, n, ratio, cast(born as text) as born from t order by id";
+        let rows = |file| pipe(&[&url, "delete from t", ".import - t", select], file).good();
+        let expected = rows(clean);
+        assert!(expected.contains("1,Paris,7,") && expected.contains(",1990-12-13"));
+        for file in files {
+            assert_eq!(rows(file), expected, "{file}");
+        }
+        for (file, part) in [
+            (",id\n0,1\n", "index=False"),
+            (
+                "id,city\n1, Paris\n2, Rome\n",
+                "line 2 has a space behind each",
+            ),
+            ("born\n3 Feb 90\n", "column born"),
+            ("born\n01-02-03\n", "column born"),
+        ] {
+            let ended = pipe(&[&url, ".import - t"], file);
+            assert!(
+                !ended.status.success() && ended.err.contains(part),
+                "{file}: {ended:?}"
+            );
+        }
+        assert!(rows("id,city\n1, Paris\n2,Rome\n").contains("1, Paris,"));
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Reads the records of a CSV file.
 
+mod dates;
 pub(super) mod values;
 
 use csv_core::{ReadFieldResult, Reader, ReaderBuilder};
@@ -77,6 +78,8 @@ pub(super) struct Records {
     line: usize,
     /// Whether the last record has ended with a CR, which an LF may follow.
     ended_in_cr: bool,
+    /// Whether the spaces before a field are skipped.
+    is_padded: bool,
 }
 
 impl Records {
@@ -91,7 +94,13 @@ impl Records {
             at_end: false,
             line: 1,
             ended_in_cr: false,
+            is_padded: false,
         }
+    }
+
+    /// With `is_padded`, spaces behind a delimiter belong to no field, and a quote behind them opens one.
+    pub(super) fn padded(self, is_padded: bool) -> Records {
+        Records { is_padded, ..self }
     }
 
     /// Returns the next record, or `None` at the end. An error names its line.
@@ -113,6 +122,11 @@ impl Records {
         let mut out = [0; 4096];
         loop {
             self.fill()?;
+            let is_before_field = self.is_padded && quotes == Quotes::Start && !fields.is_empty();
+            if is_before_field && self.piece.get(self.taken) == Some(&b' ') {
+                self.taken += 1;
+                continue;
+            }
             if self.at_end && self.piece.is_empty() && quoted.is_some() {
                 // A line end closes every field but one whose quotes are open.
                 self.piece.push(b'\n');

@@ -195,10 +195,11 @@ fn write_rows(
         return Err(Fault::Command("the statement does not return rows".into()));
     }
     let mut csv = Csv::begin(&names, true, out).map_err(failed)?;
-    if server == Server::Dqlite {
-        // A column may have values of several types.
-        csv.quote(|text| untyped(text).is_some());
-    }
+    // An import would take a space for padding. A column of dqlite may have values of several types.
+    csv.quote(match server {
+        Server::Dqlite => |text| text.starts_with(' ') || untyped(text).is_some(),
+        _ => |text| text.starts_with(' '),
+    });
     let mut count = 0;
     while let Some(row) = rows.next()? {
         if interrupt.was_pressed() {

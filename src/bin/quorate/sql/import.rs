@@ -73,12 +73,6 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
             layout.header
         ));
     }
-    if let Some(line) = checked.late_quote {
-        shell.note(&format!(
-            "line {line} has blanks before a double quote, so the whitespace and the quotes are part of the value; \
-             remove the whitespace if that is not intended"
-        ));
-    }
     if ignored > 0 {
         shell.note(&format!(
             "ignored the rows without values at the end of the file: {ignored}"

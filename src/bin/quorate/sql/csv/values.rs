@@ -4,6 +4,7 @@
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, Offset, Utc};
 use quorate::Value;
 
+use super::dates::{is_ambiguous, with_iso_date};
 use crate::sql::catalog::Server;
 use crate::sql::output::text::float;
 
@@ -17,6 +18,10 @@ pub(in crate::sql) enum Kind {
     /// Any value: SQLite converts none, or only the text of a number.
     Any,
     Number,
+    /// An integer of a server that refuses `1.0`, as pandas writes it in a column with missing values.
+    Integer,
+    /// A float of SQLite, which is the nearest one.
+    Real,
     /// A number that SQLite converts to floating point if it is too large for an integer.
     SqliteNumber,
     Bool,
@@ -50,16 +55,20 @@ impl Kind {
                 _ if has(&["int"]) => Kind::SqliteNumber,
                 _ if has(&["char", "clob", "text"]) => Kind::TextOrBlob,
                 _ if has(&["blob"]) => Kind::Blob,
-                _ if has(&["real", "floa", "doub"]) => Kind::Number,
+                _ if has(&["real", "floa", "doub"]) => Kind::Real,
                 _ if has(&["num", "dec"]) => Kind::SqliteNumber,
                 _ => Kind::Any,
             },
             Server::Postgres if declared == "bytea" => Kind::Blob,
             Server::Postgres if declared == "date" => Kind::Date,
             Server::Postgres if declared.starts_with("timestamp") => Kind::Time,
+            Server::Postgres if matches!(&*declared, "smallint" | "integer" | "bigint") => {
+                Kind::Integer
+            }
             Server::Postgres => Kind::Text,
             Server::Picodata => match declared.as_str() {
-                "integer" | "unsigned" | "double" | "decimal" => Kind::Number,
+                "integer" | "unsigned" => Kind::Integer,
+                "double" | "decimal" => Kind::Number,
                 "boolean" => Kind::Bool,
                 "datetime" => Kind::Timestamp,
                 _ => Kind::Text,
@@ -96,6 +105,8 @@ impl Kind {
                 })
                 .unwrap_or_else(|| Value::Text(text.to_owned()))),
             Kind::Number => number(plain),
+            Kind::Integer => whole_number(plain),
+            Kind::Real => number(plain).map(|value| plain.parse().map_or(value, Value::Float)),
             Kind::SqliteNumber if is_changed_by_sqlite(plain) => Err(format!(
                 "{plain:?} has more digits than SQLite keeps in a number: declare the column TEXT"
             )),
@@ -110,16 +121,20 @@ impl Kind {
                 // A smaller number may be a day as spreadsheets count them, or a date without separators. A larger one
                 // may be in milliseconds, or a date and time without separators.
                 Ok(seconds) if plain.len() >= 9 && digits(plain) <= 10 => Ok(Value::Int(seconds)),
-                _ => sqlite_time(plain).map(Value::Text),
+                _ => sqlite_time(&with_iso_date(plain)),
             },
-            Kind::Timestamp => time(plain).map(Value::Timestamp),
-            Kind::Date if time(plain).is_ok_and(|time| time.time() != NaiveTime::MIN) => {
-                Err(format!(
-                    "{plain:?} has a time of day, which a date would lose: remove it, or declare the column timestamp"
-                ))
-            }
-            Kind::Time | Kind::Date if is_ambiguous(plain) => Err(no_time(plain)),
-            Kind::Time | Kind::Date => Ok(Value::Text(plain.to_owned())),
+            Kind::Timestamp => time(&with_iso_date(plain)).map(Value::Timestamp),
+            Kind::Time | Kind::Date => match with_iso_date(plain) {
+                text if is_ambiguous(&text) => Err(no_time(plain)),
+                text if self == Kind::Date
+                    && time(&text).is_ok_and(|time| time.time() != NaiveTime::MIN) =>
+                {
+                    Err(format!(
+                        "{plain:?} has a time of day, which a date would lose: remove it, or declare the column timestamp"
+                    ))
+                }
+                text => Ok(Value::Text(text.into_owned())),
+            },
         }
     }
 }
@@ -142,13 +157,13 @@ fn number(text: &str) -> Result<Value, String> {
     if let Ok(value) = text.parse::<i64>() {
         return Ok(Value::Int(value));
     }
-    // As the shell writes them. No text is read as one of these by SQLite.
+    // As the shell and pandas write them. No text is read as one of these by SQLite.
     match text {
-        "Infinity" => return Ok(Value::Float(f64::INFINITY)),
-        "-Infinity" => return Ok(Value::Float(f64::NEG_INFINITY)),
+        "Infinity" | "inf" | "Inf" => return Ok(Value::Float(f64::INFINITY)),
+        "-Infinity" | "-inf" | "-Inf" => return Ok(Value::Float(f64::NEG_INFINITY)),
         _ => {}
     }
-    // Rust also parses words, such as "inf".
+    // Rust also parses words, such as "nan".
     let has_digits = text.contains(|c: char| c.is_ascii_digit());
     let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
     let is_zero = !mantissa.contains(|c| matches!(c, '1'..='9'));
@@ -160,6 +175,16 @@ fn number(text: &str) -> Result<Value, String> {
         None => Err(format!(
             "{text:?} is not a number: write it with a decimal point and without spaces or separators, as in 1234.5, \
              or declare the column TEXT"
+        )),
+    }
+}
+
+fn whole_number(text: &str) -> Result<Value, String> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    match whole.parse::<i128>().is_ok() && fraction.bytes().all(|digit| digit == b'0') {
+        true => number(whole),
+        false => Err(format!(
+            "{text:?} is not a whole number: write it without a fraction or separators, or give the column another type"
         )),
     }
 }
@@ -204,20 +229,26 @@ fn blob(text: &str) -> Result<Value, String> {
     })
 }
 
-/// Returns the text to store for a time: the same, unless SQLite's functions do not read its offset.
-fn sqlite_time(text: &str) -> Result<String, String> {
+/// Returns the value to store for a time. SQLite compares texts, so one with an offset is stored in UTC, as a parameter is.
+fn sqlite_time(text: &str) -> Result<Value, String> {
     // PostgreSQL writes these. As texts, they are in the right order with every time.
     if matches!(text, "infinity" | "-infinity") {
-        return Ok(text.to_owned());
+        return Ok(Value::Text(text.to_owned()));
     }
     let time = time(text)?;
-    let Some((local, offset)) = split_offset(text) else {
-        return Ok(text.to_owned());
-    };
-    Ok(match offset.local_minus_utc() % 60 {
-        0 => format!("{local}{offset}"),
-        _ => format!("{}+00:00", time.naive_utc()),
-    })
+    if *time.offset() != Utc.fix() {
+        return Ok(Value::Timestamp(time.with_timezone(&Utc.fix())));
+    }
+    let (local, offset) = split_offset(text).map_or((text, ""), |(local, _)| (local, "+00:00"));
+    // SQLite's functions need two digits for each number.
+    let minute = time.format("%H:%M").to_string();
+    let clock = local.get("2024-02-29 ".len()..);
+    Ok(Value::Text(
+        match clock.is_none_or(|clock| clock.starts_with(&minute)) {
+            true => format!("{local}{offset}"),
+            false => format!("{}{offset}", time.naive_utc()),
+        },
+    ))
 }
 
 /// Splits a time at its offset, which PostgreSQL writes as `+02`, `+05:30` or `+00:53:28`, and others as `+0530`.
@@ -247,6 +278,9 @@ fn time(text: &str) -> Result<DateTime<FixedOffset>, String> {
         "%Y-%m-%d %H:%M",
         "%Y-%m-%dT%H:%M",
     ];
+    if is_ambiguous(text) {
+        return Err(no_time(text));
+    }
     if let Ok(time) = DateTime::parse_from_rfc3339(text) {
         return Ok(time);
     }
@@ -269,12 +303,6 @@ fn no_time(text: &str) -> String {
     format!(
         "{text:?} cannot be read as a date or time unambiguously: write it as 2024-02-29 or 2024-02-29 13:45:00"
     )
-}
-
-/// Reports whether a date has its year at the end, so that the order of day and month is ambiguous.
-fn is_ambiguous(text: &str) -> bool {
-    let digits = text.chars().take_while(char::is_ascii_digit).count();
-    (1..=2).contains(&digits) && text[digits..].starts_with(['/', '.', '-'])
 }
 
 #[cfg(test)]
@@ -330,7 +358,8 @@ mod tests {
                 text("2024-02-29 12:00"),
             ),
             (Server::Postgres, "date", "2024-02-29", text("2024-02-29")),
-            (Server::Postgres, "integer", "1,5", text("1,5")),
+            (Server::Postgres, "numeric", "1,5", text("1,5")),
+            (Server::Postgres, "integer", "15.0", Ok(Value::Int(15))),
             (Server::Picodata, "boolean", "no", Ok(Value::Bool(false))),
         ] {
             assert_eq!(
@@ -358,7 +387,9 @@ mod tests {
         for (server, declared, field) in [
             (Server::Dqlite, "REAL", "1,5"),
             (Server::Dqlite, "REAL", "1 234"),
-            (Server::Dqlite, "INTEGER", "inf"),
+            (Server::Dqlite, "INTEGER", "nan"),
+            (Server::Dqlite, "DATE", "01-02-03"),
+            (Server::Postgres, "integer", "1.5"),
             (Server::Dqlite, "INTEGER", ""),
             (Server::Dqlite, "REAL", "1e999999999"),
             (Server::Dqlite, "REAL", "-1e-400"),

@@ -23,7 +23,7 @@ struct Field {
     name: String,
     kind: Kind,
     is_double: bool,
-    /// Whether `""` is NULL, because the file has every field in quotes, and the column accepts no empty text.
+    /// Whether `""` is NULL, because the column accepts no empty text.
     has_quoted_null: bool,
 }
 
@@ -36,8 +36,6 @@ pub(super) struct Checked {
     pub(super) ignored: usize,
     /// The line of the first row that has too few fields, and the number of such rows.
     pub(super) short: Option<(usize, u64)>,
-    /// The first line with blanks before the quote of a field.
-    pub(super) late_quote: Option<usize>,
     /// For each column, whether Picodata must get its values as texts.
     pub(super) as_text: Vec<Option<SentAsText>>,
 }
@@ -45,6 +43,8 @@ pub(super) struct Checked {
 /// The layout of a file, and how its rows are inserted.
 pub(super) struct Layout {
     delimiter: u8,
+    /// Whether the header has spaces behind its delimiters, and before them. The spaces of the rows there belong to no value.
+    padding: (bool, bool),
     /// The line with the column names.
     pub(super) header: usize,
     /// The number of non-empty lines above it.
@@ -64,8 +64,10 @@ impl Layout {
         // The line that names the most columns: how many it names, and what is wrong with it.
         let mut nearest = (0, String::new());
         let mut unreadable = None;
-        for delimiter in DELIMITERS {
-            let mut records = Records::new(file, delimiter, MAX_HEADER);
+        // Only names in quotes need the second reading.
+        let readings = [false, true].map(|is_padded| DELIMITERS.map(|one| (one, is_padded)));
+        for (delimiter, is_padded) in readings.into_iter().flatten() {
+            let mut records = Records::new(file, delimiter, MAX_HEADER).padded(is_padded);
             let mut titles = 0;
             while titles <= MAX_TITLES {
                 let record = match records.next() {
@@ -82,7 +84,9 @@ impl Layout {
                 }
                 if let Some(fields) = header(&record, columns) {
                     let place = (titles, &record);
-                    return Ok(Layout::new(server, delimiter, place, fields, columns));
+                    let mut layout = Layout::new(server, delimiter, place, fields, columns);
+                    layout.padding.0 |= is_padded;
+                    return Ok(layout);
                 }
                 let names = record.fields.iter().flatten().map(|name| name.trim());
                 let (known, unknown): (Vec<_>, Vec<_>) =
@@ -134,15 +138,29 @@ impl Layout {
             true => "OVERRIDING SYSTEM VALUE ",
             false => "",
         };
-        let is_quoted = header.quoted.iter().all(|is_quoted| *is_quoted);
         let field = |column: &Column| Field {
             name: column.name.clone(),
             kind: Kind::of(server, &column.base),
             is_double: column.base == "double",
-            has_quoted_null: is_quoted && !Kind::accepts_empty_text(server, &column.base),
+            has_quoted_null: !Kind::accepts_empty_text(server, &column.base),
         };
+        // A column may have spaces in its name.
+        let is_padding = |name: &&String| columns.iter().all(|column| column.name != **name);
+        let padded = |skipped| {
+            header
+                .fields
+                .iter()
+                .skip(skipped)
+                .flatten()
+                .filter(is_padding)
+        };
+        let is_padded = padded(1).any(|name| name.starts_with(' '));
         Layout {
             delimiter,
+            padding: (
+                is_padded,
+                is_padded && padded(0).any(|name| name.ends_with(' ')),
+            ),
             header: header.line,
             titles,
             target: format!("{} ({})", columns[0].table_in_sql, names.join(", ")),
@@ -187,6 +205,8 @@ impl Layout {
     ) -> Result<Option<Checked>, String> {
         let mut rows = self.rows(file);
         let mut checked = Checked::default();
+        // The first row that looks padded although the header is not, and the number of such rows.
+        let (mut first_padded, mut padded) = (None, 0);
         while let Some(record) = rows.next()? {
             if interrupt.was_pressed() {
                 return Ok(None);
@@ -198,12 +218,23 @@ impl Layout {
                 *kind = kind.or_else(|| SentAsText::of(value, field.is_double));
             }
             checked.count += 1;
-            if record.has_late_quote {
-                checked.late_quote.get_or_insert(record.line);
+            if looks_padded(&record, &values) {
+                first_padded.get_or_insert(record.line);
+                padded += 1;
             }
             if self.is_short(&record) {
                 checked.short.get_or_insert((record.line, 0)).1 += 1;
             }
+        }
+        // With one delimiter, a single value that begins with a space makes its row look so.
+        if let Some(line) =
+            first_padded.filter(|_| self.fields.len() > 2 || padded == checked.count)
+        {
+            return Err(format!(
+                "line {line} has a space behind each delimiter, and the header in line {} has none. To drop those \
+                 spaces, put one behind each delimiter of the header too; to keep them, put the values in double quotes",
+                self.header
+            ));
         }
         checked.ignored = rows.empty.len();
         Ok(Some(checked))
@@ -217,7 +248,7 @@ impl Layout {
 
     /// Reads the rows of the file from its beginning.
     pub(super) fn rows(&self, file: &Input) -> RowReader {
-        let records = Records::new(file, self.delimiter, MAX_RECORD);
+        let records = Records::new(file, self.delimiter, MAX_RECORD).padded(self.padding.0);
         RowReader::new(records, self.header, self.fields.len())
     }
 
@@ -228,6 +259,12 @@ impl Layout {
             return Err(format!(
                 "a field in double quotes in line {line} goes on after its closing quote; in a field in quotes, write \
                  a quote twice, as in \"say \"\"yes\"\"\""
+            ));
+        }
+        if record.has_late_quote {
+            return Err(format!(
+                "line {line} has blanks before a double quote, which may open a field or be part of it: remove the \
+                 blanks, or put the whole field in quotes and write that quote twice"
             ));
         }
         if record.ends_file && self.is_short(record) {
@@ -256,7 +293,16 @@ impl Layout {
             let is_quoted = record.quoted.get(index) == Some(&true);
             match (column, text) {
                 (Some(field), text) => {
-                    let text = text.filter(|text| !(field.has_quoted_null && text.is_empty()));
+                    let is_trimmed = self.padding.1 && !is_quoted;
+                    let text = text.map(|text| {
+                        if is_trimmed {
+                            text.trim_matches(' ')
+                        } else {
+                            text
+                        }
+                    });
+                    let text = text
+                        .filter(|text| !((is_trimmed || field.has_quoted_null) && text.is_empty()));
                     let value = field.kind.read(text, is_quoted);
                     let name = &field.name;
                     values.push(
@@ -265,8 +311,14 @@ impl Layout {
                 }
                 (None, None) => {}
                 (None, Some(text)) => {
+                    let cure = match index {
+                        0 => {
+                            ": name it, or if it is the index of pandas, write the file with index=False"
+                        }
+                        _ => "",
+                    };
                     return Err(format!(
-                        "line {line} has {text:?} in column {}, which line {} does not name",
+                        "line {line} has {text:?} in column {}, which line {} does not name{cure}",
                         index + 1,
                         self.header
                     ));
@@ -275,6 +327,15 @@ impl Layout {
         }
         Ok(values)
     }
+}
+
+/// Reports whether each delimiter of a row has a space behind it, and one of its `values` keeps that space.
+fn looks_padded(record: &Record, values: &[Value]) -> bool {
+    let mut later = record.fields.iter().zip(&record.quoted).skip(1);
+    let is_kept = |value: &Value| matches!(value, Value::Text(text) if text.starts_with(' '));
+    later.all(|(text, is_quoted)| {
+        !is_quoted && text.as_ref().is_some_and(|text| text.starts_with(' '))
+    }) && values.iter().skip(1).any(is_kept)
 }
 
 /// Returns the column with this name. Ignores case if no name matches exactly.
