@@ -165,5 +165,5 @@ pub use crate::value::convert::{FromRow, FromValue};
 pub use crate::value::params::{BoundValue, Params, ParamsRef, ToValue};
 pub use crate::value::row::{ColumnIndex, Columns, Row};
 #[cfg(feature = "serde")]
-pub use crate::value::structs::Fields;
+pub use crate::value::structs::{ChosenFields, Fields};
 pub use crate::value::{Value, ValueRef, ValueType};

@@ -34,5 +34,12 @@ mod service;
 mod slow_readers;
 #[cfg(all(feature = "rust_decimal", feature = "serde", feature = "time"))]
 mod structs;
+#[cfg(all(
+    feature = "refinery",
+    feature = "rust_decimal",
+    feature = "serde",
+    feature = "time"
+))]
+mod structs_generated;
 
 use quorate_testing as common;

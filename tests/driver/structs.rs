@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use chrono::{
-    DateTime, FixedOffset, Local, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc,
+    DateTime, FixedOffset, Local, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeZone,
+    Timelike, Utc,
 };
-use quorate::{ErrorKind, Fields, Outcome, Pool, Value, named_params};
+use quorate::{Array, ErrorKind, Fields, Outcome, Pool, Value, named_params};
 use rust_decimal::Decimal;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,16 @@ enum State {
     Open,
     Moved { to: i64 },
 }
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind")]
+enum Tagged {
+    Circle { radius: i64 },
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Clear<T>(T);
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Wrapped<T>(T);
@@ -129,6 +140,17 @@ fn check_types(url: &str) {
     };
     echo(pool, list("int[]"), vec![Some(1), None]);
     echo(pool, list("text[]"), Vec::<String>::new());
+    echo(pool, list("timestamp[]"), vec![Some(at.naive_utc()), None]);
+    echo(pool, list("date[]"), vec![other.date()]);
+    for stored in [
+        echo(pool, list("timestamptz[]"), vec![at.with_nanosecond(0)]),
+        echo(pool, list("timestamptz[]"), vec![other]),
+    ] {
+        let array = named_params! {"v": Array(vec![other])};
+        let sql = "UPDATE t SET v = :v RETURNING CAST(v AS text)";
+        assert_eq!(pool.query_row::<Value>(sql, array).unwrap(), stored);
+    }
+    echo(pool, "text", Tagged::Circle { radius: 2 });
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Inner {
@@ -157,8 +179,13 @@ fn check_types(url: &str) {
         .unwrap()
         .exec_many(insert, [Fields(&sent)])
         .unwrap();
-    assert_eq!(both::<Outer>(pool, "SELECT * FROM f").unwrap(), sent);
-    let wrong = both::<Outer>(pool, "SELECT id, done, at, day, 'lost' AS state FROM f");
+    assert_eq!(both::<Inner>(pool, "SELECT * FROM f").unwrap(), sent.inner);
+    let flattened = both::<Outer>(pool, "SELECT * FROM f");
+    assert_says(
+        flattened,
+        &["field \"done\"", "serde(flatten)", "by itself"],
+    );
+    let wrong = both::<Inner>(pool, "SELECT id, done, at, day, 'lost' AS state FROM f");
     assert_says(
         wrong,
         &["field \"state\": column 4", "\"lost\"", "\"open\""],
@@ -238,6 +265,25 @@ fn columns_find_their_fields_by_name() {
         new: i64,
     }
     assert_eq!(both(db, "SELECT 1 old"), Ok(Strict { new: 1 }));
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Renamed {
+        #[serde(alias = "old")]
+        new: Option<i64>,
+    }
+    for sql in ["SELECT 1 old, 2 x", "SELECT 2 x, 1 new"] {
+        assert_eq!(both(db, sql), Ok(Renamed { new: Some(1) }));
+    }
+    assert_says(
+        both::<Renamed>(db, "SELECT 1 x"),
+        &["\"new\"", "[\"x\"]", "AS"],
+    );
+    assert_says(
+        both::<Item>(db, "SELECT 1 id, 2 in_stock, NULL note"),
+        &[
+            "[\"inStock\"] have no column",
+            "[\"in_stock\"] have no field",
+        ],
+    );
     assert_says(
         both::<Strict>(db, "SELECT 1 new, 2 old"),
         &["several columns"],
@@ -351,7 +397,7 @@ impl TimeZone for Summer {
 }
 
 #[test]
-fn only_a_fixed_offset_is_stored() {
+fn a_time_in_any_zone_is_stored_in_utc() {
     let db = TestDatabase::new("");
     let at = Summer.timestamp_opt(1_720_000_000, 0).unwrap();
     let sql = "SELECT :v || ''";
@@ -367,8 +413,7 @@ fn only_a_fixed_offset_is_stored() {
         )
         .unwrap(),
     ];
-    let (utc, fixed) = ("2024-07-03 09:46:40+00:00", "2024-07-03 11:46:40+02:00");
-    assert_eq!(texts, [utc, utc, fixed, fixed]);
+    assert_eq!(texts, ["2024-07-03 09:46:40+00:00"; 4]);
 }
 
 #[test]
@@ -418,4 +463,110 @@ fn no_field_is_dropped_in_silence() {
         &["field \"v\"", "NaN"],
     );
     assert_says(db.exec("SELECT ?", Fields((1,))), &["needs a struct"]);
+}
+
+#[test]
+fn a_map_has_the_values_of_its_columns() {
+    let db = &TestDatabase::new("");
+    let table = "CREATE TABLE t (zip TEXT, name TEXT, none TEXT, n INT, ok BOOLEAN, at TIMESTAMP, list JSON)";
+    db.exec(table, ()).unwrap();
+    let body = json!({"zip": "12345", "name": "[1]", "none": null, "n": 1, "ok": true, "at": "2024-03-01T10:00:00Z", "list": [1]});
+    let insert = "INSERT INTO t VALUES (:zip, :name, :none, :n, :ok, :at, :list)";
+    db.exec(insert, Fields(&body)).unwrap();
+    let Fields::<serde_json::Map<_, _>>(read) = db.query_row("SELECT * FROM t", ()).unwrap();
+    assert_eq!(Some(&read), body.as_object());
+    let infinite = both::<BTreeMap<String, serde_json::Value>>(db, "SELECT 1e999 x");
+    assert_says(infinite, &["field \"x\""]);
+}
+
+#[test]
+fn a_skipped_field_is_null_only_if_the_program_says_so() {
+    #[derive(Serialize)]
+    struct Sparse {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        id: Option<i64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<i64>,
+    }
+    #[derive(Serialize)]
+    struct Flat<'a> {
+        #[serde(flatten)]
+        inner: &'a Sparse,
+    }
+    let db = TestDatabase::new("");
+    for (id, note) in [(None, None), (Some(1), None), (None, Some(2))] {
+        let (sql, inner) = ("SELECT :note", &Sparse { id, note });
+        let (own, flat) = (Fields(inner), Fields(Flat { inner }));
+        let read = db.query_row(sql, own.without(&["id"]).or_null(&["note"]));
+        assert_eq!(read.ok(), Some(note));
+        let read = db.query_row(sql, flat.without(&["id"]).or_null(&["note"]));
+        assert_eq!(read.ok(), Some(note));
+        if note.is_none() {
+            let unsaid = db.exec(sql, own.without(&["id"]));
+            assert_says(
+                unsaid,
+                &["field \"note\"", "skip_serializing_if", "or_null"],
+            );
+        }
+    }
+}
+
+#[test]
+fn a_shape_that_hides_a_type_is_refused() {
+    #[derive(Serialize)]
+    struct Seconds {
+        #[serde(with = "chrono::serde::ts_seconds_option")]
+        v: Option<DateTime<Utc>>,
+    }
+    #[derive(Serialize)]
+    struct Mail {
+        #[serde(with = "time::serde::rfc2822")]
+        v: time::OffsetDateTime,
+    }
+    /// As `Decimal` with the feature `serde-float`.
+    struct Rounded(Decimal);
+    impl Serialize for Rounded {
+        fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            to.serialize_f64(self.0.try_into().unwrap())
+        }
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Setting {
+        List(Vec<i64>),
+        Text(String),
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Joined {
+        #[serde(flatten)]
+        other: Option<One<bool>>,
+    }
+    fn write(db: &Pool, v: impl Serialize) -> quorate::Result<u64> {
+        db.execute("SELECT :v", Fields(One { v }))
+    }
+    let db = &TestDatabase::new("");
+    let epoch = time::OffsetDateTime::UNIX_EPOCH;
+    let v = Some(DateTime::UNIX_EPOCH);
+    let with = ["field \"v\"", "serde(with)"];
+    assert_says(db.exec("SELECT :v", Fields(Seconds { v })), &with);
+    assert_says(db.exec("SELECT :v", Fields(Mail { v: epoch })), &with);
+    let transparent = ["field \"v\"", "serde(transparent)"];
+    assert_says(write(db, Clear(epoch)), &transparent);
+    assert_says(write(db, Clear([1_u8, 2])), &transparent);
+    assert_says(write(db, Clear(json!("12"))), &transparent);
+    assert_says(write(db, Rounded(Decimal::ONE)), &transparent);
+    let untagged = both::<One<Setting>>(db, "SELECT '[1]' v");
+    assert_says(untagged, &["field \"v\"", "untagged"]);
+    assert_says(
+        both::<Joined>(db, "SELECT 1 v"),
+        &["field \"v\"", "flatten"],
+    );
+    assert_says(
+        both::<Tagged>(db, "SELECT 'Circle' kind, 1 radius"),
+        &["tagged"],
+    );
+    assert_says(
+        both::<One<Vec<i64>>>(db, "SELECT x'5b5d' v"),
+        &["field \"v\""],
+    );
 }

@@ -15,11 +15,13 @@ pub(super) struct Fault(pub(super) Box<Cause>);
 pub(super) enum Cause {
     /// It says which column it is about, if any.
     Placed(Error),
-    /// What the program's type has said, and serde's words for the value that it has refused.
-    Refused(String, Option<String>),
+    /// What the program's type has said.
+    Refused(String),
     Missing(&'static str),
     Repeated(&'static str),
     Unknown(String),
+    /// These names of fields have no column, while those columns have no field. A name may be an alias.
+    Unmatched(Vec<&'static str>, Vec<String>),
 }
 
 impl Fault {
@@ -51,10 +53,11 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
             Cause::Placed(error) => f.write_str(error.message()),
-            Cause::Refused(text, _) => f.write_str(text),
+            Cause::Refused(text) => f.write_str(text),
             Cause::Missing(field) => write!(f, "the field {field:?} is missing"),
             Cause::Repeated(field) => write!(f, "the field {field:?} is repeated"),
             Cause::Unknown(name) => write!(f, "there is no field {name:?}"),
+            Cause::Unmatched(fields, _) => write!(f, "the fields {fields:?} have no column"),
         }
     }
 }
@@ -63,7 +66,7 @@ impl std::error::Error for Fault {}
 
 impl de::Error for Fault {
     fn custom<T: fmt::Display>(text: T) -> Self {
-        Cause::Refused(text.to_string(), None).into()
+        Cause::Refused(text.to_string()).into()
     }
 
     fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {
@@ -71,7 +74,7 @@ impl de::Error for Fault {
             Unexpected::Unit => "null".to_owned(),
             other => other.to_string(),
         };
-        Cause::Refused(format!("the value is {found}, not {wanted}"), Some(found)).into()
+        Cause::Refused(format!("the value is {found}, not {wanted}")).into()
     }
 
     fn invalid_value(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {

@@ -1,8 +1,10 @@
-//! Refuses NaN and the infinities in a value with parts. serde_json would write them as `null`.
+//! Refuses the numbers that JSON would change in a value with parts: NaN and the infinities, which serde_json writes as `null`, and
+//! a decimal number that is written as a float.
 
 use serde::ser::{self, Serialize, Serializer};
 
-use crate::value::structs::bind::Unbound;
+use crate::value::structs::bind::{Unbound, decimal};
+use crate::value::structs::shape::Shape;
 
 pub(super) struct Finite;
 
@@ -21,7 +23,10 @@ macro_rules! accept {
 macro_rules! enter {
     ($($method:ident($receiver:ty $(, $argument:ty)*))*) => {
         $(fn $method<T: Serialize + ?Sized>(self: $receiver, $(_: $argument,)* part: &T) -> Checked {
-            part.serialize(Finite)
+            match Shape::of::<T>().is_decimal() {
+                true => decimal(part).map(drop),
+                false => part.serialize(Finite),
+            }
         })*
     };
 }

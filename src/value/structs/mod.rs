@@ -1,20 +1,24 @@
 //! Rows as a program's structs, and its structs as named parameters, by serde.
 //!
 //! serde has no timestamps, UUIDs or decimal numbers: their types pass through it as strings. So that a field is stored and read
-//! as the same type is without serde, `bind` and `column` recognise those types by their names.
+//! as the same type is without serde, `bind` and `column` recognise those types by their names. They refuse a shape for which serde
+//! hides too much.
 
 mod bind;
 mod column;
 mod fault;
 mod finite;
+mod hidden;
 mod named;
 pub(crate) mod row;
+mod shape;
 
 use std::any::type_name;
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::value::ValueRef;
 use crate::value::convert::FromRow;
 use crate::value::params::{Params, ParamsRef};
 use crate::value::row::Row;
@@ -45,8 +49,18 @@ pub struct Fields<T>(pub T);
 impl<T: Serialize> Fields<T> {
     /// Returns the parameters without these fields, such as a key that the database chooses. A name that is not that of a field is an
     /// error of the call.
-    pub fn without<'a>(&'a self, names: &'a [&str]) -> impl Params + 'a {
-        Without(&self.0, names)
+    pub fn without<'a>(&'a self, names: &'a [&str]) -> ChosenFields<'a, T> {
+        ChosenFields {
+            fields: &self.0,
+            omitted: names,
+            nullable: &[],
+        }
+    }
+
+    /// Returns the parameters with NULL for these fields whenever `skip_serializing_if` skips them. serde does not tell whether
+    /// the value of a skipped field is `None`, or one such as 0, so any other skipped field is an error of the call.
+    pub fn or_null<'a>(&'a self, names: &'a [&str]) -> ChosenFields<'a, T> {
+        self.without(&[]).or_null(names)
     }
 }
 
@@ -59,30 +73,56 @@ impl<'a, T: Deserialize<'a>> FromRow<'a> for Fields<T> {
 
 impl<T: Serialize> Params for Fields<T> {
     fn with_values<R>(&self, run: impl FnOnce(ParamsRef<'_>) -> Result<R>) -> Result<R> {
-        Without(&self.0, &[]).with_values(run)
+        self.without(&[]).with_values(run)
     }
 }
 
-struct Without<'a, T>(&'a T, &'a [&'a str]);
+/// The parameters that [`Fields::without`] and [`Fields::or_null`] return.
+#[derive(Debug)]
+pub struct ChosenFields<'a, T> {
+    fields: &'a T,
+    omitted: &'a [&'a str],
+    nullable: &'a [&'a str],
+}
 
-impl<T: Serialize> Params for Without<'_, T> {
-    fn with_values<R>(&self, run: impl FnOnce(ParamsRef<'_>) -> Result<R>) -> Result<R> {
-        let Without(fields, omitted) = *self;
-        let all = named::of(fields)?;
-        let names = || all.iter().map(|(name, _)| &**name);
-        if let Some(unknown) = omitted
-            .iter()
-            .find(|one| !names().any(|name| name == **one))
-        {
-            let names: Vec<_> = names().collect();
-            let text =
-                format!("there is no field {unknown:?} to leave out: the fields are {names:?}");
-            return Err(Error::new(ErrorKind::Misuse, text));
+impl<'a, T> ChosenFields<'a, T> {
+    /// See [`Fields::or_null`].
+    #[must_use]
+    pub fn or_null(self, names: &'a [&str]) -> Self {
+        ChosenFields {
+            nullable: names,
+            ..self
         }
-        let kept = all.iter().filter(|(name, _)| !omitted.contains(&&**name));
+    }
+}
+
+impl<T: Serialize> Params for ChosenFields<'_, T> {
+    fn with_values<R>(&self, run: impl FnOnce(ParamsRef<'_>) -> Result<R>) -> Result<R> {
+        let mut all = named::of(self.fields)?;
+        for given in self.omitted.iter().chain(self.nullable) {
+            let names = || all.fields.iter().map(|(name, _)| &**name);
+            if names().any(|name| name == *given) {
+                continue;
+            }
+            if !all.may_lack_some {
+                let names: Vec<_> = names().collect();
+                let text = format!("there is no field {given:?}: the fields are {names:?}");
+                return Err(Error::new(ErrorKind::Misuse, text));
+            }
+            all.fields.push(((*given).to_owned().into(), None));
+        }
+        let kept = (all.fields.iter()).filter(|(name, _)| !self.omitted.contains(&&**name));
         let kept = kept.map(|(name, value)| match value {
-            Ok(value) => Ok((&**name, value.as_ref())),
-            Err(error) => Err(error.copy().context(format_args!("field {name:?}"))),
+            Some(Ok(value)) => Ok((&**name, value.as_ref())),
+            Some(Err(error)) => Err(error.copy().context(format_args!("field {name:?}"))),
+            None if self.nullable.contains(&&**name) => Ok((&**name, ValueRef::Null)),
+            None => Err(Error::new(
+                ErrorKind::Misuse,
+                format!(
+                    "field {name:?}: `skip_serializing_if` hides its value; if that is None, add `.or_null(&[{name:?}])` to \
+                     `Fields`, or else remove the attribute"
+                ),
+            )),
         });
         run(ParamsRef::Named(&kept.collect::<Result<Vec<_>>>()?))
     }

@@ -9,8 +9,13 @@ use crate::value::Value;
 use crate::value::structs::bind::{Unbound, entry_of, refuse, value_of};
 use crate::value::structs::is;
 
-/// Each field has an error of its own, which does not matter if it is left out.
-type All = Vec<(Cow<'static, str>, Result<Value, Error>)>;
+#[derive(Default)]
+pub(super) struct All {
+    /// Each field has an error of its own, which does not matter if it is left out. It has no value if serde has skipped it.
+    pub(super) fields: Vec<(Cow<'static, str>, Option<Result<Value, Error>>)>,
+    /// Whether serde has not told of skipped fields, as for a map or a struct with `flatten`.
+    pub(super) may_lack_some: bool,
+}
 
 pub(super) fn of(fields: &impl Serialize) -> Result<All, Error> {
     Ok(fields.serialize(Named::default())?)
@@ -90,12 +95,13 @@ impl Serializer for Named {
         Err(nameless())
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Self, Unbound> {
+    fn serialize_map(mut self, _: Option<usize>) -> Result<Self, Unbound> {
+        self.all.may_lack_some = true;
         Ok(self)
     }
 
     fn serialize_struct(mut self, _: &'static str, len: usize) -> Result<Self, Unbound> {
-        self.all.reserve(len);
+        self.all.fields.reserve(len);
         Ok(self)
     }
 }
@@ -109,8 +115,13 @@ impl SerializeStruct for Named {
         name: &'static str,
         value: &T,
     ) -> Result<(), Unbound> {
-        self.all
-            .push((name.into(), value_of(value).map_err(Error::from)));
+        let value = value_of(value).map_err(Error::from);
+        self.all.fields.push((name.into(), Some(value)));
+        Ok(())
+    }
+
+    fn skip_field(&mut self, name: &'static str) -> Result<(), Unbound> {
+        self.all.fields.push((name.into(), None));
         Ok(())
     }
 
@@ -137,7 +148,9 @@ impl SerializeMap for Named {
             true => value_of(value),
             false => entry_of(value),
         };
-        self.all.push((name.into(), value.map_err(Error::from)));
+        self.all
+            .fields
+            .push((name.into(), Some(value.map_err(Error::from))));
         Ok(())
     }
 

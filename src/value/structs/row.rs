@@ -3,8 +3,6 @@
 //! Comparing names costs more than converting a number. So a struct gets its fields as a sequence once it is known which column
 //! each has. If that fails, the row is read again by names, which also makes the error.
 
-use std::fmt;
-
 use serde::Deserialize;
 use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -28,14 +26,18 @@ pub(crate) enum Plan {
     Ordered(Box<[usize]>),
     /// Some field has no column, and the others have exactly the names of theirs.
     SameNames,
+    /// Each name of a field that has no column is an alias, or each column has a field.
     ByNames,
+    /// This name follows those of the columns. serde calls it repeated if it is another name of a field that has a column.
+    Probing(&'static str),
 }
 
 impl<'a> Row<'a> {
     /// Returns the row as a type that implements serde's `Deserialize`, which may borrow strings and bytes from it.
     ///
     /// A field of a struct gets the column of its name, or else one that differs only in upper and lower case. A column without a
-    /// field is skipped, unless the struct has `deny_unknown_fields`. A field without a column needs a default, or is an `Option`.
+    /// field is skipped, unless the struct has `deny_unknown_fields`. A field without a column needs a default, or is an `Option`,
+    /// and is an error if a column is skipped too: one of the two names may be wrong.
     /// A tuple gets the columns in order, a map gets them all by name, and any other type gets the only column.
     ///
     /// Values convert as in [`get`](Row::get). A variant without data is read from its name, and a list, a map or a nested
@@ -44,7 +46,7 @@ impl<'a> Row<'a> {
     /// # Errors
     ///
     /// [`ErrorKind::Conversion`](crate::ErrorKind::Conversion), which names the field and the column. Two columns for one field
-    /// are an error too.
+    /// are an error too. So are `serde(flatten)` and untagged enums, for which serde would guess the types of the columns.
     #[inline]
     pub fn deserialize<T: Deserialize<'a>>(&self) -> Result<T> {
         Plan::OneRow.read(self)
@@ -56,15 +58,28 @@ impl Plan {
     pub(crate) fn read<'de, T: Deserialize<'de>>(&mut self, row: &Row<'de>) -> Result<T> {
         match T::deserialize(Whole { row, plan: self }) {
             Ok(value) => Ok(value),
-            Err(_) => self.read_again(row),
+            Err(fault) => self.read_again(row, fault),
         }
     }
 
     #[cold]
     #[inline(never)]
-    fn read_again<'de, T: Deserialize<'de>>(&mut self, row: &Row<'de>) -> Result<T> {
+    fn read_again<'de, T: Deserialize<'de>>(&mut self, row: &Row<'de>, fault: Fault) -> Result<T> {
         *self = Plan::ByNames;
-        T::deserialize(Whole { row, plan: self }).map_err(|fault| row.failed(explain(fault, row)))
+        let value = T::deserialize(Whole { row, plan: self })
+            .map_err(|fault| row.failed(explain(fault, row)))?;
+        let Cause::Unmatched(mut fields, columns) = *fault.0 else {
+            return Ok(value);
+        };
+        fields.retain(|name| {
+            let plan = &mut Plan::Probing(name);
+            !T::deserialize(Whole { row, plan })
+                .is_err_and(|fault| matches!(*fault.0, Cause::Repeated(_)))
+        });
+        match fields.is_empty() {
+            true => Ok(value),
+            false => Err(row.failed(explain(Cause::Unmatched(fields, columns).into(), row))),
+        }
     }
 
     fn of(columns: &Columns, fields: Names) -> Plan {
@@ -104,26 +119,28 @@ fn explain(fault: Fault, row: &Row<'_>) -> Error {
                 "column {name:?} has no field, and the struct denies unknown ones; do not select it"
             )
         }
-        // serde converts flattened fields after it has taken all columns, so only the value tells which one it was.
-        Cause::Refused(text, found) => {
-            let has_it =
-                |index: &usize| match (Column { row, index: *index }).deserialize_any(Refusing) {
-                    Err(Fault(cause)) => {
-                        matches!(*cause, Cause::Refused(_, own) if found.is_some() && own == found)
-                    }
-                    Ok(()) => false,
-                };
-            let suspects: Vec<_> = (0..row.len()).filter(has_it).collect();
-            let suspects = suspects.iter().filter_map(|index| {
-                let name = names.get(*index)?;
-                Some(format!("field {name:?}: column {index} ({name:?})"))
-            });
-            match suspects.collect::<Vec<_>>() {
-                none if none.is_empty() => format!("the row of {names:?}: {text}"),
-                some => format!("{}: {text}", some.join(", or ")),
-            }
-        }
+        Cause::Unmatched(fields, columns) => format!(
+            "the fields {fields:?} have no column, and the columns {columns:?} have no field; give a column the name of its field \
+             with AS, or select only those with a field"
+        ),
+        Cause::Refused(text) => format!("the row of {names:?}: {text}"),
     })
+}
+
+/// Fails if both a field and a column are left over, as after `serde(rename)`. The field would get its default in silence.
+#[inline(never)]
+fn check_matched(columns: &Columns, fields: Names) -> Result<(), Fault> {
+    let keys = || columns.names().map(|name| key(columns, name, fields));
+    let unused = || keys().filter(|key| !fields.contains(key));
+    if unused().next().is_none() {
+        return Ok(());
+    }
+    let mut lacking = fields.to_vec();
+    lacking.retain(|field| keys().all(|key| key != *field));
+    match lacking.is_empty() {
+        true => Ok(()),
+        false => Err(Cause::Unmatched(lacking, unused().map(str::to_owned).collect()).into()),
+    }
 }
 
 #[cold]
@@ -132,17 +149,6 @@ fn repeated(field: &str, columns: &Columns) -> Error {
     conversion_error(format!(
         "field {field:?}: several columns are for it: the row has {names:?}; rename one with AS"
     ))
-}
-
-/// Has serde describe any value, in an error.
-struct Refusing;
-
-impl Visitor<'_> for Refusing {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("nothing")
-    }
 }
 
 struct Whole<'r, 'de> {
@@ -155,7 +161,7 @@ impl<'r, 'de> Whole<'r, 'de> {
     fn only<T>(self, read: impl FnOnce(Column<'r, 'de>) -> Result<T, Fault>) -> Result<T, Fault> {
         let row = self.row;
         check_width(row, 1)?;
-        read(Column { row, index: 0 }).map_err(|fault| fault.at(row, 0).into())
+        read(Column::new(row, 0)).map_err(|fault| fault.at(row, 0).into())
     }
 }
 
@@ -180,12 +186,7 @@ fn by_names<'de, V: Visitor<'de>>(
     fields: Names,
     visitor: V,
 ) -> Result<V::Value, Fault> {
-    visitor.visit_map(ByNames {
-        row,
-        fields,
-        index: 0,
-        key: "",
-    })
+    visitor.visit_map(ByNames::new(row, fields))
 }
 
 macro_rules! of_only_column {
@@ -223,9 +224,18 @@ impl<'de> Deserializer<'de> for Whole<'_, 'de> {
         match self.plan {
             Plan::Ordered(order) => in_order(row, order.iter().copied(), visitor),
             Plan::OneRow if are_same() => in_order(row, 0..fields.len(), visitor),
-            Plan::OneRow | Plan::ByNames => by_names(row, fields, visitor),
+            Plan::OneRow => {
+                check_matched(columns, fields)?;
+                by_names(row, fields, visitor)
+            }
+            Plan::ByNames => by_names(row, fields, visitor),
+            Plan::Probing(name) => visitor.visit_map(ByNames {
+                probe: Some(name),
+                ..ByNames::new(row, fields)
+            }),
             Plan::SameNames => by_names(row, &[], visitor),
             Plan::Undecided => {
+                check_matched(columns, fields)?;
                 *self.plan = Plan::of(columns, fields);
                 by_names(row, fields, visitor)
             }
@@ -244,7 +254,10 @@ impl<'de> Deserializer<'de> for Whole<'_, 'de> {
             }
             *self.plan = Plan::SameNames;
         }
-        by_names(self.row, &[], visitor)
+        visitor.visit_map(ByNames {
+            is_map: true,
+            ..ByNames::new(self.row, &[])
+        })
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {
@@ -317,7 +330,7 @@ impl<'de, I: Iterator<Item = usize>> SeqAccess<'de> for InOrder<'_, 'de, I> {
         let (row, Some(index)) = (self.row, self.indexes.next()) else {
             return Ok(None);
         };
-        match seed.deserialize(Column { row, index }) {
+        match seed.deserialize(Column::new(row, index)) {
             Ok(value) => Ok(Some(value)),
             Err(fault) => Err(fault.at(row, index).into()),
         }
@@ -330,6 +343,24 @@ struct ByNames<'r, 'de> {
     /// The column whose value comes next, and its field.
     index: usize,
     key: &'de str,
+    /// Whether the type has asked for a map, not for a struct.
+    is_map: bool,
+    /// See [`Plan::Probing`].
+    probe: Option<&'static str>,
+}
+
+impl<'r, 'de> ByNames<'r, 'de> {
+    #[inline]
+    fn new(row: &'r Row<'de>, fields: Names) -> Self {
+        ByNames {
+            row,
+            fields,
+            index: 0,
+            key: "",
+            is_map: false,
+            probe: None,
+        }
+    }
 }
 
 impl<'de> MapAccess<'de> for ByNames<'_, 'de> {
@@ -341,7 +372,7 @@ impl<'de> MapAccess<'de> for ByNames<'_, 'de> {
         seed: S,
     ) -> Result<Option<S::Value>, Fault> {
         let columns = self.row.columns();
-        let Some(name) = columns.name(self.index) else {
+        let Some(name) = columns.name(self.index).or_else(|| self.probe.take()) else {
             return Ok(None);
         };
         self.key = match self.fields {
@@ -356,7 +387,13 @@ impl<'de> MapAccess<'de> for ByNames<'_, 'de> {
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Fault> {
         let (row, index, key) = (self.row, self.index, self.key);
         self.index += 1;
-        (seed.deserialize(Column { row, index })).map_err(|fault| {
+        let is_entry = self.is_map;
+        (seed.deserialize(Column {
+            row,
+            index,
+            is_entry,
+        }))
+        .map_err(|fault| {
             fault
                 .at(row, index)
                 .context(format_args!("field {key:?}"))
