@@ -3,8 +3,8 @@
 //! refinery's own `migrate` reads the history without a lock, and then runs a migration and records it in two transactions.
 //! Instances that start together would all run it. So `steps` replaces that method.
 
-mod foreign_keys;
 mod history;
+mod script;
 mod steps;
 
 use refinery_core::error::WrapMigrationError;
@@ -52,8 +52,8 @@ macro_rules! migrate {
             }
         }
 
-        /// Each migration is applied once, in one transaction with its record, however many instances run it together. On dqlite,
-        /// foreign keys are off meanwhile, and are checked before the commit. See docs/rust-structs.md.
+        /// Each migration is applied once, in one transaction with its record, however many instances run it together.
+        /// See docs/rust-structs.md.
         impl Migrate for $type {
             fn assert_migrations_table(&mut self, table: &str) -> Result<usize, refinery_core::Error> {
                 let sql = Self::assert_migrations_table_query(table);

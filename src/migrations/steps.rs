@@ -1,14 +1,13 @@
 //! Applies migrations in steps. A step is one transaction that takes a lock, reads the history, and runs and records what is next.
 
-use refinery_core::error::WrapMigrationError;
+use refinery_core::error::{Kind, WrapMigrationError};
 use refinery_core::traits::sync::{self, Migrate, Query, Transaction};
 use refinery_core::{Migration, Report, Target};
 
 use crate::connection::Connection;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::migrations::foreign_keys::{self, Orphans};
-use crate::migrations::history;
-use crate::sql::{Facts, TransactionMode};
+use crate::migrations::{history, script};
+use crate::sql::TransactionMode;
 
 /// The key is "refinery" in ASCII.
 const LOCK: &str = "SELECT pg_advisory_xact_lock(8243107295981302393)";
@@ -55,6 +54,12 @@ impl Run<'_> {
         let mut applied = Vec::new();
         match self.apply_all(connection, &mut applied) {
             Ok(()) => Ok(Report::new(applied)),
+            // refinery's error about reading the history has no report of the earlier steps.
+            Err(Failure::History(error))
+                if matches!(error.kind(), Kind::Connection(..)) && !applied.is_empty() =>
+            {
+                Err(error).migration_err("error applying migrations", Some(&applied))
+            }
             Err(Failure::History(error)) => Err(error),
             Err(Failure::Driver(error)) => {
                 Err(error).migration_err("error applying migrations", Some(&applied))
@@ -73,58 +78,47 @@ impl Run<'_> {
             )
             .into());
         }
-        let has_keys = foreign_keys::suspend(connection)?;
-        let done = loop {
-            match locked(connection, |connection| self.step(connection, has_keys)) {
-                Ok((more, is_last)) => {
-                    applied.extend(more);
-                    if is_last {
-                        break Ok(());
-                    }
-                }
-                Err(failure) => break Err(failure),
-            }
-        };
-        if !has_keys {
-            return done;
-        }
-        match (done, foreign_keys::resume(connection)) {
-            (done, Ok(())) => done,
-            (Err(Failure::Driver(error)), Err(_)) | (_, Err(error)) => {
-                let text =
-                    "foreign keys may stay off on this connection until it returns to its pool";
-                Err(error.and(text).into())
+        loop {
+            let mut begun = Vec::new();
+            let (more, is_last) =
+                locked(connection, |connection| self.step(connection, &mut begun)).map_err(
+                    |failure| match failure {
+                        Failure::Driver(error) if !begun.is_empty() => {
+                            with_fate(error, &begun).into()
+                        }
+                        other => other,
+                    },
+                )?;
+            applied.extend(more);
+            if is_last {
+                return Ok(());
             }
         }
     }
 
-    /// Returns what it has applied, and whether that was all.
+    /// Returns what it has applied, and whether that was all. `begun` gets the names of the migrations in its transaction.
     fn step(
         &self,
         connection: &mut Connection,
-        has_keys: bool,
+        begun: &mut Vec<String>,
     ) -> Result<(Vec<Migration>, bool), Failure> {
+        begun.clear();
         let mut next = self.pending(connection)?;
         let is_fake = matches!(self.target, Target::Fake | Target::FakeVersion(_));
         let is_last = self.grouped || is_fake || next.len() <= 1;
         if !is_last {
             next.truncate(1);
         }
-        let is_checked = has_keys && !is_fake && !next.is_empty();
-        let orphans = is_checked
-            .then(|| Orphans::before(connection))
-            .transpose()?;
         let mut applied = Vec::new();
         for migration in &next {
-            let report = self.apply(connection, migration, is_fake);
-            let report =
-                report.map_err(|error| error.context(format_args!("migration {migration}")))?;
+            begun.push(migration.to_string());
+            // The transaction gets no COMMIT after an error.
+            let report = (self.apply(connection, migration)).map_err(|error| {
+                error
+                    .into_rolled_back()
+                    .context(format_args!("migration {migration}"))
+            })?;
             applied.extend_from_slice(report.applied_migrations());
-        }
-        if let Some(orphans) = orphans {
-            let names: Vec<_> = next.iter().map(Migration::to_string).collect();
-            (orphans.check(connection))
-                .map_err(|error| error.context(format_args!("migration {}", names.join(", "))))?;
         }
         Ok((applied, is_last))
     }
@@ -151,22 +145,13 @@ impl Run<'_> {
         Ok(pending)
     }
 
-    fn apply(
-        &self,
-        connection: &mut Connection,
-        migration: &Migration,
-        is_fake: bool,
-    ) -> Result<Report> {
+    fn apply(&self, connection: &mut Connection, migration: &Migration) -> Result<Report> {
         let Some(sql) = migration.sql() else {
             return Err(misuse("it has no SQL; make it with Migration::unapplied"));
         };
-        if !is_fake && Facts::of(sql, connection.dialect()).may_end_transaction(false) {
-            return Err(misuse(
-                "it would end the transaction that records it; remove its BEGIN, COMMIT and ROLLBACK",
-            ));
-        }
         let home = self.schema_of_history(connection)?;
         let mut plain = Plain::new(connection);
+        plain.migration = Some(sql);
         let done = sync::migrate(
             &mut plain,
             vec![migration.clone()],
@@ -174,8 +159,7 @@ impl Run<'_> {
             self.table,
             true,
         );
-        // The transaction has no COMMIT of its own, and gets none after this.
-        let failure = plain.failure.map(Error::into_rolled_back);
+        let failure = plain.failure;
         let report = done.map_err(|error| failure.unwrap_or_else(|| misuse(error.to_string())))?;
         if self.schema_of_history(connection)? != home {
             let text = "it changes the first schema of the search_path, where a new history would begin and all migrations would \
@@ -194,6 +178,17 @@ impl Run<'_> {
     }
 }
 
+/// Says what has become of the migrations in a transaction that has failed, perhaps only at its commit.
+fn with_fate(error: Error, begun: &[String]) -> Error {
+    let names = begun.join(", ");
+    match error.outcome() {
+        Outcome::Unknown => error.and(format_args!(
+            "either all of {names} was applied or nothing, so run the migrations again"
+        )),
+        _ => error.and(format_args!("nothing of {names} was applied")),
+    }
+}
+
 fn misuse(text: impl Into<String>) -> Error {
     Error::new(ErrorKind::Misuse, text)
 }
@@ -201,6 +196,8 @@ fn misuse(text: impl Into<String>) -> Error {
 /// Runs refinery's statements in the transaction that is open.
 struct Plain<'c> {
     connection: &'c mut Connection,
+    /// The text of the program. The others are refinery's.
+    migration: Option<&'c str>,
     /// refinery does not give an error back.
     failure: Option<Error>,
 }
@@ -209,25 +206,16 @@ impl<'c> Plain<'c> {
     fn new(connection: &'c mut Connection) -> Self {
         Plain {
             connection,
+            migration: None,
             failure: None,
         }
     }
 
-    /// Runs a text, and takes back its change of PostgreSQL's `search_path`, by which the history is found.
     fn run(&mut self, sql: &str) -> Result<()> {
-        const PATH: &str = "SELECT pg_catalog.current_setting('search_path')";
-        let connection = &mut *self.connection;
-        let is_postgres = connection.dialect().is_postgres();
-        let before = is_postgres.then(|| connection.query_row::<String>(PATH, ()));
-        let before = before.transpose()?;
-        connection.exec(sql, ())?;
-        if let Some(path) = before
-            && connection.query_row::<String>(PATH, ())? != path
-        {
-            let restore = "SELECT pg_catalog.set_config('search_path', $1, false)";
-            connection.exec(restore, [path])?;
+        match self.migration == Some(sql) {
+            true => script::run(self.connection, sql),
+            false => self.connection.exec(sql, ()).map(drop),
         }
-        Ok(())
     }
 }
 

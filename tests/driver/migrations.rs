@@ -79,7 +79,14 @@ fn check_failures_and_targets(url: &str) {
         "INSERT INTO t VALUES (1); INSERT INTO absent VALUES (1)",
     ];
     let grouped = runner(&failing).set_grouped(true).run(connection);
-    assert_says(grouped, &["migration V2__step", "absent"]);
+    assert_says(
+        grouped,
+        &[
+            "migration V2__step: line 1",
+            "absent",
+            "nothing of V1__step, V2__step was applied",
+        ],
+    );
     assert!(pool.exec("SELECT * FROM t", ()).is_err());
 
     let error = runner(&failing).run(connection).unwrap_err();
@@ -200,24 +207,98 @@ const REBUILD: &str = "
 
 #[test]
 fn a_rebuilt_table_keeps_the_rows_that_refer_to_it() {
-    let with_pragmas = format!("PRAGMA foreign_keys = OFF; {REBUILD} PRAGMA foreign_keys = ON;");
+    let with_pragmas = format!(
+        "PRAGMA foreign_keys = OFF; {REBUILD} PRAGMA foreign_key_check; PRAGMA foreign_keys = ON;"
+    );
+    let long = format!("{}{with_pragmas}", "UPDATE item SET box = box;".repeat(200));
     for grouped in [false, true] {
         let db = TestDatabase::new("");
+        if !db.has_own_engine() {
+            let refused = runner(&[TABLES, REBUILD]).run(&mut db.clone());
+            return assert_says(refused, &["line 4", "on_connect"]);
+        }
         let connection = &mut db.acquire().unwrap();
-        let mut texts = vec![TABLES, &with_pragmas, REBUILD];
+        let mut texts = vec![TABLES, &with_pragmas, REBUILD, &long];
         runner(&texts).set_grouped(grouped).run(connection).unwrap();
         assert_eq!(column(&db, "SELECT box FROM item"), [1, 2]);
 
-        texts.push("DELETE FROM box WHERE id = 1");
-        assert_says(
-            runner(&texts).run(connection),
-            &["V4__step", "1 in item, to box"],
-        );
-        assert_eq!(column(&db, "SELECT id FROM box"), [1, 2]);
-        // The keys are on again.
-        connection.exec(texts[3], ()).unwrap();
-        assert_eq!(column(&db, "SELECT box FROM item"), [2]);
+        // The new box gets the id of the deleted one.
+        texts.push("DELETE FROM box WHERE id = 2; INSERT INTO box (label) VALUES ('new')");
+        runner(&texts).run(connection).unwrap();
+        assert_eq!(column(&db, "SELECT box FROM item"), [1]);
     }
+}
+
+#[test]
+fn a_later_migration_may_complete_a_foreign_key() {
+    let texts = [
+        "CREATE TABLE country (code); CREATE TABLE city (country REFERENCES country (code))",
+        "CREATE UNIQUE INDEX codes ON country (code)",
+    ];
+    let db = TestDatabase::new("");
+    assert_eq!(
+        versions(&runner(&texts).run(&mut db.clone()).unwrap()),
+        [1, 2]
+    );
+}
+
+fn check_errors(url: &str) {
+    let mut pool = Pool::open(url).unwrap();
+    let first = "\u{feff}CREATE TABLE t (n int PRIMARY KEY, up int REFERENCES t DEFERRABLE INITIALLY DEFERRED)";
+    let rows = |count| -> String {
+        let row = |n| format!("INSERT INTO t VALUES ({n}, NULL);\r\n");
+        (0..count).map(row).collect()
+    };
+    for (text, cause) in [
+        (rows(2) + "-- again\n" + &rows(1), "V2__step: line 4: "),
+        (rows(300) + &rows(1), "V2__step: line 301: "),
+        (rows(1) + "\nSELEC 1", "V2__step: line 3: "),
+        (rows(1) + "COMMIT", "V2__step: line 2: "),
+        ("INSERT INTO t VALUES (1, 2)".to_owned(), "foreign key"),
+    ] {
+        let error = runner(&[first, &text]).run(&mut pool).unwrap_err();
+        let said = error.to_string();
+        assert!(
+            said.contains(cause) || said.to_lowercase().contains(cause),
+            "{said}"
+        );
+        assert!(said.contains("nothing of V2__step was applied"), "{said}");
+        assert_eq!(said.matches("applied").count(), 1, "{said}");
+        assert!(column(&pool, "SELECT n FROM t").is_empty());
+        assert_eq!(column(&pool, HISTORY), [1]);
+    }
+    let queries = rows(300) + "SELECT * FROM t; DELETE FROM t WHERE n = 0";
+    runner(&[first, &queries]).run(&mut pool).unwrap();
+    assert_eq!(column(&pool, "SELECT n FROM t").len(), 299);
+}
+
+#[test]
+fn an_error_has_its_line_and_says_what_was_applied() {
+    on_dqlite(1, check_errors);
+    on_postgres(|url| {
+        check_errors(url);
+        let mut pool = Pool::open(url).unwrap();
+        pool.exec(RESET, ()).unwrap();
+        let failed = runner(&["SELECT 'é';\nSELECT 1,\n absent"]).run(&mut pool);
+        assert_says(failed, &["line 3: "]);
+    });
+}
+
+#[test]
+fn a_migration_has_no_placeholders() {
+    let text = r#"
+        SELECT set_config('search_path', '', false);
+        CREATE OR REPLACE FUNCTION public.twice(int) RETURNS int RETURN $1 * 2;
+        CREATE TABLE public.t AS SELECT public.twice(cardinality((ARRAY[7, 9])[s :s]) + 7 %s) AS n
+            FROM (SELECT 1 AS s) AS one WHERE '{"a": 1}'::jsonb ? 'a'"#;
+    on_postgres(|url| {
+        for style in ["native", "named", "question", "numbered", "pyformat"] {
+            let mut pool = Pool::open(&format!("{url}placeholders={style}")).unwrap();
+            runner(&[text]).run(&mut pool).unwrap();
+            assert_eq!(column(&pool, "SELECT n FROM t"), [2], "{style}");
+            pool.exec(RESET, ()).unwrap();
+        }
+    });
 }
 
 #[test]
