@@ -309,6 +309,8 @@ fn rows_that_had_no_parent_before_stop_no_migration() {
     runner(&texts).run(&mut lax).unwrap();
     assert_eq!(column(&lax, "PRAGMA foreign_keys"), [0]);
     texts.push(REBUILD);
-    runner(&texts).run(&mut db.clone()).unwrap();
+    // A stock server rebuilds a table only without foreign keys.
+    let mut pool = if db.has_own_engine() { db.clone() } else { lax };
+    runner(&texts).run(&mut pool).unwrap();
     assert_eq!(column(&db, "SELECT box FROM item"), [1, 2]);
 }

@@ -147,8 +147,9 @@ fn check_types(url: &str) {
         echo(pool, list("timestamptz[]"), vec![other]),
     ] {
         let array = named_params! {"v": Array(vec![other])};
-        let sql = "UPDATE t SET v = :v RETURNING CAST(v AS text)";
-        assert_eq!(pool.query_row::<Value>(sql, array).unwrap(), stored);
+        pool.exec("UPDATE t SET v = :v", array).unwrap();
+        let sql = "SELECT CAST(v AS text) FROM t";
+        assert_eq!(pool.query_row::<Value>(sql, ()).unwrap(), stored);
     }
     echo(pool, "text", Tagged::Circle { radius: 2 });
 
@@ -397,7 +398,7 @@ impl TimeZone for Summer {
 }
 
 #[test]
-fn a_time_in_any_zone_is_stored_in_utc() {
+fn a_time_of_any_zone_is_stored_in_utc() {
     let db = TestDatabase::new("");
     let at = Summer.timestamp_opt(1_720_000_000, 0).unwrap();
     let sql = "SELECT :v || ''";
@@ -470,9 +471,13 @@ fn a_map_has_the_values_of_its_columns() {
     let db = &TestDatabase::new("");
     let table = "CREATE TABLE t (zip TEXT, name TEXT, none TEXT, n INT, ok BOOLEAN, at TIMESTAMP, list JSON)";
     db.exec(table, ()).unwrap();
-    let body = json!({"zip": "12345", "name": "[1]", "none": null, "n": 1, "ok": true, "at": "2024-03-01T10:00:00Z", "list": [1]});
+    let mut body = json!({"zip": "12345", "name": "[1]", "none": null, "n": 1, "ok": true, "at": "2024-03-01T10:00:00Z", "list": [1]});
     let insert = "INSERT INTO t VALUES (:zip, :name, :none, :n, :ok, :at, :list)";
     db.exec(insert, Fields(&body)).unwrap();
+    if !db.has_own_engine() {
+        // A stock server does not send the declared type.
+        body["list"] = json!("[1]");
+    }
     let Fields::<serde_json::Map<_, _>>(read) = db.query_row("SELECT * FROM t", ()).unwrap();
     assert_eq!(Some(&read), body.as_object());
     let infinite = both::<BTreeMap<String, serde_json::Value>>(db, "SELECT 1e999 x");
