@@ -2387,6 +2387,7 @@ quorate_status quorate_config_new(const char *url,
  * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/old-servers.md
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
  * - `rewrite` (default on): whether statements are rewritten so that times and decimal numbers compare by their values; `off` sends SQL as it is written. See docs/types.md
+ * - `sqlite_values` (default off): whether values are sent as by SQLite's other drivers: a time with its own offset and not in UTC, and a string of digits also to a column that rounds it. `quorate.sqlite3`, Django and the replacement for go-dqlite set it
  * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones have run
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `early_answers` (default off): whether the statements of a write transaction may show commits that are not durable yet, so that concurrent transactions share their commits. Its COMMIT waits for them. See docs/dqlite.md

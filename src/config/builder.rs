@@ -96,6 +96,7 @@ setters! {
     consistency: &str,
     max_staleness: Duration,
     rewrite: bool,
+    sqlite_values: bool,
     read_ahead: bool,
     convert_types: bool,
     early_answers: bool,

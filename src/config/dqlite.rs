@@ -28,6 +28,7 @@ pub(crate) struct DqliteConfig {
     pub(crate) group_commit: GroupCommit,
     pub(crate) max_staleness: Option<Duration>,
     pub(crate) rewrite: bool,
+    pub(crate) sqlite_values: bool,
     /// Only Python looks at it.
     pub(crate) read_ahead: bool,
     pub(crate) convert_types: bool,
@@ -113,6 +114,7 @@ impl fmt::Debug for DqliteConfig {
             .field("group_commit", &self.group_commit)
             .field("max_staleness", &self.max_staleness)
             .field("rewrite", &self.rewrite)
+            .field("sqlite_values", &self.sqlite_values)
             .field("read_ahead", &self.read_ahead)
             .field("convert_types", &self.convert_types)
             .field("early_answers", &self.early_answers)
@@ -218,6 +220,7 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     field!("group_commit", dqlite.group_commit, group_commit),
     field!("max_staleness", dqlite.max_staleness, limit),
     field!("rewrite", dqlite.rewrite, switch),
+    field!("sqlite_values", dqlite.sqlite_values, switch),
     field!("read_ahead", dqlite.read_ahead, switch),
     field!("convert_types", dqlite.convert_types, switch),
     field!("early_answers", dqlite.early_answers, switch),

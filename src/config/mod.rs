@@ -256,6 +256,7 @@ impl Config {
                 group_commit: GroupCommit::Pool,
                 max_staleness: None,
                 rewrite: true,
+                sqlite_values: false,
                 read_ahead: false,
                 convert_types: true,
                 early_answers: false,

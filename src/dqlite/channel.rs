@@ -23,7 +23,7 @@ use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
 use crate::dqlite::wire::response::{Context, Node, Response, kind_name};
 use crate::dqlite::wire::rows::is_last_part;
-use crate::dqlite::wire::tuple::Nuls;
+use crate::dqlite::wire::tuple::{Nuls, Offsets};
 use crate::dqlite::wire::{
     CLUSTER_FORMAT_ROLES, ERROR_NOT_FOUND, RESPONSE_DB, RESPONSE_EMPTY, RESPONSE_FAILURE,
     RESPONSE_RESULT, RESPONSE_ROWS, RESPONSE_WELCOME,
@@ -73,6 +73,7 @@ pub(crate) struct Channel {
     pub(super) stream: Stream,
     context: Context,
     pub(super) max_message: u32,
+    pub(super) offsets: Offsets,
     header: Header,
     body_len: usize,
     /// The end position of each request that is not completely answered. All parts of a result set are one answer.
@@ -129,6 +130,7 @@ impl Channel {
                 ..Context::default()
             },
             max_message,
+            offsets: Offsets::Utc,
             header: Header::default(),
             body_len: 0,
             unanswered: VecDeque::new(),
@@ -328,9 +330,9 @@ impl Channel {
         }
         self.queue_forgetting();
         // A NUL is rare, and looking for it beforehand would read each text twice.
-        (request.encode(self.stream.output()))
+        (request.encode_with(Nuls::Refused, self.offsets, self.stream.output()))
             .or_else(|error| match self.is_native() {
-                true => request.encode_with(Nuls::Sent, self.stream.output()),
+                true => request.encode_with(Nuls::Sent, self.offsets, self.stream.output()),
                 false => Err(error),
             })
             .map_err(|error| Error::new(ErrorKind::Misuse, error.to_string()))?;

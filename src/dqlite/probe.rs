@@ -42,6 +42,7 @@ pub(crate) struct Prober {
     busy_timeout: Duration,
     placeholders: Placeholders,
     rewrite: bool,
+    sqlite_values: bool,
     convert_types: bool,
     early_answers: bool,
     is_embedded: bool,
@@ -94,6 +95,7 @@ impl Prober {
             busy_timeout: config.dqlite.busy_timeout,
             placeholders: config.placeholders,
             rewrite: config.dqlite.rewrite,
+            sqlite_values: config.dqlite.sqlite_values,
             convert_types: config.dqlite.convert_types,
             early_answers: config.dqlite.early_answers,
             is_embedded: config.is_embedded(),
@@ -447,6 +449,7 @@ impl Prober {
             .with_busy_timeout(self.busy_timeout)
             .with_shared_commits(Arc::clone(&self.shared_commits))
             .with_forms(self.placeholders, self.rewrite, self.convert_types)
+            .with_sqlite_values(self.sqlite_values)
             .with_schema_changes(Arc::clone(&self.schema_changes));
         // An embedded database without a port meets no other cluster.
         if !(self.is_embedded && address.starts_with('@'))

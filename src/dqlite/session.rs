@@ -20,6 +20,7 @@ mod drops;
 mod effects;
 mod exchange;
 mod files;
+mod fit;
 mod forms;
 mod hazards;
 mod kind;

@@ -46,7 +46,7 @@ fn json_of(value: ValueRef<'_>) -> String {
             let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             string(&format!("\\x{digits}"))
         }
-        // In the format of a single parameter, with which SQLite compares it as a string.
+        // In the format of a single parameter, with which SQLite compares one in UTC as a string.
         ValueRef::Timestamp(at) => {
             let at = time::with_whole_minutes(at);
             let mut text = at.date_naive().to_string();

@@ -45,7 +45,7 @@ pub enum ValueRef<'a> {
     /// PostgreSQL's type `timestamp` has no time zone: such a column contains a day and a local time, with
     /// the offset 0 here. [`Columns::has_time_zone`](crate::Columns::has_time_zone) identifies such a column;
     /// read it as a `NaiveDateTime`. A parameter for such a column is stored with the local time of its own
-    /// offset: 12:00+02:00 as 12:00.
+    /// offset: 12:00+02:00 as 12:00. dqlite gets a parameter in UTC.
     Timestamp(DateTime<FixedOffset>),
     /// A calendar day.
     Date(NaiveDate),

@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import completeness
+import generated
 import matrix
 import matrix_picodata
 import servers
@@ -62,6 +63,7 @@ class Suite:
                 url = server.url.format(hosts=server.addresses[0], t="matrix")
                 firsts = {language: both[0] for language, both in self.runners.items()}
                 failed = matrix.run(MATRICES[database], url, firsts, all_options)
+                failed |= generated.run(url, firsts) if database == "dqlite" else set()
                 for language, counts in self.counts.items():
                     counts["failed" if language in failed else "passed"] += 1
         finally:

@@ -334,7 +334,7 @@ fn times_that_are_bound_come_back_exactly() {
         let Value::Timestamp(back) = store(&db, time) else {
             panic!("{text} is no timestamp");
         };
-        assert_eq!((back, back.offset()), (time, time.offset()), "{text}");
+        assert_eq!((back, back.offset().local_minus_utc()), (time, 0), "{text}");
     }
     let naive: NaiveDateTime = "2024-02-29T12:34:56.123456".parse().unwrap();
     store(&db, naive);
@@ -604,7 +604,7 @@ fn a_time_that_was_read_finds_its_row() {
         ("2024-03-01 10:00:00.250000", true),
         ("2024-03-01 10:00:00.25+00:00", true),
         ("2024-03-01 10:00:00.123456789+00:00", true),
-        ("2024-03-01 10:00:00.500000+02:00", true),
+        ("2024-03-01 10:00:00.500000+00:00", true),
         ("2024-03-01T10:00:00", false),
         ("2024-03-01T10:00:00.250Z", false),
         ("1709287200", false),

@@ -210,12 +210,21 @@ fn directories(release: &str) -> TempDir {
     directory
 }
 
+/// Checks that a time in UTC finds its row, and that a local one, which was stored with its offset, is refused.
+fn assert_found_or_refused(pool: &Pool, id: i64, at: DateTime<chrono::FixedOffset>) {
+    let found = pool.query_row::<i64>("SELECT id FROM fruit WHERE at = ?", [at]);
+    match at.offset().local_minus_utc() {
+        0 => assert_eq!(found.unwrap(), id),
+        _ => assert!(found.unwrap_err().message().contains("convert-times")),
+    }
+}
+
 /// Checks that `fruit` has its two rows, and that the values with which each was written find it.
 fn assert_has_fruit(pool: &Pool) {
     let count: i64 = pool.query_row("SELECT count(*) FROM fruit", ()).unwrap();
     assert_eq!(count, 2);
     let sql = "SELECT id, at FROM fruit
-               WHERE name = ? AND at = ? AND day = ? AND ok = ? AND price = ? AND tags = ? AND data = ?";
+               WHERE name = ? AND julianday(at) = julianday(?) AND day = ? AND ok = ? AND price = ? AND tags = ? AND data = ?";
     for (id, at) in [
         (1, "2026-12-25T10:00:00+02:00"),
         (2, "2026-12-25T10:00:00.25Z"),
@@ -232,6 +241,7 @@ fn assert_has_fruit(pool: &Pool) {
         ];
         let found: (i64, Value) = pool.query_row(sql, values).unwrap();
         assert_eq!(found, (id, Value::Timestamp(at)));
+        assert_found_or_refused(pool, id, at);
     }
 }
 
@@ -277,7 +287,8 @@ fn assert_cluster_opens(directory: &TempDir, hosts: &str, check: fn(&Pool)) {
 fn assert_has_later_fruit(pool: &Pool, day: &str) {
     let count: i64 = pool.query_row("SELECT count(*) FROM fruit", ()).unwrap();
     assert_eq!(count, 2);
-    let sql = "SELECT id, at, ok + 0 FROM fruit WHERE name = ? AND at = ? AND day = ? AND data = ?";
+    let sql = "SELECT id, at, ok + 0 FROM fruit
+               WHERE name = ? AND julianday(at) = julianday(?) AND day = ? AND data = ?";
     for (id, time, ok) in [(1, "10:00:00+02:00", Some(1)), (2, "10:00:00.25Z", None)] {
         let at = DateTime::parse_from_rfc3339(&format!("{day}T{time}")).unwrap();
         let values = params![
@@ -288,6 +299,7 @@ fn assert_has_later_fruit(pool: &Pool, day: &str) {
         ];
         let found: (i64, Value, Option<i64>) = pool.query_row(sql, values).unwrap();
         assert_eq!(found, (id, Value::Timestamp(at), ok));
+        assert_found_or_refused(pool, id, at);
     }
 }
 

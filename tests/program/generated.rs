@@ -4,10 +4,11 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-const COMMANDS: [&str; 11] = [
+const COMMANDS: [&str; 12] = [
     "backup",
     "certificates",
     "check",
+    "convert-times",
     "demo",
     "dump",
     "node",
@@ -82,7 +83,7 @@ fn bash_completes_commands_options_and_their_values() {
     for (words, expected) in [
         (
             "''",
-            "-h -V --generate --help --version backup certificates check demo dump node recover restore salvage sql top help",
+            "-h -V --generate --help --version backup certificates check convert-times demo dump node recover restore salvage sql top help",
         ),
         ("res", "restore"),
         ("sql --f", "--file --format"),

@@ -4,6 +4,7 @@ mod arguments;
 mod backup;
 mod check;
 mod check_copies;
+mod convert_times;
 mod csv;
 mod demo;
 mod dump_restore;

@@ -21,7 +21,7 @@ ID = uuid.UUID(int=0xABC)
 VALUES = [
     (MOMENT, "2024-03-01 00:00:00+00:00"),
     (MOMENT + timedelta(hours=10, milliseconds=500), "2024-03-01 10:00:00.5+00:00"),
-    (MOMENT.astimezone(timezone(timedelta(hours=2))), "2024-03-01 02:00:00+02:00"),
+    (MOMENT.astimezone(timezone(timedelta(hours=2))), "2024-03-01 00:00:00+00:00"),
     (date(2024, 3, 1), "2024-03-01"),
     (ID, str(ID)),
     ([1], "[1]"),
@@ -75,6 +75,16 @@ def test_a_plain_pool_reads_dates_and_remembers_nothing(dqlite: str) -> None:
         for row in (plain.query_row(query), db.execute(query).fetchone(), plain.send_batch([(query, ())])[0][0]):
             assert [(type(one), one) for one in row] == [(date, MOMENT.date()), (datetime, MOMENT), (datetime, MOMENT)]
         assert plain.query_row("SELECT ?, ?, ?", usual.query_row(query)) == (str(MOMENT),) * 3
+
+
+def test_the_module_sqlite3_stores_what_its_original_does(dqlite: str) -> None:
+    def stored(db):
+        with closing(db):
+            db.execute("CREATE TABLE t (at DATETIME, amount NUMERIC)")
+            db.executemany("INSERT INTO t VALUES (?, ?)", [(VALUES[2][0], "1234567890.12345678")] * 2)
+            return db.execute("SELECT * FROM t WHERE at = ?", VALUES[2][:1]).fetchall()
+
+    assert stored(quorate.sqlite3.connect(dqlite)) == [("2024-03-01 02:00:00+02:00", 1234567890.12345678)] * 2
 
 
 @pytest.mark.parametrize("value", ["0.4", 0.4, "current"])

@@ -90,10 +90,16 @@ def test_all_clients_read_the_same_instant(dqlite: str, zone: datetime.timezone 
     event.create(engine)
     at = WALL.replace(tzinfo=zone)
     instant = at if zone else at.replace(tzinfo=datetime.timezone.utc)
+    wall = WALL if at.utcoffset() else at
     with engine.begin() as connection:
-        connection.execute(event.insert(), {"id": 1, "at": at, "wall": at, "stamp": at})
+        connection.execute(event.insert(), {"id": 1, "at": at, "wall": wall, "stamp": at})
+        if at.utcoffset():
+            for statement in (event.update().values(wall=at), event.delete().where(event.c.wall < at)):
+                with pytest.raises(sa.exc.StatementError, match=r"DateTime\(timezone=True\)"):
+                    connection.execute(statement)
     with quorate.connect(dqlite) as direct:
-        assert direct.execute("SELECT at, wall, stamp FROM event").fetchall() == [(instant, instant, instant)]
+        in_utc = WALL.replace(tzinfo=datetime.timezone.utc)
+        assert direct.execute("SELECT at, wall, stamp FROM event").fetchall() == [(instant, in_utc, instant)]
         # The formats in which other clients write it.
         texts = (f"{at}", at.isoformat(), at.isoformat(timespec="milliseconds") + ("" if zone else "Z"))
         for number, text in enumerate(texts, 2):
@@ -105,10 +111,23 @@ def test_all_clients_read_the_same_instant(dqlite: str, zone: datetime.timezone 
         assert found == [(at, WALL, at)] * 3 + [(whole, WALL.replace(microsecond=0), whole), (whole, None, None)]
         # A naive value stays naive, and the others stay aware.
         assert {row[0].tzinfo is None for row in found[:3]} == {zone is None}
-        assert connection.scalar(sa.select(event.c.id).where(event.c.at == at, event.c.wall == at).limit(1)) == 1
+        assert connection.scalar(sa.select(event.c.id).where(event.c.at == at, event.c.wall == wall).limit(1)) == 1
         later = at + datetime.timedelta(minutes=1)
         assert connection.scalar(sa.select(sa.func.count()).where(event.c.at < later, event.c.id == 1)) == 1
         assert connection.scalar(sa.select(sa.func.max(event.c.at)).where(event.c.id == 1)) == at
+    engine.dispose()
+
+
+def test_a_numeric_column_loses_no_digit_of_its_scale(dqlite: str) -> None:
+    engine = engine_of(dqlite)
+    wallet = sa.Table("wallet", sa.MetaData(), sa.Column("amount", sa.Numeric(30, 8)))
+    wallet.create(engine)
+    with engine.begin() as connection:
+        with pytest.raises(sa.exc.DataError, match=r"wallet\.amount"):
+            connection.execute(wallet.insert(), {"amount": decimal.Decimal("1234567890.12345678")})
+        given = [decimal.Decimal(10) / 3, decimal.Decimal("1234567890.12345"), decimal.Decimal("9007199254740993.00")]
+        connection.execute(wallet.insert(), [{"amount": one} for one in given])
+        assert connection.scalars(sa.select(wallet.c.amount)).all() == [round(one, 8) for one in given]
     engine.dispose()
 
 

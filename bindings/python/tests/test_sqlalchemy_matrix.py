@@ -206,14 +206,16 @@ def test_beside_psycopg(on_psycopg: tuple[str, dict[str, object]], table: str) -
 @pytest.mark.parametrize("rows", ["new", "restored"])
 @pytest.mark.parametrize("dialect", ["sqlite+quorate", "quorate+dqlite"])
 def test_beside_sqlite3(dialect: str, rows: str, tmp_path: Path) -> None:
-    theirs = answers(f"sqlite:///{tmp_path}/file", BOTH)
-    name, allowed = "", {}
+    name, allowed, subjects = "", {}, dict(BOTH)
     if dialect == "quorate+dqlite":
         name, allowed = "/main", ON_DQLITE | (OF_RESTORED if rows == "restored" else {})
+        # It refuses these.
+        del subjects["clock, east"], subjects["clock, west"]
+    theirs = answers(f"sqlite:///{tmp_path}/file", subjects)
     with quorate.connect(f"dqlite://{tmp_path}/db/main") as connection:
         if rows == "restored":
             connection.deserialize((tmp_path / "file").read_bytes())
-        ours = answers(f"{dialect}:///{tmp_path}/db{name}", BOTH)
+        ours = answers(f"{dialect}:///{tmp_path}/db{name}", subjects)
     judge(f"{dialect}, {rows} rows", theirs, ours, allowed)
 
 
@@ -250,7 +252,8 @@ def test_a_time_is_the_key_of_an_object(has_zone: bool) -> None:
     engine = sa.create_engine("quorate+dqlite:///:memory:")
     Event.metadata.create_all(engine)
     with orm.Session(engine) as session:
-        session.add_all(Event(at=time.replace(day=day)) for day, time in enumerate((UTC, EAST, WEST), 1))
+        times = (UTC, EAST, WEST) if has_zone else (UTC, UTC.replace(tzinfo=None), UTC)
+        session.add_all(Event(at=time.replace(day=day)) for day, time in enumerate(times, 1))
         session.commit()
         session.expunge_all()
         for event in (events := session.scalars(sa.select(Event)).all()):

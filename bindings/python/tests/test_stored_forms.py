@@ -56,7 +56,13 @@ def test_in_another_form_a_uuid_is_refused_and_a_time_is_found(db, key, value, f
             db.executemany(f"{insert} ON CONFLICT DO NOTHING", zip([*others[:300], value]))
 
 
-def test_a_long_list_finds_what_its_members_do(db):
+def test_a_long_list_finds_what_its_members_do(dqlite):
+    # Otherwise a local time is refused beside those of this table.
+    with quorate.connect(dqlite, autocommit=True, sqlite_values=True) as db:
+        check_long_lists(db)
+
+
+def check_long_lists(db):
     db.execute("CREATE TABLE t (at DATETIME UNIQUE)")
     clocks = ["00:00", "10:05", "00:00:00", "00:00:00.000", "10:05:00", *(f"10:05:07.5{'0' * n}" for n in range(9))]
     texts = map("".join, product(["2024-03-01"], " T", clocks, ["", "Z", "+00:00", "+05:00"]))

@@ -29,9 +29,10 @@ or soon will, a wrong password, a password file that is ignored, missing
 privileges, and Picodata instances that are not online. For dqlite, it also
 reports replicas that differ, nodes split into two clusters, ports without TLS,
 nodes that have not joined, a write lock that is held for long, a full quota,
-extensions that differ, CA files that differ or cannot be reloaded and, for
-nodes on this machine, corrupt files and full disks. Checks that cannot be run
-from this machine are listed as skipped.
+columns with times in several formats or not in UTC, extensions that differ, CA
+files that differ or cannot be reloaded and, for nodes on this machine, corrupt
+files and full disks. Checks that cannot be run from this machine are listed as
+skipped.
 
 The exit status is 0 if there are no problems, 1 if there are, and 2 if the
 arguments are wrong. Warnings do not count as problems.";
@@ -60,7 +61,7 @@ pub(crate) struct Options {
     /// detects a full disk on another machine
     #[arg(long)]
     write: bool,
-    /// Do not compare the replicas of dqlite databases. The comparison makes each node read all its data
+    /// Do not compare the replicas of dqlite databases, nor the formats of their times. Both read all data
     #[arg(long)]
     no_compare: bool,
 }

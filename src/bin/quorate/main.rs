@@ -6,6 +6,7 @@ mod backup;
 mod certificates;
 mod check;
 mod common;
+mod convert_times;
 mod demo;
 mod dump;
 mod generate;
@@ -44,6 +45,7 @@ enum Command {
     Backup(backup::Options),
     Certificates(certificates::Options),
     Check(check::Options),
+    ConvertTimes(convert_times::Options),
     Demo(demo::Options),
     Dump(dump::Options),
     Node(Box<node::Options>),
@@ -90,6 +92,9 @@ fn run() -> Result<(), Stop> {
         Command::Backup(options) => backup::run(options).map_err(backup::place::plain),
         Command::Certificates(options) => certificates::run(&options),
         Command::Check(options) => check::run(options),
+        Command::ConvertTimes(options) => {
+            convert_times::run(&options).map_err(backup::place::plain)
+        }
         Command::Demo(_) => demo::run(),
         Command::Dump(options) => dump::run(options).map_err(backup::place::plain),
         Command::Node(options) => node::run(*options),

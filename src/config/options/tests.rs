@@ -249,6 +249,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("consistency", "linearizable"),
     ("max_staleness", "2s"),
     ("rewrite", "off"),
+    ("sqlite_values", "on"),
     ("read_ahead", "on"),
     ("convert_types", "off"),
     ("early_answers", "on"),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::SQLITE_ERROR;
+use crate::dqlite::session::fit::offsets::items_as_sent;
 use crate::dqlite::session::kind::{Kind, is_conditional};
 use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;
@@ -36,17 +37,22 @@ impl DqliteSession {
         if self.has_old_schema() {
             self.read_schema(call)?;
         }
-        let mut rewrites = false;
+        let (mut rewrites, mut may_misfit) = (false, false);
         for (index, item) in items.iter().enumerate() {
             let checked = (item.params).with_values(|params| {
+                may_misfit |= self.may_misfit(params);
                 self.check_plain(&item.sql, params)
                     .map(|()| self.rewrites(params))
             });
             rewrites |= checked.map_err(|error| error.with_item(index))?;
         }
+        if may_misfit {
+            self.check_fit_of(&items, call)?;
+        }
         if !rewrites {
             return then(self, &items);
         }
+        let items = items_as_sent(self.channel.offsets, &items)?;
         let items = self.rewritten_items(&items, call)?;
         then(self, &items)
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::dqlite::session::fit::offsets::as_sent;
 use crate::dqlite::session::others::guard::may_crash_server;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::Statement;
@@ -235,8 +236,13 @@ impl DqliteSession {
         }
         let sql = self.native(sql).ok()?;
         self.check_plain(&sql, params).ok()?;
+        if !self.is_known_to_fit(&sql, params) {
+            return None;
+        }
         let sql = match self.rewrites(params) {
-            true => self.rewritten_at_once(sql, params)?,
+            true => as_sent(self.channel.offsets, params, |sent| {
+                self.rewritten_at_once(sql, sent)
+            })?,
             false => sql,
         };
         let prepared = self.statements.get(&sql).copied()?;

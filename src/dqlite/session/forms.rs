@@ -1,9 +1,11 @@
-//! The forms in which a program writes parameters and reads values: the options `placeholders`, `rewrite` and `convert_types`.
+//! The forms in which a program writes parameters and reads values: the options `placeholders`, `rewrite`, `sqlite_values` and
+//! `convert_types`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
+use crate::dqlite::wire::tuple::Offsets;
 use crate::error::{Error, ErrorKind, Result};
 use crate::sql::{self, Flow, Placeholders, Text};
 use crate::value::ValueRef;
@@ -27,6 +29,16 @@ impl DqliteSession {
         self.setup.set_placeholders(placeholders);
         self.reading.set_as_stored(!convert_types);
         self
+    }
+
+    pub(crate) fn with_sqlite_values(mut self, is_on: bool) -> Self {
+        self.channel.offsets = if is_on { Offsets::Kept } else { Offsets::Utc };
+        self
+    }
+
+    #[inline]
+    pub(super) fn has_sqlite_values(&self) -> bool {
+        self.channel.offsets == Offsets::Kept
     }
 
     /// With `rewrite=off`, refuses a decimal number, and a list in `IN (…)`. SQLite would compare their texts as strings. `sql` has

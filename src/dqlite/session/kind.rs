@@ -99,6 +99,11 @@ impl Kind {
         Ok(kind)
     }
 
+    /// Reports whether it changes rows or the schema.
+    pub(super) fn needs_lock(self) -> bool {
+        self.has_counts() || self.facts.defines
+    }
+
     /// Reports whether the server's counts are those of this text. Otherwise they are those of the previous statement.
     pub(super) fn has_counts(&self) -> bool {
         self.facts.writes == Writes::Rows || self.facts.has_several()

@@ -10,6 +10,7 @@ use crate::dqlite::session::local_state::Question;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::wire::frame::Header;
 use crate::dqlite::wire::request::Request;
+use crate::dqlite::wire::tuple::Nuls;
 use crate::net::call::Call;
 use crate::net::replica::{LocalAnswer, LocalQuery};
 use crate::net::socket::Idle;
@@ -72,7 +73,8 @@ impl DqliteSession {
             local.asked = Some(Question { time, mark });
         }
         local.request.clear();
-        if request.encode(&mut local.request).is_err() || local.request.len() > LONGEST_REQUEST {
+        let encoded = request.encode_with(Nuls::Refused, self.channel.offsets, &mut local.request);
+        if encoded.is_err() || local.request.len() > LONGEST_REQUEST {
             local.request = Vec::new();
             return false;
         }

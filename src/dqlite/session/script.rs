@@ -197,6 +197,7 @@ impl DqliteSession {
             && script.kind.hazard.is_none()
             && !self.setup.has_attached()
             && !self.rewrites(params)
+            && !self.may_misfit(params)
             && writes.iter().all(|(sql, _)| fits_into_text(sql))
         {
             let values: Vec<_> = writes

@@ -12,6 +12,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::session::fit::offsets::as_sent;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;
@@ -198,8 +199,11 @@ impl DqliteSession {
     ) -> Result<Statement<'a>> {
         let sql = self.native(text)?;
         self.check_plain(&sql, params)?;
+        self.check_fit(&sql, params, call)?;
         match self.rewrites(params) {
-            true => self.find_rewritten(text, sql, params, call),
+            true => as_sent(self.channel.offsets, params, |sent| {
+                self.find_rewritten(text, sql, sent, call)
+            }),
             false => self.find(text, sql, params, call),
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crate::dqlite::channel::as_not_sent;
+use crate::dqlite::session::fit::Known;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::rewrite::form_lookup::Plans;
 use crate::dqlite::session::statements::Statement;
@@ -25,6 +26,10 @@ const TYPES: &str = "WITH parts AS (SELECT list.seq, part.name, \
                      SELECT name, upper(type), (SELECT min(width) FROM parts WHERE parts.name = one.name), \
                      (SELECT ifnull(sum(DISTINCT 1 << seq), 0) FROM parts WHERE parts.name = one.name) \
                      FROM pragma_table_info(?1) AS one";
+/// For each column of each foreign key: the key, the parent table, the column, and that of the parent.
+pub(super) const FOREIGN_KEYS: &str = "SELECT id, lower(`table`), `from`, \
+                            coalesce(`to`, (SELECT name FROM pragma_table_info(`table`) WHERE pk = seq + 1), '') \
+                            FROM pragma_foreign_key_list(?1)";
 
 /// How much of a unique key a column is.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,6 +49,17 @@ pub(super) struct Column {
     pub(super) keys: i64,
 }
 
+impl Column {
+    pub(super) fn find<'a>(table: &'a [Column], target: &Target) -> Option<&'a Column> {
+        match target {
+            Target::At(index) => table.get(*index),
+            Target::Named(name) => table
+                .iter()
+                .find(|column| column.name.eq_ignore_ascii_case(name)),
+        }
+    }
+}
+
 /// A parameter that is written to a column which does not accept every value.
 pub(super) struct Guarded {
     pub(super) parameter: usize,
@@ -57,6 +73,7 @@ pub(super) struct Tables {
     /// The guarded parameters, by the id of the statement. The list of a statement that needs no guard is empty.
     pub(super) statements: HashMap<u32, Vec<Guarded>>,
     pub(super) plans: Plans,
+    pub(super) fit: Known,
 }
 
 impl Tables {
@@ -75,6 +92,7 @@ impl Tables {
         self.columns.clear();
         self.statements.clear();
         self.plans = Plans::default();
+        self.fit = Known::default();
     }
 }
 
@@ -108,6 +126,14 @@ impl DqliteSession {
         let found = columns(&all, targets);
         self.tables.columns.insert(table.to_owned(), all);
         Ok(found)
+    }
+
+    /// Reading would fix the snapshot of a deferred transaction, whose first write could then not wait for the lock.
+    pub(super) fn lock_before_reading(&mut self, writes: bool, call: &Call<'_>) -> Result<()> {
+        match writes && self.transaction.is_blank() {
+            true => self.take_lock(call),
+            false => Ok(()),
+        }
     }
 
     /// Like [`ask_about`](Self::ask_about), for a query that is worth preparing.
@@ -218,11 +244,12 @@ impl DqliteSession {
 
 /// Returns the columns that parameters meet.
 pub(super) fn columns(table: &[Column], targets: &[&Target]) -> Vec<Option<Column>> {
-    let find = |target: &&Target| match target {
-        Target::At(index) => table.get(*index),
-        Target::Named(name) => table
-            .iter()
-            .find(|column| column.name.eq_ignore_ascii_case(name)),
-    };
-    targets.iter().map(|one| find(one).cloned()).collect()
+    targets
+        .iter()
+        .map(|one| Column::find(table, one).cloned())
+        .collect()
+}
+
+pub(super) fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
 }

@@ -5,7 +5,7 @@ use crate::dqlite::wire::extensions::{
     REQUEST_COPY, REQUEST_DROP_ROWS, REQUEST_PARK, REQUEST_RESUME,
 };
 use crate::dqlite::wire::frame::frame;
-use crate::dqlite::wire::tuple::{Nuls, encode_params, params_schema};
+use crate::dqlite::wire::tuple::{Nuls, Offsets, encode_params, params_schema};
 use crate::dqlite::wire::{
     REQUEST_ADD, REQUEST_ASSIGN, REQUEST_CLIENT, REQUEST_CLUSTER, REQUEST_DESCRIBE, REQUEST_DUMP,
     REQUEST_EXEC, REQUEST_EXEC_SQL, REQUEST_FINALIZE, REQUEST_INTERRUPT, REQUEST_LEADER,
@@ -161,11 +161,16 @@ impl Request<'_> {
     /// A text with a NUL inside, a timestamp outside the years 0 to 9999, or a body over 4 GiB. `out` is
     /// then unchanged.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
-        self.encode_with(Nuls::Refused, out)
+        self.encode_with(Nuls::Refused, Offsets::Kept, out)
     }
 
-    /// Like [`encode`](Self::encode), with a choice for the parameters that have a NUL.
-    pub(crate) fn encode_with(&self, nuls: Nuls, out: &mut Vec<u8>) -> Result<(), WireError> {
+    /// Like [`encode`](Self::encode), with a choice for the parameters that have a NUL or an offset.
+    pub(crate) fn encode_with(
+        &self,
+        nuls: Nuls,
+        offsets: Offsets,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
         let schema = match self {
             Request::Prepare { schema, .. } => *schema,
             Request::Exec { params, .. }
@@ -174,16 +179,22 @@ impl Request<'_> {
             | Request::QuerySql { params, .. } => params_schema(params.len()),
             _ => 0,
         };
-        self.write(schema, nuls, out)
+        self.write(schema, nuls, offsets, out)
     }
 
     /// Appends the frame in the given schema.
     #[cfg(test)]
     pub(super) fn encode_as(&self, schema: u8, out: &mut Vec<u8>) -> Result<(), WireError> {
-        self.write(schema, Nuls::Refused, out)
+        self.write(schema, Nuls::Refused, Offsets::Kept, out)
     }
 
-    fn write(&self, schema: u8, nuls: Nuls, out: &mut Vec<u8>) -> Result<(), WireError> {
+    fn write(
+        &self,
+        schema: u8,
+        nuls: Nuls,
+        offsets: Offsets,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
         frame(Message::Request(self.kind()), schema, out, |writer| {
             match *self {
                 Request::Leader | Request::Park => writer.u64(0),
@@ -205,7 +216,7 @@ impl Request<'_> {
                 Request::Exec { db, stmt, params } | Request::Query { db, stmt, params } => {
                     writer.u32(db);
                     writer.u32(stmt);
-                    encode_params(writer, schema, params, nuls)?;
+                    encode_params(writer, schema, params, nuls, offsets)?;
                 }
                 Request::Finalize { db, stmt } => {
                     writer.u32(db);
@@ -214,7 +225,7 @@ impl Request<'_> {
                 Request::ExecSql { db, sql, params } | Request::QuerySql { db, sql, params } => {
                     writer.u64(db);
                     writer.text(Place::Field("sql"), sql)?;
-                    encode_params(writer, schema, params, nuls)?;
+                    encode_params(writer, schema, params, nuls, offsets)?;
                 }
                 Request::Interrupt { db } => writer.u64(db),
                 Request::Resume { id, bytes } => {

@@ -24,6 +24,29 @@ pub(crate) enum Nuls {
     Sent,
 }
 
+/// What becomes of the offset of a timestamp.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Offsets {
+    /// The same instant is sent in UTC, so that the order of the texts is that of the times. A `+` sorts before the point and the
+    /// digits of a fraction.
+    Utc,
+    /// As in go-dqlite.
+    Kept,
+}
+
+impl Offsets {
+    /// Returns a value as it is sent.
+    #[inline]
+    pub(crate) fn apply(self, value: ValueRef<'_>) -> ValueRef<'_> {
+        match (self, value) {
+            (Offsets::Utc, ValueRef::Timestamp(time)) => {
+                ValueRef::Timestamp(time.to_utc().fixed_offset())
+            }
+            _ => value,
+        }
+    }
+}
+
 /// Returns the schema for `count` parameters: the oldest one that can count them.
 pub(crate) fn params_schema(count: usize) -> u8 {
     if count <= usize::from(u8::MAX) {
@@ -42,6 +65,7 @@ pub(super) fn encode_params(
     schema: u8,
     params: &[ValueRef<'_>],
     nuls: Nuls,
+    offsets: Offsets,
 ) -> Result<(), WireError> {
     let sized = |param| match (nuls, param) {
         (Nuls::Sent, &ValueRef::Text(text)) if text.contains('\0') => Some(text),
@@ -75,7 +99,7 @@ pub(super) fn encode_params(
         };
         match sized(param) {
             Some(text) => writer.blob(text.as_bytes()),
-            None => encode_value(writer, place, param)?,
+            None => encode_value(writer, place, &offsets.apply(*param))?,
         }
     }
     Ok(())
@@ -162,7 +186,7 @@ mod tests {
         let mut out = Vec::new();
         frame(Message::Request(5), schema, &mut out, |writer| {
             writer.u64(0);
-            encode_params(writer, schema, params, Nuls::Refused)
+            encode_params(writer, schema, params, Nuls::Refused, Offsets::Kept)
         })?;
         Ok(out.split_off(Header::SIZE + 8))
     }

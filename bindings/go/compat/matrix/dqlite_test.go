@@ -83,6 +83,7 @@ func dqliteForms(tally *tally, peer, own *sql.DB, s subject, table string) {
 var ofDqliteParameters = []exception{
 	allow("refused", `^string:(nul|invalid) `, "dqlite's protocol carries only UTF-8 without NUL as a string"),
 	allow("refused", ` (BOOLEAN|DATETIME) insert`, "a value of another type in such a column crashes other servers"),
+	allow("different", `^\S*(?i:time|date)\S* \S+ \S+ (insert|many)`, "a local time is stored in UTC"),
 	allow("different", `^(float32|namedFloat|pgtype.Float4) \S+ TEXT (insert|many)`, "versions of SQLite print a float with 15 or 17 digits"),
 }
 

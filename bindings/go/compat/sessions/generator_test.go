@@ -98,13 +98,14 @@ func (g *generator) write() {
 }
 
 // oddValues leaves out where go-sqlite3 changes a value that this driver keeps: a negative BOOLEAN, and a TIMESTAMP that is no time.
+// It also leaves out a local time, which this driver stores in UTC.
 func (g *generator) oddValues() {
 	anything := func() any {
 		return pick[any](g, nil, true, 7, int64(math.MinInt64), 2.0, 2.5, math.NaN(), "", "12", "a\x00b", "\x00", "é€", []byte{},
 			[]byte{0, 255}, strings.Repeat("x", 5000))
 	}
 	flag := pick[any](g, nil, true, false, 7, 0.5, "yes", []byte{1})
-	at := pick[any](g, nil, 1709287200, 1709287200.25, "2024-03-01", time.Unix(1709287200, 5e8).In(time.FixedZone("", 3600)), []byte{1})
+	at := pick[any](g, nil, 1709287200, 1709287200.25, "2024-03-01", time.Unix(1709287200, 5e8).UTC(), []byte{1})
 	g.all("odd values", "REPLACE INTO odd VALUES (?, ?, ?, ?, ?, ?, ?) RETURNING *", g.Intn(3), flag, at, anything(), anything(),
 		anything(), anything())
 }

@@ -96,6 +96,7 @@ class Options(TypedDict, total=False):
     service_url: Value
     session_reset: Value
     sharding: Value
+    sqlite_values: bool | str
     sharding_delay: Duration
     snapshot_compression: bool | str
     snapshot_params: Value

@@ -1,9 +1,10 @@
-//! Checks of a dqlite cluster: its members, what its leader tells, its settings, its copies, its locks, its ports and its directories.
+//! Checks of a dqlite cluster: its members, what its leader tells, its settings, its copies, its locks, its times, its ports and its directories.
 
 mod copies;
 mod members;
 mod nodes;
 mod settings;
+mod times;
 mod writes;
 
 use std::collections::HashMap;
@@ -74,6 +75,7 @@ pub(super) fn check(config: &Config, options: &Options, report: &mut Report) {
             copies::report_room(&client, &leader.address, &list, time_limit, report);
             report_roles(&client, &leader.address, time_limit, report);
             writes::check(&client, config, &leader.address, options, report);
+            times::check(config, &leader.address, options, report);
         }
         None => report.skipped(
             "data",
@@ -118,6 +120,7 @@ fn check_mapped(
         copies::report_room(client, address, &[], time_limit, report);
         report_roles(client, address, time_limit, report);
         writes::check(client, config, address, options, report);
+        times::check(config, address, options, report);
     }
     report_old_versions(client, &[address], time_limit, report);
     settings::check(client, config, &[address], time_limit, report);

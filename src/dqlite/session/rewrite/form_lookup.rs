@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::dqlite::session::rewrite::operands::times::Time;
+use crate::dqlite::session::tables::quoted;
 use crate::error::{Error, ErrorKind};
 use crate::value::{Value, ValueRef};
 
@@ -268,10 +269,6 @@ impl Lookup {
         };
         Error::new(ErrorKind::Conversion, text)
     }
-}
-
-pub(super) fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 /// Reports whether a value has forms.

@@ -10,7 +10,7 @@ use crate::dqlite::session::rewrite::operands::as_other_side;
 use crate::dqlite::session::rewrite::operands::edits::Edits;
 use crate::dqlite::session::rewrite::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
-use crate::dqlite::session::tables::{Column, Key};
+use crate::dqlite::session::tables::{Column, FOREIGN_KEYS, Key};
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::sql::{self, Comparison, Dialect, Facts, Fate, Keyword, Target, Wrapping};
@@ -18,10 +18,6 @@ use crate::value::{Value, ValueRef};
 
 /// The most other columns that narrow a lookup.
 const MOST_NARROWING: usize = 4;
-/// For each column of each foreign key: the key, the parent table, the column, and that of the parent.
-const FOREIGN_KEYS: &str = "SELECT id, lower(`table`), `from`, \
-                            coalesce(`to`, (SELECT name FROM pragma_table_info(`table`) WHERE pk = seq + 1), '') \
-                            FROM pragma_foreign_key_list(?1)";
 
 /// The parameters that meet a column of a table in the same way.
 struct Meeting<'a> {

@@ -45,7 +45,7 @@ impl DqliteSession {
         };
         let all = || OwnedParams::from(params).into_values();
         let other = self
-            .check_forms(&[unchecked], &all, is_write(statement.kind), call)?
+            .check_forms(&[unchecked], &all, statement.kind.needs_lock(), call)?
             .pop();
         // The lookups may have taken its place among the prepared statements.
         let sql = other.map_or(statement.sql, |(_, sql)| sql.into());
@@ -108,7 +108,7 @@ impl DqliteSession {
         self.check_usable()?;
         let writes = items
             .iter()
-            .any(|item| self.kind_of(&item.sql).is_ok_and(is_write));
+            .any(|item| self.kind_of(&item.sql).is_ok_and(Kind::needs_lock));
         let params = || {
             items
                 .iter()
@@ -117,8 +117,4 @@ impl DqliteSession {
         };
         self.check_forms(&all, &params, writes, call)
     }
-}
-
-fn is_write(kind: Kind) -> bool {
-    kind.has_counts() || kind.facts.defines
 }

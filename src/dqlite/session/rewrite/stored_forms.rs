@@ -12,11 +12,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::rewrite::form_lookup::{Lookup, Role, has_forms, quoted};
+use crate::dqlite::session::rewrite::form_lookup::{Lookup, Role, has_forms};
 use crate::dqlite::session::rewrite::operands::as_other_side;
 use crate::dqlite::session::rewrite::operands::edits::Edits;
 use crate::dqlite::session::rewrite::operands::times::Time;
 use crate::dqlite::session::statements::Statement;
+use crate::dqlite::session::tables::quoted;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::sql::{Fate, Keyword, Target, Wrapping};
@@ -288,14 +289,6 @@ impl DqliteSession {
             edits.replace(flow, edits.name(flow));
         }
         Ok(edits.apply())
-    }
-
-    /// Reading would fix the snapshot of a deferred transaction, whose first write could then not wait for the lock.
-    pub(super) fn lock_before_reading(&mut self, writes: bool, call: &Call<'_>) -> Result<()> {
-        match writes && self.transaction.is_blank() {
-            true => self.take_lock(call),
-            false => Ok(()),
-        }
     }
 
     /// Returns each statement and position in the lookup, with the forms in which the column has that value.

@@ -32,7 +32,8 @@ def options_of(url: str, given: Mapping[str, Any], statements: list[str]) -> dic
     given = {name: value for name, value in given.items() if not name.startswith(OF_THE_PLACE)}
     pairs = (option.partition("=") for option in url.partition("?")[2].split("&"))
     in_url = {name.strip(): unquote(value) for name, _, value in pairs}
-    options = {**{name: value for name, value in _DEFAULTS.items() if name not in in_url}, **given, "convert_types": False}
+    options = {**{name: value for name, value in _DEFAULTS.items() if name not in in_url}, **given}
+    options.update(convert_types=False, sqlite_values=True)
     first = [text.strip() for text in (options.pop("on_connect", in_url.get("on_connect", "")), *statements)]
     return {**options, "on_connect": "; ".join(filter(None, first))} if any(first) else options
 

@@ -7,6 +7,7 @@ variants of types) works with dqlite.
 from __future__ import annotations
 
 import datetime
+import decimal
 import re
 from collections.abc import Callable
 from typing import Any, Optional
@@ -17,7 +18,7 @@ from sqlalchemy import types as sqltypes
 from sqlalchemy.dialects.sqlite import base
 from sqlalchemy.engine import Dialect, default
 
-from quorate import Error, NotSupportedError, Outcome
+from quorate import DataError, Error, NotSupportedError, Outcome
 from quorate.sqlalchemy import rebuild
 from quorate.sqlalchemy.common import OverQuorate
 from quorate.sqlalchemy.dqlite_times import TimeCompiler
@@ -27,7 +28,8 @@ from quorate.sqlalchemy.literals import inline_parameters
 _FEW = 255
 Processor = Optional[Callable[[Any], Any]]
 
-_MINUTE = datetime.timedelta(minutes=1)
+# The digits that each float keeps.
+_DIGITS = 15
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 # A time as any client writes it, with or without an offset; or seconds since 1970.
 _TIME = re.compile(
@@ -51,8 +53,7 @@ def _read_time(text: str) -> datetime.datetime | None:
 
 
 class _DateTime(base.DATETIME):
-    """A time that has an offset is written with it, so that all clients read the same instant. They take a time
-    without one as UTC.
+    """An aware time is written in UTC, with that offset. All clients take a time without one as UTC too.
 
     The driver returns a datetime with an offset for a column that is declared as one, and a text for an expression.
     """
@@ -70,11 +71,13 @@ class _DateTime(base.DATETIME):
             offset = value.utcoffset() if isinstance(value, datetime.datetime) else None
             if offset is None:
                 return to_text(value)
-            # Times are compared as texts, so those of one column must have the same offset. A column without a time
-            # zone stores the local time, and returns it.
-            minutes = 0 if self.timezone else offset // _MINUTE
-            value = value.astimezone(datetime.timezone(minutes * _MINUTE))
-            return f"{to_text(value)}{'-' if minutes < 0 else '+'}{abs(minutes) // 60:02}:{abs(minutes) % 60:02}"
+            if offset and not self.timezone:
+                # In UTC it would come back with another clock time, and with its own it would not compare with other offsets.
+                raise DataError(
+                    "a DateTime without a time zone takes no local time with an offset: pass a naive time or UTC, or declare "
+                    "DateTime(timezone=True); convert the rows that have an offset with quorate convert-times"
+                )
+            return f"{to_text(value.astimezone(datetime.timezone.utc))}+00:00"
 
         return process
 
@@ -103,6 +106,38 @@ class _Date(base.DATE):
             if isinstance(value, datetime.datetime):
                 return value.date()
             return value if isinstance(value, datetime.date) else from_text(value)
+
+        return process
+
+
+class _Numeric(sqltypes.Numeric):  # type: ignore[type-arg]
+    """SQLAlchemy sends a float. A number that would lose digits by that goes to the driver, which keeps them or refuses it."""
+
+    def bind_processor(self, dialect: Dialect) -> Processor:
+        def process(value: Any) -> Any:
+            if isinstance(value, decimal.Decimal) and value.is_finite():
+                digits = len("".join(map(str, value.as_tuple().digits)).rstrip("0"))
+                # The places beyond a declared scale are not read back.
+                needed = digits if self.scale is None else min(digits, value.adjusted() + 1 + self.scale)
+                if max(needed, value.adjusted() + 1) > _DIGITS:
+                    return decimal.Decimal(int(value)) if value == int(value) else value
+            return None if value is None else float(value)
+
+        return process
+
+    def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
+        from_float: Any = super().result_processor(dialect, coltype)
+        if not self.asdecimal:
+            return from_float  # type: ignore[no-any-return]
+        places = self._effective_decimal_return_scale
+
+        def process(value: Any) -> Any:
+            # Printing a float with many places would add digits that were never written.
+            if type(value) in (int, float):
+                exact = decimal.Decimal(repr(value))
+                if (padded := decimal.Decimal(f"{exact:.{places}f}")) == exact:
+                    return padded
+            return from_float(value)
 
         return process
 
@@ -150,6 +185,8 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
         sqltypes.DateTime: _DateTime,
         sqltypes.TIMESTAMP: _DateTime,
         sqltypes.Date: _Date,
+        sqltypes.Numeric: _Numeric,
+        sqltypes.Float: sqltypes.Float,
     }
 
     def __init__(

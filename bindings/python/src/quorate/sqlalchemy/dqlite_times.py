@@ -1,7 +1,8 @@
 """Comparisons with a DateTime parameter on dqlite.
 
-The dialect stores an aware time with its offset. SQLAlchemy on sqlite3 stores none, and a column without a time zone returns
-none. SQLite compares texts, so a comparison has to leave the offset out. It can still use an index of the column.
+The dialect stores an aware time with an offset, which before 0.7 was not always UTC's. SQLAlchemy on sqlite3 stores none, and a
+column without a time zone returns none. SQLite compares texts, so a comparison has to leave the offset out. It can still use
+an index of the column.
 """
 
 from __future__ import annotations

@@ -80,7 +80,7 @@ class Connection(Functions, errors.HasExceptions):
         settings = ["PRAGMA foreign_keys = OFF", *["PRAGMA query_only = ON"] * is_read_only, *map(unquote, own)]
         options["on_connect"] = "; ".join(settings)
         with translated:
-            native = quorate.connect(url, autocommit=True, convert_types=False, **options)
+            native = quorate.connect(url, autocommit=True, convert_types=False, sqlite_values=True, **options)
         try:
             # The first session of a pool has changed nothing, unless by `on_connect`.
             if own or detect_types or read_stat(native.pool._handle, "acquires") != 1:

@@ -2,6 +2,7 @@
 //! statement casts it where it is compared. It also does where SQLite would divide it as an integer.
 
 use crate::dqlite::session::rewrite::operands::edits::{Edits, Layer};
+use crate::dqlite::session::rewrite::operands::scales;
 use crate::dqlite::session::rewrite::operands::ties::{self, Ties, is_long};
 use crate::error::{Error, ErrorKind, Result};
 use crate::sql::{Comparison, Fate, Flow, Function, Path};
@@ -63,6 +64,11 @@ pub(super) fn as_number(
         edits.wrap(&place.operand, Layer::Value, "CAST(", "AS REAL)");
         kind = if is_stored { kind } else { "REAL" };
     }
+    // What else it is equal to, as further members of a list.
+    let others = || match is_number(text) || path.faces_number {
+        true => format!(",CAST({name} AS NUMERIC){}", scales::others(text, &name)),
+        false => scales::others(text, &name),
+    };
     if is_needed_later && is_stored && !is_number(text) {
         // The column of the subquery keeps the digits.
         for one in flow.later.iter().filter(is_needed) {
@@ -71,27 +77,22 @@ pub(super) fn as_number(
     } else if is_needed_later {
         // The cast gives the column its affinity.
         edits.wrap(&path.operand, Layer::Cast, "CAST(", format!("AS {kind})"));
-    } else if flow.equality.is_some() && is_equal(path) {
+    } else if flow.equality.is_some() && path.arithmetic.is_empty() && scales::is_usual(text) {
         // A list has no affinity, so the index of a TEXT column stays in use.
-        edits.replace_by_list(flow, format!("{name},CAST({name} AS NUMERIC)"));
-    } else if path.fate == Fate::Listed && is_equal(path) {
-        match path.slot.bytes == flow.place {
-            true => edits.wrap(
-                &path.operand,
-                Layer::Cast,
-                "",
-                format!(",CAST({name} AS NUMERIC)"),
-            ),
-            false => edits.wrap(&path.operand, Layer::Cast, "CAST(", "AS NUMERIC)"),
+        edits.replace_by_list(flow, format!("{name}{}", others()));
+    } else if path.fate == Fate::Listed && path.arithmetic.is_empty() {
+        if path.slot.bytes == flow.place {
+            edits.wrap(&path.operand, Layer::Cast, "", others());
+        } else if is_equal(path) {
+            edits.wrap(&path.operand, Layer::Cast, "CAST(", "AS NUMERIC)");
         }
-    } else if matches!(path.fate, Fate::Compared(_))
-        && path.arithmetic.is_empty()
-        && (is_ordered(path) || is_equal(path))
-    {
+    } else if matches!(path.fate, Fate::Compared(_)) && path.arithmetic.is_empty() {
         let is_exact = ties.add(text, flow, path, edits);
         // A cast would make it equal to its neighbours in a TEXT column, and a numeric one needs none.
-        let is_left_to_column =
-            is_long(text) && !is_ordered(path) && !path.is_subject && path.faces_column;
+        let is_left_to_column = is_long(text)
+            && !is_ordered(path)
+            && !path.faces_number
+            && (!is_number(text) || !path.is_subject && path.faces_column);
         if is_exact || !is_left_to_column {
             // The affinity of a cast converts a text on the other side too, but rules out the index of an expression.
             let open = if path.faces_number { "+CAST(" } else { "CAST(" };

@@ -2,6 +2,7 @@
 
 mod decimals;
 pub(super) mod edits;
+mod scales;
 mod ties;
 pub(super) mod times;
 
@@ -186,17 +187,25 @@ fn adapt_list(
     };
     let is_decimal =
         |value: &ValueRef<'_>| matches!(value, ValueRef::Decimal(text) if is_number(text));
+    let has_other_scales =
+        |value: &ValueRef<'_>| matches!(value, ValueRef::Decimal(text) if scales::is_safe(text));
     let (has_numbers, has_times) = (
         values().any(is_decimal),
         values().any(|one| Time::of(one).is_some()),
     );
-    if !has_numbers && !has_times {
+    let has_scales = values().any(has_other_scales);
+    if !has_numbers && !has_scales && !has_times {
         return;
     }
     for (flow, value) in members.iter().zip(values()) {
         let (kind, (open, close)) = match Time::of(value) {
             Some(time) => ("t", time.to_own_form()),
-            None => (if is_decimal(value) { "n" } else { "" }, Default::default()),
+            None => match (is_decimal(value), has_other_scales(value)) {
+                (true, true) => ("ns", Default::default()),
+                (true, false) => ("n", Default::default()),
+                (false, true) => ("s", Default::default()),
+                (false, false) => ("", Default::default()),
+            },
         };
         edits.wrap(
             &flow.place,
@@ -205,7 +214,8 @@ fn adapt_list(
             format!("{close},'{kind}')"),
         );
     }
-    let numbers = " UNION ALL SELECT +CAST(v AS NUMERIC) FROM given WHERE kind='n'";
+    let numbers = " UNION ALL SELECT +CAST(v AS NUMERIC) FROM given WHERE kind IN ('n','ns')";
+    let scales = has_scales.then(scales::of_given);
     let times = has_times.then(|| times::of_given(values().filter_map(Time::of)));
     let close = [
         ")",
@@ -213,6 +223,7 @@ fn adapt_list(
         // The function does nothing, but `stored_forms` does not follow a time through it.
         " SELECT likely(v) FROM given WHERE kind<>'t'",
         if has_numbers { numbers } else { "" },
+        scales.as_deref().unwrap_or_default(),
     ];
     edits.wrap(
         list,

@@ -32,6 +32,7 @@ const (
 var ClientDefaults = [][2]string{
 	{"timeout", "0"},
 	{"placeholders", "sqlite"},
+	{"sqlite_values", "on"},
 	{"backoff_factor", BackoffFactor.String()},
 	{"backoff_cap", BackoffCap.String()},
 	// A node that is slow to connect to gets the whole time of an attempt.
