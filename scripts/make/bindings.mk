@@ -181,4 +181,4 @@ suite-psycopg: export QUORATE_PSYCOPG_SEEDS ?= 10
 suite-psycopg:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_beside_psycopg.py
+	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_beside_psycopg.py tests/test_psycopg_values.py

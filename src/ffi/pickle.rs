@@ -9,8 +9,9 @@
 //!
 //! - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
 //!   `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. If
-//!   the server has sent declared types, their tuple is entry 0 of this pickle's memo, and no part of the list. A
-//!   reader that has seen the same bytes before need not read them again;
+//!   the server has sent declared types, their tuple is entry 0 of this pickle's memo, and no part of the list. Entry 1
+//!   is the session's time zone, if the pool has `parameter_types=value`. A reader that has seen the same bytes before
+//!   need not read them again;
 //! - a list of rows, each a tuple of values;
 //! - whether these were the last rows;
 //! - the size in bytes of the buffer that the next row needs, if this buffer had no room for even one row; else
@@ -21,9 +22,12 @@
 //! Values are None, bool, int, float, str, bytes, `datetime.datetime`, `datetime.date`, `uuid.UUID`, `decimal.Decimal`,
 //! and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so that no digits are
 //! lost. The time zone of a timestamp is its offset, or None in a column without time zone. A string that is not UTF-8
-//! becomes bytes. A value that these types cannot hold, such as a year after 9999, makes `pickle.loads` fail. A
-//! timestamp that dqlite stores in an unusual format, for example as a number, is constructed by the Python package
-//! `quorate`, which preserves the stored form.
+//! becomes bytes. A value that these types cannot hold, such as a year after 9999, makes `pickle.loads` fail. A date
+//! that dqlite stores in a DATE column is a `datetime.date`.
+//!
+//! With `parameter_types=value`, values are those of psycopg, and the pickle needs the Python package `quorate`: a `timestamptz` is
+//! in the session's time zone, a `real` has the digits that the server prints, `time` and `interval` are `datetime.time` and
+//! `datetime.timedelta`, `void` is an empty string, and an array is a list of such values.
 
 use std::ffi::c_char;
 
@@ -32,6 +36,7 @@ use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::pickle::answer::Pickle;
+use crate::ffi::pickle::answer::postgres::are_usual;
 use crate::ffi::pickle::marshal::with_statement;
 use crate::ffi::pickle::plain::Plain;
 use crate::ffi::pickle::sets::Sets;
@@ -122,7 +127,9 @@ pub(super) fn write_first_rows(
     let handle_id = inside.start_rows();
     let connection = inside.connection()?;
     let (columns, result) = (connection.columns().clone(), connection.written());
-    let mut plain = Some(Plain::begin(buffer, &columns)).filter(Plain::fits);
+    let mut plain = are_usual(&columns)
+        .then(|| Plain::begin(buffer, &columns))
+        .filter(Plain::fits);
     let mut has_refused = false;
     if let Some(plain) = &mut plain {
         inside.take_received(&columns, |row| {

@@ -9,7 +9,8 @@ use std::collections::HashSet;
 use postgres_types::Type;
 use uuid::Uuid;
 
-use crate::postgres::own_types::Declared;
+use crate::postgres::options::ConnectOptions;
+use crate::postgres::own_types::{Declared, own_type};
 use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
 use crate::postgres::value::array::element_of;
@@ -27,11 +28,13 @@ pub(crate) struct NarrowParams {
     /// The transaction in which the statement was prepared, as the number of those that had ended before. It holds a lock
     /// on the statement's tables.
     pub(crate) transaction: Option<u64>,
+    /// Whether each value but a string is sent as its own type anyway.
+    has_own_types: bool,
 }
 
 impl NarrowParams {
     /// Picodata refuses a statement that is older than its table.
-    pub(crate) fn of(text: &str, types: &[Type], server: Server) -> Self {
+    pub(crate) fn of(text: &str, types: &[Type], options: &ConnectOptions) -> Self {
         let types = types.iter().map(|kind| {
             let kind = base(kind);
             let element = element_of(kind).map(base);
@@ -42,7 +45,7 @@ impl NarrowParams {
         });
         let is_narrow = |(_, kind): &(usize, Type)| {
             use Type as T;
-            server == Server::Postgres
+            options.server == Server::Postgres
                 && (is_identifier(kind)
                     || matches!(
                         *kind,
@@ -69,6 +72,7 @@ impl NarrowParams {
         NarrowParams {
             params: params.into(),
             transaction: None,
+            has_own_types: options.has_own_types,
         }
     }
 
@@ -89,7 +93,9 @@ impl NarrowParams {
     /// Reports whether a wider type would keep more of one of these values.
     pub(crate) fn narrows(&self, values: &[ValueRef<'_>], settings: &Settings) -> bool {
         self.params.iter().any(|(index, kind)| {
-            let value = values.get(*index);
+            let may_be_parsed =
+                |value: &&_| !self.has_own_types || own_type(**value, true).is_none();
+            let value = values.get(*index).filter(may_be_parsed);
             value.is_some_and(|value| narrows(value.untyped(), kind, settings))
         })
     }

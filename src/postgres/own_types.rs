@@ -3,7 +3,8 @@
 //! The derived type is right for a value that is stored, cast or compared with a column, where it also keeps indexes in use.
 //! Elsewhere it is a guess: `cents / $1` makes 100.0 an integer, and `$1 <= $2` makes texts of two numbers. There the value's
 //! own type is declared. Texts, bytes and JSON never have one, unless `parameter_types=value` declares all but texts, as psycopg
-//! does.
+//! does. Even then, a value that is only stored or cast needs none if the derived type is its own. So the rows of a bulk insert
+//! share one statement, whichever of their values are NULL or small.
 //!
 //! A whole float or decimal number that takes part in no division is an integer where it is compared. Its own type would convert
 //! the integers beside it, which costs them their index and, beyond 2^53, their digits.
@@ -29,6 +30,8 @@ enum When {
     /// If it is a number or a time, because no derived type is known.
     Underived,
     Always,
+    /// Unless the derived type holds the value as it is. That type is `None` until the text has been described.
+    Other(Option<Type>),
     /// On Picodata, a double without a fraction; see `picodata::doubles`.
     Whole,
 }
@@ -43,6 +46,7 @@ struct Reach {
     is_multiplied: bool,
     /// Whether it takes part in a division, or goes where it cannot be followed.
     needs_type: bool,
+    places: usize,
 }
 
 impl Reach {
@@ -56,6 +60,7 @@ impl Reach {
                 continue;
             };
             *usage = flow.usage.max(*usage);
+            reach.places += 1;
             for path in flow.paths() {
                 reach.is_compared |= matches!(path.fate, Fate::Compared(_) | Fate::Listed);
                 reach.is_stored |= path.fate == Fate::Stored;
@@ -139,10 +144,34 @@ impl OwnTypes {
         OwnTypes(parameters(text, dialect).filter_map(when).collect())
     }
 
+    /// Returns the rule of `parameter_types=value` for a text that is about to be described.
+    pub(crate) fn deferring(text: &str, dialect: Dialect) -> Self {
+        let when = |(index, (usage, reach)): (usize, (Usage, Reach))| match (usage, reach.places) {
+            (Usage::Converted, 1) => (index, When::Other(None), reach),
+            _ => (index, When::Always, reach),
+        };
+        OwnTypes(parameters(text, dialect).map(when).collect())
+    }
+
+    /// Completes such a rule with the types that the server has derived.
+    pub(crate) fn with_derived(mut self, derived: &[Type]) -> Self {
+        for (index, when, _) in &mut self.0 {
+            if let When::Other(kind) = when {
+                *kind = derived.get(*index).map(base).cloned();
+            }
+        }
+        self
+    }
+
     /// Returns the rule that declares these parameters as doubles where their values are whole.
     pub(crate) fn if_whole(indexes: BTreeSet<usize>) -> Self {
         let when = |index| (index, When::Whole, Reach::default());
         OwnTypes(indexes.into_iter().map(when).collect())
+    }
+
+    /// Returns the number of parameters that may get a type.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -169,7 +198,9 @@ impl OwnTypes {
                     Some(kind) => Some(kind.oid()),
                     None => own_type(value, false),
                 },
-                When::Always => own_type(value, true),
+                When::Other(None) => None,
+                When::Other(Some(derived)) if holds_as_it_is(derived, value) => None,
+                When::Always | When::Other(_) => own_type(value, true),
                 When::Whole => (is_whole(value) == Some(true)).then(|| Type::FLOAT8.oid()),
             };
             own.map(|own| (*index, own))
@@ -195,7 +226,7 @@ pub(crate) fn is_whole(value: ValueRef<'_>) -> Option<bool> {
 }
 
 /// Returns the number of a value's type. `is_exact` chooses as psycopg does.
-fn own_type(value: ValueRef<'_>, is_exact: bool) -> Option<u32> {
+pub(crate) fn own_type(value: ValueRef<'_>, is_exact: bool) -> Option<u32> {
     let kind = match value {
         ValueRef::Bool(_) => Type::BOOL,
         ValueRef::Int(number) if is_exact && i16::try_from(number).is_ok() => Type::INT2,
@@ -206,12 +237,23 @@ fn own_type(value: ValueRef<'_>, is_exact: bool) -> Option<u32> {
         ValueRef::Timestamp(_) => Type::TIMESTAMPTZ,
         ValueRef::Date(_) => Type::DATE,
         ValueRef::Uuid(_) => Type::UUID,
-        ValueRef::Typed(number, _) => return Some(number),
+        ValueRef::Typed(number, _) => return (number != 0).then_some(number),
         // Many programs pass a text as bytes, and JSON stands for arrays too.
         ValueRef::Blob(_) if is_exact => Type::BYTEA,
         ValueRef::Null | ValueRef::Text(_) | ValueRef::Blob(_) | ValueRef::Json(_) => return None,
     };
     Some(kind.oid())
+}
+
+/// Reports whether the server would convert a value from its own type to `derived` without a change.
+#[inline]
+fn holds_as_it_is(derived: &Type, value: ValueRef<'_>) -> bool {
+    match (value, derived) {
+        (ValueRef::Int(number), &Type::INT2) => i16::try_from(number).is_ok(),
+        (ValueRef::Int(number), &Type::INT4 | &Type::FLOAT8) => i32::try_from(number).is_ok(),
+        (ValueRef::Int(_), &Type::INT8 | &Type::NUMERIC) => true,
+        _ => own_type(value, true) == Some(derived.oid()),
+    }
 }
 
 /// Reports whether a value means the same as a parameter of the type `derived`.

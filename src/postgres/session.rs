@@ -6,6 +6,7 @@
 //! | `trust` | keeps an outdated statement from failing a transaction |
 //! | `declared` | prepares a text again for values that need their own types |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`; `sets`: with many sets |
+//! | `once` | runs a text that is not likely to come again, without preparing it |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
 //! | `pipeline` | the statements of several callers in one round trip |
 //! | `commit` | a COMMIT behind statements of the driver |
@@ -22,6 +23,7 @@ mod copy;
 mod declared;
 mod late_stop;
 mod listen;
+mod once;
 mod pipeline;
 mod prepare;
 mod reset;
@@ -72,6 +74,7 @@ use crate::postgres::response::Response;
 use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
 use crate::postgres::session::late_stop::LateStop;
+use crate::postgres::session::once::Seen;
 use crate::postgres::session::prepare::Names;
 use crate::postgres::session::run::Run;
 use crate::postgres::session::state::{Doubts, Leftovers, Transaction};
@@ -98,6 +101,7 @@ pub(crate) struct PostgresSession {
     pub(super) dialect: Dialect,
     pub(super) statements: StatementCache<Arc<Prepared>>,
     names: Names,
+    seen: Seen,
     doubts: Doubts,
     types: Types,
     transaction: Transaction,
@@ -148,6 +152,7 @@ impl PostgresSession {
             dismissal: None,
             login_time: Duration::ZERO,
             names: Names::default(),
+            seen: Seen::default(),
             doubts: Doubts::default(),
             options,
             reading: RowReader::default(),
@@ -370,6 +375,12 @@ impl PostgresSession {
             self.reading.begin_empty();
             return check_count(0, params.len());
         }
+        if known.is_none()
+            && !wants_first_row
+            && let Some(kind) = self.kind_if_once(sql, params)
+        {
+            return self.query_once(sql, kind, params, call);
+        }
         let run = Run {
             wants_first_row,
             ..Run::new(sql, StatementParams::Values(params))
@@ -505,6 +516,9 @@ impl Session for PostgresSession {
             }
             if params.is_empty() && !kind.preparable {
                 return self.exec_text(sql, kind, call);
+            }
+            if let Some(kind) = self.kind_if_once(sql, params) {
+                return self.exec_once(sql, kind, params, call);
             }
         }
         self.run_to_end(&Run::new(sql, StatementParams::Values(params)), known, call)

@@ -1,6 +1,7 @@
 //! The session settings that a server reports (PostgreSQL's manual, "Asynchronous Operations", ParameterStatus).
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
 /// The name and the value of a setting.
 type Setting = (Box<[u8]>, Box<[u8]>);
@@ -17,6 +18,8 @@ pub(crate) struct Settings {
     pub(crate) escapes: bool,
     /// Equal while the settings are that give a literal time its meaning.
     pub(crate) time_style: u64,
+    /// The value of `TimeZone`, which results share.
+    pub(crate) zone: Arc<String>,
     /// Whether a reset is about to change some of them back.
     pub(crate) is_being_reset: bool,
 }
@@ -28,6 +31,9 @@ impl Settings {
         let (Some(name), Some(value)) = (parts.next(), parts.next()) else {
             return;
         };
+        if name == b"TimeZone" {
+            self.zone = Arc::new(String::from_utf8_lossy(value).into_owned());
+        }
         let is_utf8 = value.eq_ignore_ascii_case(b"UTF8");
         let known = self.reported.iter_mut().find(|(known, _)| **known == *name);
         let Some((_, old)) = known else {
@@ -69,8 +75,7 @@ impl Settings {
 
     /// Reports whether the session's time zone is known to be UTC.
     pub(crate) fn is_utc(&self) -> bool {
-        let zone = self.get("TimeZone").unwrap_or_default();
-        matches!(zone.strip_prefix(b"Etc/").unwrap_or(zone), b"UTC" | b"GMT")
+        is_utc(self.zone.as_bytes())
     }
 
     /// Reports whether a setting has changed since the last call to [`keep`](Settings::keep).
@@ -81,6 +86,11 @@ impl Settings {
     pub(crate) fn keep(&mut self) {
         self.changed.clear();
     }
+}
+
+/// Reports whether a value of `TimeZone` is one of the usual names of UTC.
+pub(crate) fn is_utc(zone: &[u8]) -> bool {
+    matches!(zone.strip_prefix(b"Etc/").unwrap_or(zone), b"UTC" | b"GMT")
 }
 
 /// Reports whether a statement that changes the session sets a client encoding other than UTF-8.

@@ -229,11 +229,7 @@ impl Prepared {
             server,
             template: Template::new(name, &asked.text, server, params.iter(), &formats)?,
             witness: None,
-            recalls_number: server == Server::Postgres
-                && ["currval", "lastval"]
-                    .iter()
-                    .any(|word| sql::names(asked.sql, word))
-                && !sql::names(asked.sql, "nextval"),
+            recalls_number: server == Server::Postgres && recalls_number(asked.sql),
             may_be_hidden: name.is_some()
                 && !asked.kind.facts.is_own
                 && (asked.kind.facts.verb.is_dml()
@@ -245,13 +241,10 @@ impl Prepared {
                 true => Checks::default(),
                 false => Checks::of(&asked.text, &params, server),
             },
-            plain_read: asked.kind.may_end_early().then(|| {
-                let start: String = asked.text.chars().take(RECOGNISED_BY).collect();
-                start.into()
-            }),
-            narrow: NarrowParams::of(&asked.text, &params, server)
+            plain_read: plain_read(&asked.text, &asked.kind),
+            narrow: NarrowParams::of(&asked.text, &params, options)
                 .without(&asked.typing.declared, &asked.typing.fitted),
-            own_types: asked.typing.rule.unwrap_or_default(),
+            own_types: (asked.typing.rule.unwrap_or_default()).with_derived(&params),
             declared: asked.typing.declared.into(),
             #[cfg(feature = "postgres")]
             is_for_fractions: asked.typing.is_for_fractions,
@@ -426,15 +419,27 @@ impl Prepared {
     /// Puts parameters in the order of the statement. Checks their number, and that the server will not
     /// take one for another value.
     fn bind<'p>(&self, params: ParamsRef<'p>) -> Result<Cow<'p, [ValueRef<'p>]>> {
-        let values = untyped(in_order(params, self.names.as_ref())?);
+        let values = in_order(params, self.names.as_ref())?;
         check_count(self.params.len(), values.len())?;
-        check_doubles(self.server, self.params.iter(), &values)?;
         self.checks.run(&values)?;
+        let values = untyped(values);
+        check_doubles(self.server, self.params.iter(), &values)?;
         if let Some(uuids) = self.kind.uuids {
             uuids.check(self.params.iter(), &values)?;
         }
         Ok(values)
     }
+}
+
+/// See [`Prepared::plain_read`].
+pub(crate) fn plain_read(text: &str, kind: &Kind) -> Option<Arc<str>> {
+    let start = || String::from_iter(text.chars().take(RECOGNISED_BY)).into();
+    kind.may_end_early().then(start)
+}
+
+/// See [`Prepared::recalls_number`].
+pub(crate) fn recalls_number(sql: &str) -> bool {
+    (["currval", "lastval"].iter()).any(|word| sql::names(sql, word)) && !sql::names(sql, "nextval")
 }
 
 /// Returns values as they are encoded, once their types are settled.

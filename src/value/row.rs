@@ -52,6 +52,8 @@ pub(crate) enum Cell {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Columns {
     columns: Arc<[Column]>,
+    /// See [`session_zone`](Columns::session_zone). A `String` keeps the pointer small.
+    session_zone: Option<Arc<String>>,
 }
 
 /// The properties of a column that are known before there are any rows.
@@ -120,7 +122,22 @@ impl Columns {
 
     /// Returns the first `count` columns.
     pub(crate) fn first(&self, count: usize) -> Self {
-        self.columns.iter().take(count).cloned().collect()
+        Columns {
+            columns: self.columns.iter().take(count).cloned().collect(),
+            session_zone: self.session_zone.clone(),
+        }
+    }
+
+    /// Returns the setting `TimeZone` with which PostgreSQL has run the statement, if the pool has `parameter_types=value`. It is
+    /// empty if the server does not report it.
+    #[inline]
+    #[cfg_attr(not(with_node), allow(dead_code))]
+    pub(crate) fn session_zone(&self) -> Option<&Arc<String>> {
+        self.session_zone.as_ref()
+    }
+
+    pub(crate) fn set_session_zone(&mut self, zone: &Arc<String>) {
+        self.session_zone = Some(Arc::clone(zone));
     }
 
     /// Returns the name of a column for C. All rows of a prepared statement share it.
@@ -222,6 +239,7 @@ impl FromIterator<Column> for Columns {
     fn from_iter<I: IntoIterator<Item = Column>>(columns: I) -> Self {
         Columns {
             columns: columns.into_iter().collect(),
+            session_zone: None,
         }
     }
 }

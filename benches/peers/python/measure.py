@@ -1,6 +1,6 @@
 """Python's part of `make bench-peers`: compares quorate with psycopg 3 on PostgreSQL, and with sqlite3 on dqlite.
 
-    python measure.py [--postgres URL] [--dqlite URL] [--quick] [--seconds N] [--only WORK] [--works NAMES]
+    python measure.py [--postgres URL] [--dqlite URL] [--quick] [--seconds N] [--only WORK] [--works NAMES] [--shapes]
 
 The servers must be running. sqlite3 is not a peer of dqlite but a lower bound: it has a local file and no network.
 
@@ -26,7 +26,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import quorate
-from workloads import BLOB, Driver, workloads
+import shapes
+from workloads import BLOB, Driver, Workload, workloads
 
 
 class Plan(NamedTuple):
@@ -63,8 +64,8 @@ def fill(driver: Driver, blob_type: str, rows: int) -> None:
     connection.commit()
 
 
-def compare(database: str, drivers: list[Driver], plan: Plan, only: str, names: str) -> None:
-    for workload in workloads(plan.rows, plan.written):
+def compare(database: str, drivers: list[Driver], works: list[Workload], plan: Plan, only: str, names: str) -> None:
+    for workload in works:
         if only not in workload.name or (database != "postgres" and workload.name.startswith("COPY")):
             continue
         if names and workload.name not in names.split("|"):
@@ -138,19 +139,24 @@ def main() -> int:
     parser.add_argument("--only", metavar="WORK", default="", help="the workloads whose names have this in them")
     parser.add_argument("--works", metavar="NAMES", default="", help="the workloads with these names, separated by |")
     parser.add_argument("--seconds", type=float, help="how long each workload is measured")
+    parser.add_argument("--shapes", action="store_true", help="on PostgreSQL, only the workloads of shapes.py")
     asked = parser.parse_args()
     plan = QUICK if asked.quick else FULL
     plan = plan._replace(seconds=asked.seconds or plan.seconds)
+    works = workloads(plan.rows, plan.written)
     if asked.postgres:
         drivers = [ours(asked.postgres), psycopg_beside(asked.postgres)]
-        fill(drivers[0], "BYTEA", plan.rows)
-        compare("postgres", drivers, plan, asked.only, asked.works)
+        if not asked.shapes:
+            fill(drivers[0], "BYTEA", plan.rows)
+            compare("postgres", drivers, works, plan, asked.only, asked.works)
+        shapes.fill(drivers[0])
+        compare("postgres", drivers, shapes.SHAPES, plan, asked.only, asked.works)
     if asked.dqlite:
         with sqlite_beside() as floor:
             drivers = [ours(asked.dqlite), floor]
             for driver in drivers:
                 fill(driver, "BLOB", plan.rows)
-            compare("dqlite", drivers, plan, asked.only, asked.works)
+            compare("dqlite", drivers, works, plan, asked.only, asked.works)
     return 0
 
 

@@ -10,7 +10,6 @@ import uuid
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from ctypes import c_float
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from random import Random
@@ -106,36 +105,24 @@ def places() -> Iterator[Place]:
         yield Place("by COPY", f"COPY written ({name}) FROM STDIN", kind)
 
 
-def row_of(cursor: Any) -> tuple[Any, ...]:
-    """Return the row of a cursor. psycopg's `real` gets all the digits of its binary value, as ours has."""
-    row = tuple(cursor.fetchone())
-    if not isinstance(cursor, psycopg.Cursor):
-        return row
-    are_real = (column.type_display == "float4" for column in cursor.description or ())
-    return tuple(c_float(value).value if is_real and value else value for value, is_real in zip(row, are_real))
-
-
 def result(connection: Any, place: Place, values: list[Any]) -> tuple[Any, ...] | None:
     """Return the row of a statement, or None if it is refused."""
     try:
         if place.group != "by COPY":
-            return row_of(connection.execute(place.sql, values[: place.sql.count("%s")]))
+            return tuple(connection.execute(place.sql, values[: place.sql.count("%s")]).fetchone())
         with connection.cursor().copy(place.sql) as copy:
             copy.write_row(values[:1])
-        return row_of(connection.execute(f"SELECT {NAMES[place.column]} FROM written WHERE id = lastval()"))
+        return tuple(connection.execute(f"SELECT {NAMES[place.column]} FROM written WHERE id = lastval()").fetchone())
     except (quorate.Error, psycopg.Error):
         return None
 
 
-def is_same(first: Any, second: Any, is_element: bool = False) -> bool:
-    """Compare our result with psycopg's. The times in an array are texts here, whatever was sent."""
-    if is_element and isinstance(first, str) and isinstance(second, date):
-        first = type(second).fromisoformat(first)
+def is_same(first: Any, second: Any) -> bool:
+    """Compare our result with psycopg's."""
     if type(first) is not type(second):
         return False
     if isinstance(first, (tuple, list)):
-        pairs = zip(first, second)
-        return len(first) == len(second) and all(is_same(*pair, isinstance(first, list)) for pair in pairs)
+        return len(first) == len(second) and all(map(is_same, first, second))
     return bool(first == second or (first != first and second != second))
 
 
@@ -148,12 +135,12 @@ def prepared(connection: Any) -> Any:
     return closing(connection)
 
 
-def differences(url: str, **options: Any) -> list[tuple[str, Place, str]]:
+def differences(url: str) -> list[tuple[str, Place, str]]:
     """Print the counts, and return each silent difference: its type of value, its place, and both results."""
     counts, found = Counter[tuple[str, str]](), []
     with (
         prepared(psycopg.connect(url.partition("?")[0], autocommit=True)) as theirs,
-        prepared(quorate.connect(url, autocommit=True, placeholders="pyformat", **options)) as ours,
+        prepared(quorate.connect(url, autocommit=True, placeholders="pyformat")) as ours,
     ):
         for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):
             random = Random(seed)
@@ -172,11 +159,10 @@ def differences(url: str, **options: Any) -> list[tuple[str, Place, str]]:
                     counts[place.group, verdict] += 1
                     counts["all", verdict] += 1
     verdicts = ("equal", "refused by both", "accepted by us alone", "refused by us alone", "silently different")
-    print(f"\n| {options or 'the defaults'} |", " | ".join(verdicts), "|")
+    print("\n| |", " | ".join(verdicts), "|")
     for group in [*dict.fromkeys(place.group for place in places()), "all"]:
         print(f"| {group} |", " | ".join(f"{counts[group, verdict]:,}" for verdict in verdicts), "|")
-    if options:
-        assert counts["all", "refused by us alone"] == 0
+    assert counts["all", "refused by us alone"] == 0
     return found
 
 
@@ -185,32 +171,8 @@ def check_none(found: list[tuple[str, Place, str]]) -> None:
         pytest.fail("\n".join(f"{name} | {place.sql} | {place.column} | {results}" for name, place, results in found), False)
 
 
-def test_with_the_option_each_result_is_that_of_psycopg(picodata: str) -> None:
-    check_none(differences(picodata, parameter_types="value"))
-
-
-def cause(name: str, place: Place) -> str | None:
-    """Return why the defaults may give another result, as docs/python-porting.md tells it."""
-    is_number = name.endswith(("int", "float", "Decimal")) and "list" not in name
-    if not is_number and (place.column in ("text", "text[]", "bytea") or "::text" in place.sql):
-        return "another spelling as a text"
-    if is_number and place.group == "by COPY" and place.column in ("text", "jsonb"):
-        return "another spelling of the same number by COPY"
-    if name.endswith(("datetime", "aware time")) and place.column.startswith("time"):
-        return "a time zone that the value or the column lacks"
-    if name in ("bytes", "JSON") or name.startswith("list"):
-        return None if place.column else "bytes, lists and JSON without a column are texts"
-    if name == "whole float" and place.column == "bigint" and " - " in place.sql:
-        return "a whole float leaves a bigint its digits"
-    if is_number and place.column in ("real", "numeric"):
-        return "a number takes the type of a real or numeric column"
-    return None
-
-
-def test_the_defaults_differ_only_as_the_manual_says(picodata: str) -> None:
-    found = differences(picodata)
-    print(Counter(cause(name, place) for name, place, _ in found))
-    check_none([one for one in found if cause(*one[:2]) is None])
+def test_each_result_is_that_of_psycopg(picodata: str) -> None:
+    check_none(differences(picodata))
 
 
 @pytest.mark.parametrize("form", ["postgres://nobody@nowhere:1/none", "user=nobody", None])

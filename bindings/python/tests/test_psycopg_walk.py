@@ -145,7 +145,7 @@ def walk(module: Any, db: Any, steps: str) -> Iterator[tuple[str, object]]:
 
 @pytest.mark.parametrize("names", WALK)
 def test_the_same_calls_give_the_same_results(names: str, picodata: str) -> None:
-    ours = quorate.connect(picodata, parameter_types="value", placeholders="pyformat")
+    ours = quorate.connect(picodata, placeholders="pyformat")
     found = list(walk(quorate, ours, WALK[names]))
     theirs = list(walk(psycopg, psycopg.connect(picodata.partition("?")[0]), WALK[names]))
     assert found == [(step, DIFFERENT.get(step, result)) for step, result in theirs]

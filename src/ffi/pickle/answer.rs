@@ -1,12 +1,19 @@
 //! Writes the result of a statement as a pickle, into memory of the caller.
 
-use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, Timelike};
+pub(super) mod postgres;
+mod real;
+
+use std::sync::Arc;
+
+use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, NaiveDateTime, Timelike};
 
 use crate::error::{Error, ErrorKind, Result};
+use crate::ffi::pickle::answer::postgres::Reading;
 use crate::ffi::status::{Failure, FfiResult};
 use crate::ffi::value::{quorate_type, value_or_bytes};
 use crate::ffi::view::is_ascii;
 use crate::pool::driver::ExecResult;
+use crate::postgres::settings::is_utc;
 use crate::value::ValueRef;
 use crate::value::row::{Cell, Columns, Row};
 
@@ -38,6 +45,7 @@ const BYTES: [u8; 3] = [b'C', b'B', 0x8e];
 const REDUCE: u8 = b'R';
 const STACK_GLOBAL: u8 = 0x93;
 const MEMOIZE: u8 = 0x94;
+const BINPUT: u8 = b'q';
 const BINGET: u8 = b'h';
 
 /// A class or a function that makes a value.
@@ -53,16 +61,23 @@ enum Class {
     Decimal,
     /// The function that parses a JSON document.
     Json,
-    /// The function that adds to a time the form in which dqlite stores it.
-    StoredTime,
-    /// The same for a date in a column of dates.
-    StoredDay,
     /// Makes the bytes of a text that is not UTF-8, which a reader can thus tell from a blob.
     Bytes,
+    Time,
+    /// The time zone of the session, and its method `fromutc`.
+    Zone,
+    FromUtc,
+    /// Makes a time in that zone near the first or the last year of Python.
+    FarTime,
+    /// The steps that make a UUID, and the value of its `is_safe`.
+    EmptyUuid,
+    SetUuidNumber,
+    SetUuidSafety,
+    UnknownSafety,
 }
 
 /// The module and the name of each [`Class`].
-const NAMES: [(&str, &str); 11] = [
+const NAMES: [(&str, &str); 17] = [
     ("datetime", "datetime"),
     ("datetime", "date"),
     ("datetime", "timezone"),
@@ -71,9 +86,15 @@ const NAMES: [(&str, &str); 11] = [
     ("uuid", "UUID"),
     ("decimal", "Decimal"),
     ("json", "loads"),
-    ("quorate._stored_time", "stored_time"),
-    ("quorate._stored_time", "stored_day"),
     ("builtins", "bytes"),
+    ("datetime", "time"),
+    ("quorate._zones", "zone_of"),
+    ("quorate._zones", "from_utc"),
+    ("quorate._zones", "far_time"),
+    ("quorate._decode", "empty_uuid"),
+    ("uuid", "UUID.int.__set__"),
+    ("uuid", "UUID.is_safe.__set__"),
+    ("uuid", "SafeUUID"),
 ];
 
 /// PostgreSQL's number for the type `numeric[]`, in its `pg_type`.
@@ -87,8 +108,12 @@ const MIN_SIZE: usize = 256;
 /// A pickle that is being written.
 pub(in crate::ffi) struct Pickle<'b> {
     out: Output<'b>,
-    /// The places in the pickle's memo of the classes that were named so far.
-    known: [Option<u8>; NAMES.len()],
+    /// A bit for each class that was named so far. Its number is also its place in the pickle's memo.
+    known: u32,
+    /// Those of all columns, unless all are usual.
+    readings: Vec<Reading>,
+    /// The time zone of the session, if those need it and it is not UTC.
+    zone: Option<Arc<String>>,
     rows: usize,
     /// The size of the buffer that the first row needs, if it did not fit into this one; else 0.
     needed: usize,
@@ -101,7 +126,9 @@ impl<'b> Pickle<'b> {
         }
         Ok(Pickle {
             out: Output { buffer, end: 0 },
-            known: Default::default(),
+            known: 0,
+            readings: Vec::new(),
+            zone: None,
             rows: 0,
             needed: 0,
         })
@@ -114,6 +141,9 @@ impl<'b> Pickle<'b> {
 
     /// Writes the part before the rows. If the columns do not fit, no row will fit either.
     pub(in crate::ffi) fn begin(&mut self, columns: &Columns) {
+        self.readings = Reading::all(columns);
+        let is_needed = |zone: &&Arc<String>| !self.readings.is_empty() && !is_utc(zone.as_bytes());
+        self.zone = columns.session_zone().filter(is_needed).cloned();
         self.out.put(PROTO);
         self.out.put([MARK]);
         let start = self.out.end;
@@ -143,9 +173,12 @@ impl<'b> Pickle<'b> {
             self.out.put([MARK]);
         }
         for column in 0..width {
-            if !self.plain(row, column)
-                && let Err(error) = self.other(row, column)
-            {
+            let written = match self.readings.get(column).copied() {
+                None | Some(Reading::Usual) if self.plain(row, column) => continue,
+                None | Some(Reading::Usual) => self.other(row, column),
+                Some(reading) => self.of_postgres(reading, row, column),
+            };
+            if let Err(error) = written {
                 (self.out.end, self.known) = (start, known);
                 return Err(error);
             }
@@ -213,34 +246,9 @@ impl<'b> Pickle<'b> {
                 self.out.put([TUPLE1, REDUCE]);
             }
             ValueRef::Blob(bytes) => self.out.sized(BYTES, bytes),
+            ValueRef::Timestamp(time) if is_day(row, column) => self.date(time.date_naive()),
             ValueRef::Timestamp(time) => {
-                let has_zone = row.columns().has_time_zone(column) != Some(false);
-                match row.cell(column) {
-                    Some(Cell::UnixTime(seconds)) => {
-                        self.class(Class::StoredTime);
-                        self.timestamp(time, has_zone);
-                        self.out.integer(seconds);
-                        self.out.put([TUPLE2, REDUCE]);
-                    }
-                    Some(Cell::TimeText(span))
-                        if time.year() > 0
-                            && (!is_usual_time(row.span(span))
-                                || is_short_time(row.span(span))) =>
-                    {
-                        let is_date = |name: &str| name.eq_ignore_ascii_case("date");
-                        let is_day = row.span(span).len() == "2024-03-01".len()
-                            && row.columns().declared_type(column).is_none_or(is_date);
-                        self.class(if is_day {
-                            Class::StoredDay
-                        } else {
-                            Class::StoredTime
-                        });
-                        self.timestamp(time, has_zone);
-                        self.out.sized(TEXT, row.span(span));
-                        self.out.put([TUPLE2, REDUCE]);
-                    }
-                    _ => self.timestamp(time, has_zone),
-                }
+                self.timestamp(time, row.columns().has_time_zone(column) != Some(false));
             }
             ValueRef::Date(date) => self.date(date),
             ValueRef::Uuid(uuid) => {
@@ -269,15 +277,17 @@ impl<'b> Pickle<'b> {
 
     /// Writes a class: its names at first, and later its place in the memo.
     fn class(&mut self, class: Class) {
-        let index = class as usize;
-        if let Some(place) = self.known[index] {
+        let place = class as u8;
+        if self.known & (1 << place) != 0 {
             return self.out.put([BINGET, place]);
         }
-        self.known[index] = Some(self.known.iter().flatten().count() as u8);
-        let (module, name) = NAMES[index];
+        self.known |= 1 << place;
+        let (module, name) = NAMES[usize::from(place)];
         self.out.sized(TEXT, module.as_bytes());
         self.out.sized(TEXT, name.as_bytes());
-        self.out.put([STACK_GLOBAL, MEMOIZE]);
+        self.out.put([STACK_GLOBAL]);
+        self.make_constant(class);
+        self.out.put([BINPUT, place]);
     }
 
     fn date(&mut self, date: NaiveDate) {
@@ -297,13 +307,10 @@ impl<'b> Pickle<'b> {
         }
     }
 
-    fn timestamp(&mut self, time: DateTime<FixedOffset>, has_zone: bool) {
-        let local = time.naive_local();
-        let Some([high, low]) = python_year(local.date()) else {
-            // If Python rejects the day, it also rejects a time on that day.
-            return self.date(local.date());
-        };
+    /// Writes the class `datetime` and its first argument, for a year that it has.
+    fn clock_time(&mut self, local: NaiveDateTime) {
         self.class(Class::Datetime);
+        let [high, low] = python_year(local.date()).unwrap_or_default();
         // chrono counts a leap second as nanoseconds beyond a second.
         let micros = (local.nanosecond() / 1000).min(999_999);
         let [_, a, b, c] = micros.to_be_bytes();
@@ -317,6 +324,15 @@ impl<'b> Pickle<'b> {
         self.out.put([
             BYTES[0], 10, high, low, month, day, hour, minute, second, a, b, c,
         ]);
+    }
+
+    fn timestamp(&mut self, time: DateTime<FixedOffset>, has_zone: bool) {
+        let local = time.naive_local();
+        if python_year(local.date()).is_none() {
+            // If Python rejects the day, it also rejects a time on that day.
+            return self.date(local.date());
+        }
+        self.clock_time(local);
         if !has_zone {
             self.out.put([TUPLE1, REDUCE]);
             return;
@@ -335,25 +351,12 @@ impl<'b> Pickle<'b> {
     }
 }
 
-/// Reports whether Python's `datetime` holds all of the text of a time, and every comparison with it finds that text
-/// (`dqlite/session/rewrite`).
-fn is_usual_time(text: &[u8]) -> bool {
-    let end = text.get("2024-03-01 10:00:00".len()..).unwrap_or_default();
-    let fraction = end.strip_prefix(b".").unwrap_or(end);
-    let digits = fraction.iter().take_while(|byte| byte.is_ascii_digit());
-    let (fraction, offset) = fraction.split_at(digits.count());
-    let is_usual_fraction = match fraction.len() {
-        0 | 3 | 6 => true,
-        len => len < 6 && !fraction.ends_with(b"0"),
-    };
-    is_usual_fraction
-        && matches!(offset.len(), 0 | 6)
-        && !text.iter().any(|byte| matches!(byte, b'T' | b'Z'))
-}
-
-/// Reports whether a usual time is written as Python writes a date or a naive `datetime` (`_stored_time.py`).
-fn is_short_time(text: &[u8]) -> bool {
-    matches!(text.len(), 10 | 19 | 26) && !text.ends_with(b".000000")
+/// Reports whether dqlite stores a date alone, in a column of dates. A stock server does not tell which of the types of times a
+/// column has.
+fn is_day(row: &Row<'_>, column: usize) -> bool {
+    let is_date = |name: &str| name.eq_ignore_ascii_case("date");
+    matches!(row.cell(column), Some(Cell::TimeText(span)) if span.len as usize == "2024-03-01".len())
+        && row.columns().declared_type(column).is_none_or(is_date)
 }
 
 /// Returns the year in two bytes, if Python supports it.
@@ -397,6 +400,10 @@ impl Output<'_> {
                 self.sized(TEXT, declared.as_bytes());
             }
             self.put([TUPLE, MEMOIZE, POP]);
+        }
+        if let Some(zone) = columns.session_zone() {
+            self.sized(TEXT, zone.as_bytes());
+            self.put([BINPUT, 1, POP]);
         }
         self.put([APPENDS, STOP]);
         // No message of a server has a text that is too long for this.

@@ -391,7 +391,7 @@ impl PostgresSession {
                 .map_err(Failure::unsendable),
             None => self.shape_of(columns, call),
         };
-        let shape = match shape {
+        let mut shape = match shape {
             Ok(shape) => shape,
             Err(failure) => {
                 // The statement has run, but its rows cannot be read: skip them.
@@ -405,6 +405,7 @@ impl PostgresSession {
                 return Err(error.with_outcome(Outcome::Unknown));
             }
         };
+        self.add_zone(&mut shape);
         let has_columns = !shape.columns.is_empty();
         if count.is_none() {
             self.reading.begin(shape, response, &kind);

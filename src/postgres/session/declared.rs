@@ -40,7 +40,10 @@ type Made<'a> = HashMap<(&'a str, Vec<Declared>), Option<Arc<Prepared>>>;
 impl PostgresSession {
     /// Gives a text that is not described yet the types of its values: all with `is_always`, else those that are computed with.
     fn declare(&self, asked: &mut ToDescribe<'_>, params: ParamsRef<'_>, is_always: bool) {
-        let rule = OwnTypes::alone(&asked.text, self.dialect, is_always);
+        let rule = match is_always {
+            true => OwnTypes::deferring(&asked.text, self.dialect),
+            false => OwnTypes::alone(&asked.text, self.dialect, false),
+        };
         // Sending the values reports what is wrong with them.
         let values = in_order(params, asked.names.as_ref()).unwrap_or_default();
         asked.typing.declared = rule.of(&values).collect();

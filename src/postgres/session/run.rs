@@ -15,7 +15,7 @@ use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::{RELEASE, SAVEPOINT};
-use crate::postgres::statements::{Prepared, StatementParams};
+use crate::postgres::statements::{Prepared, RowShape, StatementParams};
 use crate::sql::{Effect, Text};
 use crate::value::params::ParamsRef;
 
@@ -91,15 +91,42 @@ impl PostgresSession {
     ) -> Result<Arc<Prepared>> {
         let mut response = Response::new(&[], 0);
         let (prepared, first) = self.run(run, known, &mut response, call)?;
-        let (shape, kind) = (prepared.shape.clone(), &prepared.kind);
-        if let Progress::End(count) = first {
-            self.written = self.completed(kind, &response, count)?;
-            self.reading.begin_ended(shape, kind, self.written);
-        } else {
-            self.reading.begin(shape, response, kind);
+        self.begin_rows(prepared.shape.clone(), &prepared.kind, response, first)?;
+        if self.reading.is_open() {
             self.reading.plain_read = prepared.plain_read.clone();
         }
         Ok(prepared)
+    }
+
+    /// Begins to read the rows of a response, which has been read up to `first`.
+    #[inline(always)]
+    pub(super) fn begin_rows(
+        &mut self,
+        mut shape: RowShape,
+        kind: &Kind,
+        response: Response,
+        first: Progress,
+    ) -> Result<()> {
+        self.add_zone(&mut shape);
+        let Progress::End(count) = first else {
+            self.reading.begin(shape, response, kind);
+            return Ok(());
+        };
+        self.written = self.completed(kind, &response, count)?;
+        // psycopg counts the rows of CREATE TABLE AS, whose command tag is that of a query.
+        if self.options.has_own_types && shape.columns.is_empty() {
+            self.written.rows_affected = count;
+        }
+        self.reading.begin_ended(shape, kind, self.written);
+        Ok(())
+    }
+
+    /// See [`Columns::session_zone`](crate::value::row::Columns::session_zone).
+    #[inline]
+    pub(super) fn add_zone(&self, shape: &mut RowShape) {
+        if self.options.has_own_types {
+            shape.columns.set_session_zone(&self.channel.settings.zone);
+        }
     }
 
     /// Runs a text of one statement, up to its first row or its end.

@@ -205,10 +205,11 @@ fn sizes(lens: &[usize]) -> Option<Vec<usize>> {
 /// Returns the number of brackets before the element at `index`: one for each dimension that
 /// begins or has ended there.
 fn bounds_at(sizes: &[usize], index: usize) -> usize {
-    sizes
-        .iter()
-        .filter(|size| index.is_multiple_of(**size))
-        .count()
+    match sizes {
+        // Most arrays have one dimension, and need no division.
+        [size] => usize::from(index == 0 || index == *size),
+        _ => (sizes.iter().filter(|size| index.is_multiple_of(**size))).count(),
+    }
 }
 
 /// The size of a length, in bytes.

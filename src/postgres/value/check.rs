@@ -22,6 +22,8 @@ enum Check {
     NoList(Server),
     /// A `date`, or an array of them, without a cast that asks for the date alone.
     NoTimeOfDay,
+    /// `json` or `jsonb`, which would take an empty array, `{}`, for an object.
+    NoCollection,
 }
 
 impl Checks {
@@ -46,6 +48,9 @@ impl Checks {
             if !is_cast && *element_of(kind).map_or(kind, base) == Type::DATE {
                 checks.push((index, Check::NoTimeOfDay));
             }
+            if matches!(*kind, Type::JSON | Type::JSONB) {
+                checks.push((index, Check::NoCollection));
+            }
         }
         Checks(checks.into())
     }
@@ -67,14 +72,18 @@ impl Checks {
     pub(crate) fn run(&self, values: &[ValueRef<'_>]) -> Result<()> {
         for (index, check) in &self.0 {
             match (check, values.get(*index)) {
-                (Check::NoList(server), Some(value)) if is_list(value) => {
+                (Check::NoCollection, Some(value)) if is_collection(value) => {
+                    let text = "the statement expects JSON, and a list is sent as an array; wrap it in quorate.Json";
+                    return Err(at(*index, misuse(text.into())));
+                }
+                (Check::NoList(server), Some(value)) if is_list(value) || is_collection(value) => {
                     let cure = match server {
                         Server::Postgres => "write `= ANY(?)` for IN, and `<> ALL(?)` for NOT IN",
                         Server::Picodata => "write a parameter for each element: `IN (?, ?)`",
                     };
                     return Err(list_as_member(*index, cure));
                 }
-                (Check::NoTimeOfDay, Some(value)) if has_time_of_day(value) => {
+                (Check::NoTimeOfDay, Some(value)) if has_time_of_day(&value.untyped()) => {
                     let text = "the statement expects date, which would lose the time of day; pass a date or \
                                 midnight, or cast the parameter to timestamp to keep the time, or to date to drop it";
                     return Err(at(*index, misuse(text.into())));
@@ -84,6 +93,11 @@ impl Checks {
         }
         Ok(())
     }
+}
+
+/// Reports whether a value is the text of an array or a row whose type is left to the server, as Python sends a list of strings.
+pub(crate) fn is_collection(value: &ValueRef<'_>) -> bool {
+    matches!(value, ValueRef::Typed(0, _))
 }
 
 /// Reports whether a timestamp, or one in a list, is not at the local midnight.

@@ -7,6 +7,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::io::Write;
 
 #[cfg(feature = "postgres")]
 use bytes::BytesMut;
@@ -540,16 +541,12 @@ pub(crate) fn write_as_text(value: ValueRef<'_>, out: &mut Vec<u8>) {
     match value {
         ValueRef::Null => {}
         ValueRef::Bool(value) => out.extend_from_slice(if value { b"true" } else { b"false" }),
-        ValueRef::Int(value) => out.extend_from_slice(value.to_string().as_bytes()),
-        ValueRef::Float(value) => {
-            let text = match value {
-                f64::INFINITY => "Infinity".to_owned(),
-                f64::NEG_INFINITY => "-Infinity".to_owned(),
-                // Picodata distinguishes a float from an integer by its decimal point.
-                value => format!("{value:?}"),
-            };
-            out.extend_from_slice(text.as_bytes());
-        }
+        // Writing to a vector never fails.
+        ValueRef::Int(value) => drop(write!(out, "{value}")),
+        ValueRef::Float(f64::INFINITY) => out.extend_from_slice(b"Infinity"),
+        ValueRef::Float(f64::NEG_INFINITY) => out.extend_from_slice(b"-Infinity"),
+        // Picodata distinguishes a float from an integer by its decimal point.
+        ValueRef::Float(value) => drop(write!(out, "{value:?}")),
         ValueRef::Decimal(text) if numeric::plain(text, out).is_ok() => {}
         ValueRef::Text(text)
         | ValueRef::Decimal(text)
@@ -559,9 +556,8 @@ pub(crate) fn write_as_text(value: ValueRef<'_>, out: &mut Vec<u8>) {
         }
         ValueRef::Blob(bytes) => {
             out.extend_from_slice(b"\\x");
-            for byte in bytes {
-                out.extend_from_slice(format!("{byte:02x}").as_bytes());
-            }
+            let digit = |half: u8| b"0123456789abcdef"[usize::from(half)];
+            out.extend((bytes.iter()).flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
         }
         ValueRef::Timestamp(time) => {
             let text = match time.offset().local_minus_utc() % 60 {

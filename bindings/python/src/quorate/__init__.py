@@ -69,6 +69,7 @@ from quorate.cursor import Cursor
 from quorate.node import Node
 from quorate.notifications import NoticeFunction, Notify
 from quorate.pool import Pool
+from quorate.ranges import Multirange, Range
 from quorate.reports import Report, Span, SpanEvent, StatementHook
 from quorate.results import Result, Rows
 from quorate.rows import RowFactory, dict_row, named_row, tuple_row
@@ -137,6 +138,7 @@ __all__ = [
     "IsolationLevel",
     "Json",
     "LogFunction",
+    "Multirange",
     "Node",
     "NodeInfo",
     "NodeMetadata",
@@ -150,6 +152,7 @@ __all__ = [
     "Pool",
     "PrepareProtocol",
     "ProgrammingError",
+    "Range",
     "Report",
     "Result",
     "RolesFunction",

@@ -279,6 +279,12 @@ class Span(ctypes.Structure):
     ]
 
 
+class CommandTag(ctypes.Structure):
+    _fields_ = [
+        ("text", c_char * 64),
+    ]
+
+
 class SessionState(ctypes.Structure):
     _fields_ = [
         ("transaction", c_uint64),
@@ -461,6 +467,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_connection_rows_outcome": (c_int32, [c_void_p]),
     "quorate_rows_receive_all": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_pool_query_first": (c_int32, [c_void_p, c_char_p, c_size_t, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
+    "quorate_connection_command_tag": (c_int32, [c_void_p, POINTER(CommandTag), POINTER(c_void_p)]),
     "quorate_connection_rows_again": (c_int32, [c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_rows_fetch_pickle": (c_int32, [c_void_p, c_size_t, c_void_p, c_size_t, POINTER(c_void_p)]),
     "quorate_connection_copy_write_pickle": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),

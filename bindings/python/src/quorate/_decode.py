@@ -25,8 +25,9 @@ from typing import Any, Union
 from quorate import _declarations as c
 from quorate._documents import Unparsed
 from quorate._errors import DataError, Error, Outcome
+from quorate._postgres_texts import readers_in
 from quorate._server_types import READERS
-from quorate._stored_time import stored_time
+from quorate._zones import far_time, from_utc, zone_of
 
 UNFIT = (OverflowError, ValueError, RecursionError, decimal.InvalidOperation)
 """The exceptions for a value that Python cannot represent: a year after 9999, a document that is nested too deeply,
@@ -64,16 +65,16 @@ MAKERS: Makers = {
     ("json", "loads"): json.loads,
     # Unlike the class, it takes no number for a size.
     ("builtins", "bytes"): b"".__add__,
-    ("quorate._stored_time", "stored_time"): stored_time,
-    ("quorate._stored_time", "stored_day"): stored_time,
+    ("datetime", "time"): datetime.time,
+    ("quorate._zones", "zone_of"): zone_of,
+    ("quorate._zones", "from_utc"): from_utc,
+    ("quorate._zones", "far_time"): far_time,
+    ("quorate._decode", "empty_uuid"): partial(object.__new__, uuid.UUID),
+    ("uuid", "UUID.int.__set__"): vars(uuid.UUID)["int"].__set__,
+    ("uuid", "UUID.is_safe.__set__"): vars(uuid.UUID)["is_safe"].__set__,
+    ("uuid", "SafeUUID"): uuid.SafeUUID,
 }
 """What a pickle may name; see src/ffi/pickle/answer.rs."""
-PLAIN_MAKERS: Makers = {
-    **MAKERS,
-    ("quorate._stored_time", "stored_time"): lambda time, _: time,
-    ("quorate._stored_time", "stored_day"): lambda time, _: time.date(),
-}
-"""For `rewrite=off`."""
 
 
 class Decoder(pickle.Unpickler):
@@ -131,15 +132,17 @@ def first_word(declared: str) -> str:
 class Columns:
     """The columns of a result set."""
 
-    def __init__(self, found: list[tuple[str, int, int]], declared: tuple[str, ...] | None) -> None:
+    def __init__(self, found: list[tuple[str, int, int]], declared: tuple[str, ...] | None, zone: str | None = None) -> None:
+        """`zone` is that of a session of PostgreSQL."""
+        known = READERS if zone is None else readers_in(zone)
         self.count = len(found)
         self.type_names = None if declared is None else tuple(map(first_word, declared))
         """The first words of the declared types. Only the engine sends them, in its native protocol."""
         self.names = tuple(name for name, _, _ in found)
         self.numbers = tuple(number for _, _, number in found)
-        self.types = tuple(READERS[number][0] if number in READERS else _TYPES.get(kind, str) for _, kind, number in found)
+        self.types = tuple(known[number][0] if number in known else _TYPES.get(kind, str) for _, kind, number in found)
         """The types that the server declares, for columns without a value that shows the type."""
-        readers = {index: READERS[number][1] for index, (_, _, number) in enumerate(found) if number in READERS}
+        readers = {index: known[number][1] for index, (_, _, number) in enumerate(found) if number in known}
         self.readers: Readers = {index: reader for index, reader in readers.items() if reader is not None}
         """The functions that convert what the library returns as a text or a list, by the position of the column."""
 
@@ -161,7 +164,8 @@ def columns_of(pickled: bytes) -> Columns:
     describes its own."""
     reader: Any = Decoder(io.BytesIO(pickled))
     found = reader.load()
-    return Columns(found, reader.memo.copy().get(0))
+    memo = reader.memo.copy()
+    return Columns(found, memo.get(0), memo.get(1))
 
 
 def _guarded(make: Callable[..., Any]) -> Callable[..., Any]:
@@ -175,13 +179,20 @@ def _guarded(make: Callable[..., Any]) -> Callable[..., Any]:
     return made
 
 
+def _fault(value: Any) -> Exception | None:
+    """Return the error that stands for a value, or for an element of an array."""
+    if type(value) is list:
+        return next(filter(None, map(_fault, value)), None)
+    return value if isinstance(value, Exception) else None
+
+
 def runs(rows: list[Row], columns: Columns, before: int, outcome: Outcome) -> Iterator[Run]:
     """Yield the rows between those with a value that Python cannot represent, and the error of each of the latter. `before`
     is the number of earlier rows, and `outcome` that of the statement."""
     run: list[Row] = []
     readers = {index: _guarded(reader) for index, reader in columns.readers.items()}
     for number, row in enumerate(adapt(rows, readers), before + 1):
-        index, error = next(((index, one) for index, one in enumerate(row) if isinstance(one, Exception)), (0, None))
+        index, error = next(((index, one) for index, one in enumerate(map(_fault, row)) if one), (0, None))
         if error is None:
             run.append(row)
             continue

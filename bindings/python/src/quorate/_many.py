@@ -77,7 +77,7 @@ class Many:
         connection._send_unsent(is_statement=True)
         # No code of the program runs between the rows of a list.
         is_list = type(sets) in (list, tuple)
-        self._rest = iter(sets) if is_list else as_given(sets, self.operation, connection.pool._is_dqlite)
+        self._rest = iter(sets) if is_list else as_given(sets, self.operation, connection.pool._table)
         parts = self._parts(self._rest, not is_list)
         # Otherwise the first rows may begin a transaction while the iterator runs, which no other thread must join.
         if is_list or not self._may_own:
@@ -252,7 +252,7 @@ class Many:
         return sets
 
     def _queued(self, sets: list[Parameters]) -> BatchHandle:
-        return batch_of(zip(repeat(self.operation), sets), self.connection.pool._is_dqlite, self._all.statements)
+        return batch_of(zip(repeat(self.operation), sets), self.connection.pool._table, self._all.statements)
 
     def _send(self, part: BatchHandle | bytes, is_attempt: bool = False) -> bool:
         connection, is_applied, write = self.connection, c_bool(), library.quorate_session_write

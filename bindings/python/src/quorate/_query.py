@@ -13,7 +13,7 @@ from marshal import dumps, loads
 from typing import Any
 
 from quorate import _declarations as c
-from quorate._decode import MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
+from quorate._decode import MAKERS, MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
 from quorate._documents import Unparsed
 from quorate._errors import Outcome, take
 from quorate._interrupt import check_call
@@ -95,7 +95,7 @@ class _Call:
 class Query:
     """Runs the statements of a connection. Only one thread at a time may use it."""
 
-    def __init__(self, makers: Makers) -> None:
+    def __init__(self) -> None:
         self.count = 0
         """How many statements were run."""
         self.is_cancelled = False
@@ -104,7 +104,7 @@ class Query:
         """The texts for `_local`, each as it is marshalled before its parameters."""
         self.calls: list[_Call] = []
         self._spare: Spare = []
-        self._makers = makers
+        self._makers = MAKERS
 
     def keep_documents(self) -> None:
         """Leave the JSON of later results unparsed."""

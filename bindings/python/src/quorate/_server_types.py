@@ -80,14 +80,14 @@ READERS: dict[int, tuple[type, Callable[[Any], Any] | None]] = {
     _FLOAT8_ARRAY: (list, read_floats),
 }
 """The Python type, and the function that converts the library's text or list to it if that is needed, by the number of
-the column's type."""
+the column's type. `_postgres_texts` has those for a session of PostgreSQL."""
 
 
 def read_timestamp(text: str) -> datetime.datetime:
     return datetime.datetime.combine(datetime.date.fromisoformat(text[:10]), read_time(text[11:]))
 
 
-def _or_infinity(read: Callable[[str], Any]) -> Callable[[str], Any]:
+def or_infinity(read: Callable[[str], Any]) -> Callable[[str], Any]:
     return lambda text: text if text in ("infinity", "-infinity") else read(text)
 
 
@@ -107,9 +107,9 @@ _OF_TEXT: list[tuple[tuple[int | str, ...], Callable[[str], Any]]] = [
     (("bytea", 17), _read_bytes),
     (("uuid", 2950), uuid.UUID),
     (("json", "jsonb", 114, 3802), json.loads),
-    (("date", 1082), _or_infinity(datetime.date.fromisoformat)),
-    (("timestamp", "timestamp without time zone", _TIMESTAMP), _or_infinity(read_timestamp)),
-    (("timestamptz", "timestamp with time zone", 1184), _or_infinity(read_timestamp)),
+    (("date", 1082), or_infinity(datetime.date.fromisoformat)),
+    (("timestamp", "timestamp without time zone", _TIMESTAMP), or_infinity(read_timestamp)),
+    (("timestamptz", "timestamp with time zone", 1184), or_infinity(read_timestamp)),
     (("time", "time without time zone", "timetz", "time with time zone", _TIME, _TIME_WITH_ZONE), read_time),
     (("interval", _INTERVAL), read_interval),
 ]

@@ -86,7 +86,7 @@ class Session(Owner):
         # The time by which all calls have to end, by the monotonic clock.
         self._until: float | None = None
         self._autocommit = autocommit or not pool.has_transactions
-        self._query = Query(pool._makers)
+        self._query = Query()
         # Without transactions, only a call that is cancelled tells a handler's exception which rows were written.
         self._turn = ConnectionLock(self._limit, self, _GRACE if pool.has_transactions else 0)
         self._converters: Converters | None = None

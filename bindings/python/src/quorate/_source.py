@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
 from ctypes import byref
 from typing import Any
 
-from quorate._decode import MAKERS, Makers
 from quorate._ending import Closable, end
 from quorate._interrupt import cancel_handle, invoke_interruptible
 from quorate._library import library
 from quorate._owner import ConnectionHandle, Owner, PoolHandle
+from quorate._values import Table
 
 
 class Source(Owner):
@@ -38,9 +37,9 @@ class Source(Owner):
     _rows_in_flight: int | None
     _reports: bool
     """Whether a hook gets a report of each statement."""
-    _adapters: Mapping[type, Callable[[Any], Any]] | None = None
-    """What the options convert among the parameters."""
-    _makers: Makers = MAKERS
+    _table: Table
+    """How the database gets parameters."""
+    _is_postgres: bool
     _reads_ahead = False
     _has_early_answers = False
     _ends_early: bool

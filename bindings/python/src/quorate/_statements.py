@@ -40,6 +40,8 @@ class Statement:
         """Whether Python's sqlite3 begins a transaction before it. Without that, a savepoint would begin one that
         only its release ends."""
         self.inserts = self.command in ("INSERT", "REPLACE")
+        self.may_select = self.command in ("SELECT", "CREATE TABLE", "CREATE MATERIALIZED VIEW")
+        """Whether PostgreSQL may report a number of selected rows, although it returns none."""
         self.may_change = not self.only_reads or self.command == "ROLLBACK"
         self.sql, changes = operation, c_bool()
         if is_dqlite:

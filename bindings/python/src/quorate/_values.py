@@ -19,7 +19,6 @@ from quorate._adapters import PrepareProtocol, adapters, conformed
 from quorate._errors import DataError, Error, ProgrammingError
 from quorate._library import shown
 from quorate._statements import names
-from quorate._stored_time import StoredTime, short_form
 
 T = TypeVar("T")
 Parameters = Union[Sequence[Any], Mapping[str, Any], None]
@@ -31,61 +30,47 @@ _EPOCH_IN_UTC = _EPOCH.replace(tzinfo=datetime.timezone.utc)
 _EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 _SECOND = datetime.timedelta(seconds=1)
 # PostgreSQL's numbers of types.
-_TIME, _TIMESTAMP, _TIMESTAMPTZ, _INTERVAL, _TIMETZ, _NUMERIC, _INET = 1083, 1114, 1184, 1186, 1266, 1700, 869
+_TIME, _TIMESTAMP, _INTERVAL, _TIMETZ, _NUMERIC, _INET = 1083, 1114, 1186, 1266, 1700, 869
 
 
 class Json:
-    """Marks a value to be sent as a JSON document. Dicts and lists are sent that way without it."""
+    """Marks a value to be sent as a JSON document. Dicts are sent that way without it, and on dqlite lists too."""
 
     def __init__(self, value: Any) -> None:
         self.value = value
 
 
-class Typed(NamedTuple):
-    """The text of a value, and PostgreSQL's number of its type."""
-
-    number: int
-    text: str
-
-
 # The library's type of a parameter, and what `_fill` stores for it.
-_Sent = tuple[int, Any]
+Sent = tuple[int, Any]
 
 
-def _int(value: int) -> _Sent:
+def _int(value: int) -> Sent:
     if not -(2**63) <= value < 2**63:
         text = f"the integer {value} does not fit 64 bits"
         raise DataError(text) from OverflowError(text)
     return c.TYPE_INT64, value
 
 
-def _text(value: str, kind: int = c.TYPE_TEXT) -> _Sent:
+def _text(value: str, kind: int = c.TYPE_TEXT) -> Sent:
     try:
         return kind, value.encode()
     except UnicodeEncodeError as error:
         raise DataError(f"the text cannot be sent as UTF-8: {error}") from None
 
 
-def _typed(number: int, text: str) -> _Sent:
+def typed(number: int, text: str) -> Sent:
     return _text(f"{number} {text}", c.TYPE_TYPED)
 
 
-def _moment(value: datetime.datetime) -> _Sent:
+def _moment(value: datetime.datetime) -> Sent:
     if type(value) is datetime.datetime and value.tzinfo is datetime.timezone.utc:
         return c.TYPE_TIMESTAMP, (value - _EPOCH_IN_UTC, 0)
     offset = value.utcoffset() or datetime.timedelta()
     return c.TYPE_TIMESTAMP, (value.replace(tzinfo=None) - offset - _EPOCH, offset // _SECOND)
 
 
-def _any_moment(value: datetime.datetime) -> _Sent:
-    return _typed(_TIMESTAMP, datetime.datetime.isoformat(value)) if value.utcoffset() is None else _moment(value)
-
-
-def _moment_as_read(value: datetime.datetime) -> _Sent:
-    stored = value.stored if isinstance(value, StoredTime) else short_form(value)
-    if stored is None:
-        return _moment(value)
-    return _int(stored) if isinstance(stored, int) else _typed(_TIMESTAMPTZ, stored)
+def _any_moment(value: datetime.datetime) -> Sent:
+    return typed(_TIMESTAMP, datetime.datetime.isoformat(value)) if value.utcoffset() is None else _moment(value)
 
 
 def _span_text(value: datetime.timedelta, sign: str = "") -> str:
@@ -159,7 +144,7 @@ def _element(value: Any) -> Any:
     return text(value) if text else value
 
 
-def _array(value: list[Any]) -> _Sent:
+def _array(value: list[Any]) -> Sent:
     """Send a list as JSON, which the library converts if the parameter is an array."""
     try:
         try:
@@ -185,24 +170,25 @@ def _array(value: list[Any]) -> _Sent:
 class _Converted(NamedTuple):
     """A value that the program may go on to change, as it was."""
 
-    sent: _Sent | Error
+    sent: Sent | Error
 
-    def send(self) -> _Sent:
+    def send(self) -> Sent:
         if isinstance(self.sent, Error):
             # Its message gets the number of the parameter, each time.
             raise type(self.sent)(*self.sent.args) from self.sent.__cause__
         return self.sent
 
 
-_Table = dict[type, Callable[[Any], _Sent]]
-_FOR_DQLITE: _Table = {
+Table = dict[type, Callable[[Any], Sent]]
+"""How a database gets the values of each type. `_own_types` has that of PostgreSQL."""
+FOR_DQLITE: Table = {
     type(None): lambda _: (c.TYPE_NULL, 0),
     bool: lambda value: (c.TYPE_BOOL, value),
     int: _int,
     float: lambda value: (c.TYPE_DOUBLE, value),
     str: _text,
     **dict.fromkeys((bytes, bytearray, memoryview), lambda value: (c.TYPE_BLOB, bytes(value))),
-    **dict.fromkeys((datetime.datetime, StoredTime), _moment_as_read),
+    datetime.datetime: _moment,
     datetime.date: lambda value: (c.TYPE_DATE, value.toordinal() - _EPOCH_DAY),
     datetime.time: lambda value: _text(value.isoformat()),
     datetime.timedelta: lambda value: _text(_span_text(value)),
@@ -213,17 +199,16 @@ _FOR_DQLITE: _Table = {
     Json: lambda value: (c.TYPE_TEXT, json_text(value.value)),
     _Converted: _Converted.send,
 }
-# PostgreSQL and Picodata also have arrays and larger numbers, and say if the type that they expect is too small.
-_FOR_OTHERS: _Table = {
-    **_FOR_DQLITE,
-    int: lambda value: _int(value) if -(2**63) <= value < 2**63 else _typed(_NUMERIC, int.__repr__(value)),
-    **dict.fromkeys((datetime.datetime, StoredTime), _any_moment),
-    datetime.time: lambda value: _typed(_TIME if value.utcoffset() is None else _TIMETZ, value.isoformat()),
-    Typed: lambda value: _typed(*value),
-    datetime.timedelta: lambda value: _typed(_INTERVAL, interval_text(value)),
+# Picodata also has arrays and larger numbers, and says if the type that it expects is too small.
+FOR_PICODATA: Table = {
+    **FOR_DQLITE,
+    int: lambda value: _int(value) if -(2**63) <= value < 2**63 else typed(_NUMERIC, int.__repr__(value)),
+    datetime.datetime: _any_moment,
+    datetime.time: lambda value: typed(_TIME if value.utcoffset() is None else _TIMETZ, value.isoformat()),
+    datetime.timedelta: lambda value: typed(_INTERVAL, interval_text(value)),
     list: _array,
     Json: lambda value: (c.TYPE_JSON, json_text(value.value)),
-    **dict.fromkeys(_ADDRESSES, lambda value: _typed(_INET, str(value))),
+    **dict.fromkeys(_ADDRESSES, lambda value: typed(_INET, str(value))),
 }
 
 
@@ -257,13 +242,18 @@ def _from_numpy(value: Any) -> Any:
     return plain
 
 
+def without_library(value: Any) -> Any:
+    """Return a value of numpy, or a missing one of pandas, as Python's. Any other value stays as it is."""
+    return None if _is_missing(value) else _from_numpy(value) if _is_of_numpy(value) else value
+
+
 def _has_number(plain: Any) -> bool:
     """Return whether numpy has returned a time or a span as a number, without its unit. It does so if the value is out
     of Python's range, or if its unit has no fixed length."""
     return any(map(_has_number, plain)) if isinstance(plain, list) else isinstance(plain, int)
 
 
-def _convert(value: Any, table: _Table) -> _Sent:
+def _convert(value: Any, table: Table) -> Sent:
     try:
         return convert(value) if (convert := table.get(type(value))) else _convert_other(value, table)
     except (ValueError, TypeError, ArithmeticError, AttributeError) as error:
@@ -271,7 +261,7 @@ def _convert(value: Any, table: _Table) -> _Sent:
         raise DataError(f"a value of type {type(value).__name__} cannot be sent as a parameter: {error}") from error
 
 
-def _convert_other(value: Any, table: _Table) -> _Sent:
+def _convert_other(value: Any, table: Table) -> Sent:
     """Convert a value of a subclass, such as an enumeration of integers, or of a type of numpy or pandas, which are not
     imported for that."""
     if _is_missing(value):
@@ -282,7 +272,7 @@ def _convert_other(value: Any, table: _Table) -> _Sent:
         return convert(value)
     if _is_of_numpy(value):
         return _convert(_from_numpy(value), table)
-    if table is _FOR_DQLITE:
+    if table is FOR_DQLITE:
         # As in sqlite3, any other object with a buffer is a blob.
         with suppress(TypeError):
             return c.TYPE_BLOB, bytes(memoryview(value))
@@ -291,7 +281,7 @@ def _convert_other(value: Any, table: _Table) -> _Sent:
         text += "; pass its value"
     elif isinstance(value, (tuple, set, frozenset)):
         text += "; write a `?` for each element"
-        text += "" if table is _FOR_DQLITE else ", or on PostgreSQL pass a list, for an array: `= ANY(?)`"
+        text += "" if table is FOR_DQLITE else ", or on PostgreSQL pass a list, for an array: `= ANY(?)`"
     else:
         text += "; convert it, or add an adapter with register_adapter"
     raise ProgrammingError(text)
@@ -332,11 +322,11 @@ def _each(change: Callable[[Any], Any], parameters: Parameters) -> Parameters:
 
 
 # Values of exactly these types never change.
-CONSTANT = frozenset(_FOR_DQLITE.keys() - {bytearray, memoryview, dict, list, Json})
+CONSTANT = frozenset(FOR_DQLITE.keys() - {bytearray, memoryview, dict, list, Json})
 _are_constant = CONSTANT.issuperset
 
 
-def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Iterator[Parameters]:
+def as_given(sets: Iterable[Parameters], operation: str, table: Table) -> Iterator[Parameters]:
     """Yield each set of parameters with the values that it has when the program gives it. An iterator may go on to change
     the set, or an object in it, for the next one. What is wrong is left to `encode`."""
     for one in sets:
@@ -348,10 +338,10 @@ def as_given(sets: Iterable[Parameters], operation: str, is_dqlite: bool) -> Ite
             else:
                 yield one
                 continue
-        yield constant_set(one, operation, is_dqlite)
+        yield constant_set(one, operation, table)
 
 
-def constant_set(one: Parameters, operation: str, is_dqlite: bool) -> Parameters:
+def constant_set(one: Parameters, operation: str, table: Table = FOR_DQLITE) -> Parameters:
     """Like `as_given`, for one set."""
     if (type(one) is tuple or type(one) is list) and _are_constant(map(type, one)):
         return tuple(one)
@@ -359,11 +349,11 @@ def constant_set(one: Parameters, operation: str, is_dqlite: bool) -> Parameters
         return one.copy()
     if isinstance(one, Mapping):
         with suppress(Error, TypeError):
-            one = _used(one, operation, is_dqlite)
-    return _each(partial(_constant, _FOR_DQLITE if is_dqlite else _FOR_OTHERS), one)
+            one = _used(one, operation, table is FOR_DQLITE)
+    return _each(partial(_constant, table), one)
 
 
-def _constant(table: _Table, value: Any) -> Any:
+def _constant(table: Table, value: Any) -> Any:
     if type(value) in CONSTANT:
         return value
     try:
@@ -374,14 +364,14 @@ def _constant(table: _Table, value: Any) -> Any:
     return data if kind == c.TYPE_BLOB else _Converted(sent)
 
 
-def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) -> Any:
+def encode(parameters: Parameters, operation: str = "", table: Table = FOR_DQLITE) -> Any:
     """Return the array for the library, whose length is the number of parameters. `operation` does not have to use
     all parameters that have names."""
     if not isinstance(operation, str):
         raise TypeError(f"a statement must be a str, not {shown(operation)}")
     if isinstance(parameters, Mapping):
-        used = _used(parameters, operation, is_dqlite)
-        return _fill(len(used), used.items(), is_dqlite)
+        used = _used(parameters, operation, table is FOR_DQLITE)
+        return _fill(len(used), used.items(), table)
     if parameters is None:
         parameters = ()
     if isinstance(parameters, (str, bytes)):
@@ -390,12 +380,12 @@ def encode(parameters: Parameters, operation: str = "", is_dqlite: bool = True) 
         count = len(parameters)
     except TypeError:
         raise TypeError(f"the parameters must be a tuple, a list or a dict, not {shown(parameters)}") from None
-    return _fill(count, enumerate(parameters, 1), is_dqlite)
+    return _fill(count, enumerate(parameters, 1), table)
 
 
-def _fill(count: int, values: Iterable[tuple[int | str, Any]], is_dqlite: bool) -> Any:
+def _fill(count: int, values: Iterable[tuple[int | str, Any]], table: Table) -> Any:
     """Return the array for values with their numbers or names. ctypes keeps their bytes alive as long as that."""
-    array, table = (c.Value * count)(), _FOR_DQLITE if is_dqlite else _FOR_OTHERS
+    array = (c.Value * count)()
     for slot, (place, value) in zip(array, values):
         if isinstance(place, str):
             slot.name, slot.name_length = (name := place.encode()), len(name)

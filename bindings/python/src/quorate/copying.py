@@ -22,14 +22,26 @@ from quorate._own_types import text_of
 from quorate._query import PLAIN
 from quorate._server_types import text_reader
 from quorate._session import Session
-from quorate._values import adapted, encode, moment_text
+from quorate._values import FOR_PICODATA, adapted, encode
 
 _are_plain = PLAIN.issuperset
+# The OIDs of the columns for which the library writes a value of this type as the server would read its text.
+_NEED_NO_TEXT: dict[type, tuple[int, ...]] = {int: (20, 21, 23, 1700), float: (701,), bool: (16,), bytes: (17,)}
+# A COPY remembers no more combinations of such types.
+_MOST_SIGNATURES = 1024
+
+
+def _instant(value: datetime.datetime) -> str:
+    if value.utcoffset() is None:
+        raise DataError("a binary COPY cannot give a naive datetime the session's time zone; pass an aware one, or use text")
+    return value.isoformat()
+
+
 # By the OID of a column, a further type whose values go into the pickle, as their text.
 _AS_TEXT: dict[int, tuple[type, Callable[[Any], str]]] = {
     1082: (datetime.date, datetime.date.isoformat),
     1114: (datetime.datetime, datetime.datetime.isoformat),
-    1184: (datetime.datetime, moment_text),
+    1184: (datetime.datetime, _instant),
     1700: (decimal.Decimal, str),
     2950: (uuid.UUID, str),
 }
@@ -52,9 +64,10 @@ class Copy:
         outputs = byref(writes), byref(is_binary), byref(columns)
         connection._call(library.quorate_connection_copy, text, len(text), c.COPY_DIRECTION_ANY, outputs=outputs)
         self._writes, self._is_binary, self._columns = writes.value, is_binary.value, columns.value
-        types = (library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns))
-        self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(types) if kind in _AS_TEXT]
-        self._has_own_texts = connection.pool._adapters is not None and not self._is_binary
+        self._types = [library.quorate_connection_copy_column_type(connection._handle, index) for index in range(self._columns)]
+        self._as_text = [(index, *_AS_TEXT[kind]) for index, kind in enumerate(self._types) if kind in _AS_TEXT]
+        self._as_they_are: set[tuple[type, ...]] = set()
+        """The types of rows whose values need no conversion."""
         self._rows: list[Sequence[Any]] = []
         self._limit, self._count = 1, 0
         self._lines: Iterator[str] = iter(())
@@ -68,7 +81,7 @@ class Copy:
         self._call(library.quorate_connection_copy_write, data, len(data))
 
     def write_row(self, row: Sequence[Any]) -> None:
-        """Write a row, whose values are converted like parameters of the columns' types. The format must be `binary`, or
+        """Write a row, whose values are converted to the columns' types. The format must be `binary`, or
         `text` without options. An error in a row may be raised by a later call, or at the end of the `with` block."""
         if type(row) is not tuple:
             if isinstance(row, (str, bytes, Mapping)):
@@ -76,15 +89,7 @@ class Copy:
             row = tuple(row)
         if adapters:
             row = tuple(adapted(row, "", is_dqlite=False) or ())
-        if self._has_own_texts:
-            row = tuple(map(text_of, row))
-        elif self._as_text and len(row) == self._columns:
-            values = list(row)
-            for index, kind, text in self._as_text:
-                if type(values[index]) is kind:
-                    values[index] = text(values[index])
-            row = tuple(values)
-        if _are_plain(map(type, row)):
+        if (kinds := tuple(map(type, row))) in self._as_they_are or _are_plain(map(type, row := self._converted(row, kinds))):
             self._rows.append(row)
             if len(self._rows) >= self._limit:
                 self._flush()
@@ -92,6 +97,20 @@ class Copy:
             # The program may change such a value once this call has returned.
             self._flush()
             self._write_values(row)
+
+    def _converted(self, row: tuple[Any, ...], kinds: tuple[type, ...]) -> tuple[Any, ...]:
+        """Return a row with texts for those of its values that need one."""
+        if _are_plain(kinds) and len(self._as_they_are) < _MOST_SIGNATURES:
+            pairs = zip(kinds, self._types)
+            if self._is_binary or all(number in _NEED_NO_TEXT.get(kind, (number,)) for kind, number in pairs):
+                self._as_they_are.add(kinds)
+        if not self._is_binary:
+            return tuple(map(text_of, row))
+        values = list(row)
+        for index, kind, text in self._as_text if len(row) == self._columns else ():
+            if kinds[index] is kind:
+                values[index] = text(values[index])
+        return tuple(values)
 
     def set_types(self, types: Sequence[int | str]) -> None:
         """Set the column types for `read_row`, as PostgreSQL type names or OIDs. A COPY FROM does not need them: its values
@@ -160,7 +179,8 @@ class Copy:
     def _write_values(self, row: Sequence[Any]) -> None:
         self._count += 1
         try:
-            values = encode(row, "", is_dqlite=False)
+            # The library converts a list for the type of its column only from JSON.
+            values = encode(row, "", FOR_PICODATA)
         except (DataError, ProgrammingError) as error:
             error.args = (f"row {self._count}: {str(error).replace('parameter ', 'column ', 1)}",)
             self._error = error

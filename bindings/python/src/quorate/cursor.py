@@ -56,6 +56,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
     _row_factory: RowFactory = staticmethod(tuple_row)
     _streams = False
     """Whether `execute` returns with the first rows, as `stream` does."""
+    _counts_rows = False
+    """Whether the rows of the last statement are counted although it may be a query."""
     _is_fetching = False
     _fetch_began = 0.0
     _operation = ""
@@ -94,9 +96,12 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
 
     @property
     def rowcount(self) -> int:
-        """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements."""
+        """The number of rows that the last statement inserted, updated or deleted, or -1 for other statements. On PostgreSQL,
+        a query has the number of its rows, unless it is a stream."""
         reader, connection = self._reader, self._session
-        if reader is None or not reader.columns or not read(self._operation, connection.pool._is_dqlite).writes:
+        if reader is None or not reader.columns:
+            return self._rowcount
+        if not self._counts_rows and not read(self._operation, connection.pool._is_dqlite).writes:
             return self._rowcount
         if reader.total is None and reader.is_whole:
             return len(self._rows)
@@ -189,7 +194,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
                 if transaction and transaction != connection._state().transaction:
                     # As in sqlite3, an adapter may end the transaction of its statement.
                     self._mode = c.BEGIN_NEVER
-            values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._is_dqlite)
+            values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._table)
         if self._trace is not None:
             self._trace(parameters)
         try:
@@ -232,7 +237,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
 
     def _adapted(self, parameters: Parameters, operation: str) -> Parameters:
         connection = self._session
-        defaults = SQLITE_ADAPTERS if connection._converters else connection.pool._adapters
+        defaults = SQLITE_ADAPTERS if connection._converters else None
         return adapted(parameters, operation, connection.pool._is_dqlite, defaults)
 
     def _run(self, operation: str, values: Any) -> None:
@@ -249,16 +254,25 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         self._reader, self._operation = reader, operation
         if reader.columns:
             self._next, self._rows = 0, rows
+            self._counts_rows = connection.pool._is_postgres and not self._streams
             return
         # SQLite keeps the count of the previous statement if the current one cannot write rows. PostgreSQL also has a
         # count for MERGE, COPY and others.
         is_dqlite = connection.pool._is_dqlite
         statement = read(operation, is_dqlite)
-        counts = statement.writes or (affected > 0 and not is_dqlite)
+        counts = statement.writes or (not is_dqlite and (affected > 0 or (statement.may_select and self._has_selected())))
         self._rowcount = affected if counts else -1
         self._lastrowid = self._returned_id or None
         if affected > 0 or not statement.writes:
             connection._written = True
+
+    def _has_selected(self) -> bool:
+        """Return whether the last statement was one like CREATE TABLE AS."""
+        if not self._session.pool._is_postgres:
+            return False
+        tag = c.CommandTag()
+        invoke(library.quorate_connection_command_tag, self._session._handle, byref(tag))
+        return bool(tag.text.startswith(b"SELECT "))
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
         """Run one statement with each set of parameters, several hundred in one round trip. Rows that the statements
@@ -278,7 +292,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         self._forget()
         if not isinstance(operation, str):
             raise TypeError(f"a statement must be a str, not {shown(operation)}")
-        if (adapters or self._session._converters or self._session.pool._adapters) and not self._is_plain:
+        if (adapters or self._session._converters) and not self._is_plain:
             seq_of_parameters = (self._adapted(parameters, operation) for parameters in seq_of_parameters)
         many = Many(self._session, operation)
         many.run(seq_of_parameters)
@@ -512,7 +526,8 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         if not self._closed:
             self._closed = True
             reader = self._reader
-            if reader is not None and (not isinstance(reader, CursorReader) or reader.count()):
+            is_received = self._counts_rows and not self._session.closed and not self._session._is_interrupted()
+            if reader is not None and (not isinstance(reader, CursorReader) or reader.count() or is_received):
                 self._rowcount, self._lastrowid = self.rowcount, self.lastrowid
             if not self._session.closed:
                 self._drop()

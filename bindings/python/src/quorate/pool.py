@@ -24,20 +24,19 @@ from quorate._callbacks import (
 )
 from quorate._closing import Closing
 from quorate._config import check_url, configured, name_of, option_of, resolved, runs_here, seconds, sets_option
-from quorate._decode import PLAIN_MAKERS, Buffer
+from quorate._decode import Buffer
 from quorate._ending import LastCall, end
-from quorate._errors import Error, OperationalError, Outcome, invoke
+from quorate._errors import Error, OperationalError, Outcome, ProgrammingError, invoke
 from quorate._hook import set_reporting
 from quorate._interrupt import cancel_handle, check_call, cooperate, invoke_interruptible, raise_pending
 from quorate._library import library, milliseconds, shown
 from quorate._options import PoolOptions
-from quorate._own_types import ADAPTERS
+from quorate._own_types import FOR_POSTGRES
 from quorate._owner import PoolHandle, ResultsHandle, RowsHandle
 from quorate._retry import run
 from quorate._rows import Reader
 from quorate._source import Source
-from quorate._stored_time import PLAIN_ADAPTERS
-from quorate._values import Parameters, adapted, encode
+from quorate._values import FOR_DQLITE, FOR_PICODATA, Parameters, adapted, encode
 from quorate.connection import Connection
 from quorate.notifications import NoticeFunction, set_notice
 from quorate.reports import StatementHook
@@ -115,7 +114,10 @@ class Pool(Source, Closing):
         self._cluster_options = {**options, "dial": dial}
         scheme = url.split("://")[0].strip().lower()
         self.has_transactions = scheme != "picodata" if transactions is None else transactions
-        self._is_dqlite = scheme == "dqlite"
+        self._is_dqlite, self._is_postgres = scheme == "dqlite", scheme not in ("dqlite", "picodata")
+        self._table = FOR_DQLITE if self._is_dqlite else FOR_POSTGRES if self._is_postgres else FOR_PICODATA
+        if self._is_postgres and not sets_option(url, "parameter_types"):
+            options.setdefault("parameter_types", "value")
         if not self._is_dqlite and not sets_option(url, "placeholders"):
             # dqlite accepts `?` as it is.
             options.setdefault("placeholders", "question")
@@ -139,13 +141,12 @@ class Pool(Source, Closing):
                 self._timeout = seconds(config, "timeout") or None
                 self._name = name_of(config)
                 self._rows_in_flight = None if self._is_dqlite else int(option_of(config, "rows_in_flight"))
-                if not self._is_dqlite and option_of(config, "parameter_types") == "value":
-                    self._adapters = ADAPTERS
+                if self._is_postgres and option_of(config, "parameter_types") != "value":
+                    text = "in Python, parameters on PostgreSQL always have the types of their values, as in psycopg"
+                    raise ProgrammingError(f"{text}; remove parameter_types, and pass a str to have the server infer a type")
                 if self._is_dqlite:
                     self._has_early_answers = option_of(config, "early_answers") == "on"
                     self._reads_ahead = option_of(config, "read_ahead") == "on"
-                    if option_of(config, "rewrite") == "off":
-                        self._adapters, self._makers = PLAIN_ADAPTERS, PLAIN_MAKERS
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))
@@ -174,7 +175,7 @@ class Pool(Source, Closing):
 
     def _send(self, function: Any, sql: str, parameters: Parameters, timeout: float | None, output: Any) -> Any:
         """Run a statement, and return its output."""
-        values = encode(adapted(parameters, sql, self._is_dqlite, self._adapters), sql, self._is_dqlite)
+        values = encode(adapted(parameters, sql, self._is_dqlite), sql, self._table)
         text, error, bounds = sql.encode(), c_void_p(), (milliseconds(timeout), cancel_handle())
         check_call(function(self._handle, text, len(text), values, len(values), *bounds, byref(output), byref(error)), error)
         raise_pending()
@@ -203,7 +204,7 @@ class Pool(Source, Closing):
         rows.
         """
         began = monotonic()
-        reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer(self._makers))
+        reader = Reader(self._send(library.quorate_pool_query, sql, parameters, timeout, RowsHandle()), Buffer())
         if reader._handle is not None and reader.outcome == Outcome.UNKNOWN:
             # The rows have a `timeout` already, but that of the pool would begin anew.
             left = None if timeout is not None or self._timeout is None else max(0.0, began + self._timeout - monotonic())
@@ -234,7 +235,7 @@ class Pool(Source, Closing):
         Raise NotSupportedError on dqlite and PostgreSQL, whose queries have no such limit.
         """
         handle = self._send(library.quorate_pool_scan, sql, parameters, timeout, RowsHandle())
-        return Rows(Reader(handle, Buffer(self._makers)), row_factory)
+        return Rows(Reader(handle, Buffer()), row_factory)
 
     def query_row(
         self,
@@ -249,7 +250,7 @@ class Pool(Source, Closing):
         first = self._send(library.quorate_pool_query_first, sql, parameters, timeout, RowsHandle())
         if not first:
             return None
-        with Rows(Reader(first, Buffer(self._makers)), row_factory) as rows:
+        with Rows(Reader(first, Buffer()), row_factory) as rows:
             return next(rows, None)
 
     def send_batch(
@@ -265,13 +266,13 @@ class Pool(Source, Closing):
         def checked(one: Any) -> tuple[str, Parameters]:
             if not isinstance(one, (tuple, list)) or len(one) != 2:
                 raise TypeError(f"a batch must contain pairs (statement, parameters), not {shown(one)}")
-            return one[0], adapted(one[1], one[0], self._is_dqlite, self._adapters)
+            return one[0], adapted(one[1], one[0], self._is_dqlite)
 
-        batch, results = batch_of(map(checked, statements), self._is_dqlite), ResultsHandle()
+        batch, results = batch_of(map(checked, statements), self._table), ResultsHandle()
         send = library.quorate_pool_send_batch
         invoke_interruptible(send, self._handle, batch, milliseconds(timeout), cancel_handle(), byref(results))
         try:
-            return answers_of(results, self._makers)
+            return answers_of(results)
         finally:
             results.free()
             raise_pending()

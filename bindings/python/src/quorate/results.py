@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._closing import Closing
-from quorate._decode import MAKERS, Buffer, Makers
+from quorate._decode import Buffer
 from quorate._errors import Error
 from quorate._interrupt import check_call, invoke_interruptible
 from quorate._library import library
@@ -106,11 +106,11 @@ class Rows(Owner, ArrowRows, Closing):
         self._reader.take_handle()
 
 
-def answers_of(results: ResultsHandle, makers: Makers = MAKERS) -> list[Result | list[tuple[Any, ...]] | Error]:
+def answers_of(results: ResultsHandle) -> list[Result | list[tuple[Any, ...]] | Error]:
     """Return the result of each statement of a batch, in order. A row that Python cannot represent is replaced by its
     error."""
     answers: list[Result | list[tuple[Any, ...]] | Error] = []
-    buffer = Buffer(makers)
+    buffer = Buffer()
     while library.quorate_results_left(results):
         rows = RowsHandle()
         try:

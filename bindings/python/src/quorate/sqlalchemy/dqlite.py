@@ -89,6 +89,8 @@ class _DateTime(base.DATETIME):
 
         def process(value: Any) -> Any:
             moment = _read_time(value) if isinstance(value, str) and not own else value
+            if type(moment) is datetime.date:
+                moment = datetime.datetime.combine(moment, datetime.time(), datetime.timezone.utc)
             if not isinstance(moment, datetime.datetime):
                 return from_text(value)
             return moment if self.timezone else moment.replace(tzinfo=None)
@@ -97,7 +99,7 @@ class _DateTime(base.DATETIME):
 
 
 class _Date(base.DATE):
-    """The driver returns a datetime at midnight for a column declared DATE, and a date with `detect_types`."""
+    """The driver returns a date for a column declared DATE, or a datetime if a time is stored there."""
 
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
         from_text: Any = super().result_processor(dialect, coltype)

@@ -183,8 +183,7 @@ class PostgresqlDialect(OverQuorate, base.PGDialect):
         # The folder of a socket takes the place of a host.
         given = url.query.get("host", ())
         hosts = [quote(host, safe=":,[]") for host in ([given] if isinstance(given, str) else given)]
-        defaults = {"parameter_types": "value", "timeout": "0s"}
-        url = url.set(query={**defaults, **url.query, "placeholders": "pyformat"}).update_query_dict({"host": hosts})
+        url = url.set(query={"timeout": "0s", **url.query, "placeholders": "pyformat"}).update_query_dict({"host": hosts})
         return [connection_string(url, "postgres")], {}
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:

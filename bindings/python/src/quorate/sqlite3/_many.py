@@ -138,7 +138,7 @@ class Many:
             if (type(one) is tuple or type(one) is list) and not adapters and PLAIN.issuperset(map(type, one)):
                 yield tuple(one)
             else:
-                yield constant_set(self._cursor._adapted(self._check(one), sql), sql, True)
+                yield constant_set(self._cursor._adapted(self._check(one), sql), sql)
 
     def _write(self, part: list[Parameters]) -> bool:
         self._has_tried = True
