@@ -112,7 +112,7 @@ DIFFERENT = {
 }
 # What the guide names as missing.
 OTHERS = """
-    adapters broken cancel_safe format info nextset pgresult pipeline prepare_threshold prepared_max results rownumber scroll
+    adapters cancel_safe format info nextset pgresult pipeline prepare_threshold prepared_max results rownumber scroll
     set_result statusmessage tpc_begin tpc_commit tpc_prepare tpc_recover tpc_rollback wait xid
 """
 

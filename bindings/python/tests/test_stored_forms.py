@@ -1,13 +1,14 @@
 """UUIDs and times on dqlite, beside the forms in which other programs store them."""
 
-from datetime import datetime, timedelta, timezone
+import copy
+import pickle
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from itertools import product
 from uuid import UUID
 
 import pytest
 import quorate
-from quorate import _stored_time
 
 ID = UUID("6f1c0a52-93d4-4b7e-8a11-5c2e9d7b3f60")
 DAY = datetime(2024, 3, 1, tzinfo=timezone.utc)
@@ -77,23 +78,19 @@ def check_long_lists(db):
 
 
 @pytest.mark.parametrize("stored", SHORT)
-def test_a_time_that_was_read_is_written_back_and_finds_each_form(db, stored):
-    db.execute("CREATE TABLE t (at DATE)")
+@pytest.mark.parametrize("kind", ["DATE", "DATETIME"])
+def test_a_time_that_was_read_is_like_its_copies_and_finds_its_row(db, stored, kind):
+    db.execute(f"CREATE TABLE t (at {kind} UNIQUE)")
     db.execute("INSERT INTO t VALUES (?)", [stored])
     (read,) = db.execute("SELECT at FROM t").fetchone()
-    plain = read + timedelta()
-    assert type(read) is datetime and read.tzinfo is timezone.utc
-    assert read.fold == 0
-    sent = [db.execute("SELECT ?", [one]).fetchone()[0] for one in (read, plain, read.replace(day=1))]
-    assert sent[0] == stored != sent[1] == sent[2]
-    db.execute("INSERT INTO t VALUES (?)", [plain])
-    assert db.execute("SELECT at = ?1, at >= ?1, at > ?1 FROM t", [read]).fetchall() == [(1, 1, 0)] * 2
-    # Such rows are what a program has copied with an earlier release.
-    for name, key in (("one", "at"), ("first", "at, n"), ("second", "n, at")):
-        db.execute(f"CREATE TABLE {name} (n, at DATE, UNIQUE ({key}))")
-        insert = f"INSERT OR IGNORE INTO {name} VALUES (?, ?)"
-        assert [db.execute(insert, [1, one]).rowcount for one in (plain, read)] == [1, 0]
-        assert db.executemany(insert, [(1, DAY + timedelta(1)), (1, read)]).rowcount == 1
+    is_day = (stored, kind) == (SHORT[0], "DATE")
+    assert type(read) is (date if is_day else datetime)
+    copies = (read, read + timedelta(), copy.deepcopy(read), pickle.loads(pickle.dumps(read)))
+    (sent,) = {db.execute("SELECT ?", [one]).fetchone()[0] for one in copies}
+    assert (sent == stored) == is_day
+    for one in copies:
+        assert db.execute("SELECT at = ?1, at >= ?1, at > ?1 FROM t", [one]).fetchall() == [(1, 1, 0)]
+    assert db.executemany("INSERT OR IGNORE INTO t VALUES (?)", zip(copies)).rowcount == 0
 
 
 @pytest.mark.parametrize(
@@ -143,20 +140,6 @@ def test_a_column_with_several_forms_of_a_time(db):
         assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [DAY]).fetchone() == (6,)
     with pytest.raises(quorate.DataError, match="different formats"):
         db.execute("SELECT n FROM t WHERE CASE at WHEN ? THEN 1 END", [DAY])
-    pages = [("", 0)]
-    for _ in range(7):
-        pages += db.execute("SELECT at, n FROM t WHERE (at, n) > (?, ?) ORDER BY at, n LIMIT 1", pages[-1])
-    assert [n for _, n in pages] == [0, 2, 5, 3, 6, 1, 4]
-
-
-def test_only_times_that_are_in_use_are_remembered(db):
-    db.execute("CREATE TABLE t (at DATE)")
-    db.executemany("INSERT INTO t VALUES (?)", [SHORT[:1]] * 500)
-    kept = db.execute("SELECT at FROM t").fetchall()[0]
-    for _ in range(20):
-        db.execute("SELECT at FROM t").fetchall()
-    assert len(_stored_time._DAYS.by_id) < 2000
-    assert db.execute("SELECT ?", kept).fetchone() == (SHORT[0],)
 
 
 @pytest.mark.parametrize("index", ["n", "at", "who, at"])
@@ -213,8 +196,8 @@ def test_a_result_column_has_the_name_that_it_has_with_a_string(db, frame):
 
 
 @pytest.mark.parametrize("key", ["", "UNIQUE"])
-@pytest.mark.parametrize("odd", ["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.00", "2024-03-01T00:00Z", "2024-03-01 00:00:00Z"])
-def test_a_time_that_was_read_in_an_odd_form_finds_that_or_else_another(db, odd, key):
+@pytest.mark.parametrize("odd", ["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.000", "2024-03-01T00:00", "2024-03-01 00:00:00Z"])
+def test_a_time_that_was_read_in_an_odd_form_finds_each_form(db, odd, key):
     db.execute(f"CREATE TABLE t (at DATETIME {key})")
     (read,) = db.execute("INSERT INTO t VALUES (?) RETURNING at", [odd]).fetchone()
     tests = ["at = ?1", "NOT at <> ?1", "at IS ?1", "at IN (?1, 0)", f"at IN (?1{', ?1' * 9})", "(at, 1) = (?1, 1)"]
@@ -222,16 +205,7 @@ def test_a_time_that_was_read_in_an_odd_form_finds_that_or_else_another(db, odd,
         db.execute("DELETE FROM t")
         db.executemany("INSERT INTO t VALUES (?)", zip([*forms, LATER[0]]))
         for test in tests:
-            assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [read]).fetchone() == (1,), (forms, test)
-
-
-def test_pages_by_times_in_odd_forms_have_each_row_once(db):
-    db.execute("CREATE TABLE t (n INTEGER PRIMARY KEY, at DATETIME)")
-    db.executemany("INSERT INTO t (at) VALUES (?)", zip(["2024-03-01T00:00:00Z", "2024-03-01T00:00:00.000Z"] * 2))
-    pages = [("", 0)]
-    for _ in range(5):
-        pages += db.execute("SELECT at, n FROM t WHERE at > ?1 OR at = ?1 AND n > ?2 ORDER BY at, n LIMIT 1", pages[-1])
-    assert [n for _, n in pages] == [0, 2, 4, 1, 3]
+            assert db.execute(f"SELECT count(*) FROM t WHERE {test}", [read]).fetchone() == (len(forms),), (forms, test)
 
 
 @pytest.mark.parametrize("key", ["(at)", "(room, at)", "(at, room)", "(room, at) WHERE t.id > 0 -- where", "(at) WHERE id > 0"])
@@ -247,12 +221,11 @@ def test_pages_by_times_in_odd_forms_have_each_row_once(db):
 def test_equal_times_are_one_key(db, key, sql):
     db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, room, at DATE)")
     db.execute(f"CREATE UNIQUE INDEX i ON t {key}")
-    (read,) = db.execute("INSERT INTO t VALUES (1, 7, ?) RETURNING at", SHORT[:1]).fetchone()
-    for first, second in ((DAY, read), (read, DAY)):
+    for first in (DAY, SHORT[0]):
         db.execute("DELETE FROM t")
         db.execute("INSERT INTO t VALUES (1, 7, ?), (2, 7, NULL)", [first])
         with pytest.raises(quorate.IntegrityError):
-            db.execute(sql, [second])
+            db.execute(sql, [DAY])
     # A program can still give a row the driver's form.
     assert db.execute("UPDATE t SET at = ? WHERE id = 1 RETURNING +at", [DAY]).fetchall() == [(str(DAY),)]
 
@@ -261,10 +234,8 @@ def test_equal_times_are_one_key(db, key, sql):
 @pytest.mark.parametrize(("key", "k"), [("at, k", "lower('B')"), ("at, lower(k)", "'b'")])
 def test_a_row_with_another_key_does_not_choose_the_form(db, other, key, k):
     db.executescript(f"CREATE TABLE t (id INTEGER PRIMARY KEY, at DATE, k); CREATE UNIQUE INDEX i ON t ({key})")
-    (read,) = db.execute("INSERT INTO t VALUES (1, ?, 'a') RETURNING at", [other]).fetchone()
+    db.execute("INSERT INTO t VALUES (1, ?, 'a')", [other])
     db.execute(f"INSERT INTO t VALUES (2, ?, {k})", [DAY])
-    db.execute("INSERT OR IGNORE INTO t VALUES (3, ?, lower('A'))", [read])
-    db.execute("UPDATE t SET at = ? WHERE id = 1", [read])
     assert db.execute("SELECT +at FROM t ORDER BY id").fetchall() == [(other,), (str(DAY),)]
 
 
@@ -273,10 +244,9 @@ def test_the_form_of_a_row_counts_before_that_of_its_parent(db):
     db.execute("CREATE TABLE parent (at DATE PRIMARY KEY)")
     db.execute("CREATE TABLE t (at DATE PRIMARY KEY REFERENCES parent, until DATE, CHECK (until >= at))")
     db.execute("INSERT INTO t VALUES (?1, ?1)", [DAY])
-    (read,) = db.execute("INSERT INTO parent VALUES (?) RETURNING at", SHORT[:1]).fetchone()
-    for time in (DAY, read):
-        db.execute("REPLACE INTO t VALUES (?1, ?1)", [time])
-        assert db.execute("SELECT +at, +until FROM t").fetchall() == [(str(DAY), str(DAY))]
+    db.execute("INSERT INTO parent VALUES (?)", SHORT[:1])
+    db.execute("REPLACE INTO t VALUES (?1, ?1)", [DAY])
+    assert db.execute("SELECT +at, +until FROM t").fetchall() == [(str(DAY), str(DAY))]
 
 
 def test_a_key_that_a_batch_has_given_up_does_not_choose_the_form(db):
@@ -287,10 +257,10 @@ def test_a_key_that_a_batch_has_given_up_does_not_choose_the_form(db):
 
 
 @pytest.mark.parametrize("test", ["(k, at) IN (VALUES (?, ?))", "(k, at) = (?, ?)", "(at, k) IS (?2, ?1)"])
-def test_a_key_that_was_read_means_its_row_beside_the_same_instant(db, test):
+def test_a_key_means_the_row_in_its_own_form_beside_the_same_instant(db, test):
     db.execute("CREATE TABLE t (k, at DATETIME, PRIMARY KEY (k, at))")
     db.executemany("INSERT INTO t VALUES (?, ?)", [(1, SHORT[0]), (1, SHORT[1]), (1, str(DAY)), (2, SHORT[0])])
-    for row, *key in [*db.execute("SELECT rowid, k, at FROM t"), (4, 2, DAY)]:
+    for row, *key in [(3, 1, DAY), (4, 2, DAY)]:
         assert db.execute(f"SELECT rowid FROM t WHERE {test}", key).fetchall() == [(row,)]
 
 
@@ -299,4 +269,5 @@ def test_a_page_takes_no_form_by_guess(db):
     db.execute("CREATE INDEX i ON t (at)")
     db.executemany("INSERT INTO t (at) VALUES (?)", zip([SHORT[2] + ".000000", SHORT[2]]))
     last = db.execute("SELECT at, n FROM t WHERE n = 1").fetchone()
-    assert db.execute("SELECT n FROM t WHERE (at, n) < (?, ?)", last).fetchall() == [(2,)]
+    with pytest.raises(quorate.DataError, match="convert-times"):
+        db.execute("SELECT n FROM t WHERE (at, n) < (?, ?)", last)

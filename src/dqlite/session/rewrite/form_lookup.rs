@@ -34,8 +34,6 @@ pub(super) struct Lookup {
     /// Whether it may find the time in many rows that the statement does not mean. It then stops at the first, and only a form with a
     /// blank counts, since another one would change the order of all rows.
     pub(super) has_ties: bool,
-    /// Whether other forms count only if the column lacks the one that is sent.
-    pub(super) prefers_sent: bool,
     /// The index of each parameter, and that of its flow.
     pub(super) parameters: Vec<(usize, usize)>,
     pub(super) narrowed_by: Vec<Narrowing>,
@@ -67,31 +65,27 @@ pub(super) struct Narrowing {
 }
 
 impl Lookup {
-    /// Reports whether its rows may choose the form of a value. A row with another key does so only for a time without an offset, which
-    /// 0.3 has stored in the driver's form.
-    pub(super) fn decides(&self, value: &Value) -> bool {
+    /// Reports whether its rows may choose the form of a value. A row with another key does not.
+    pub(super) fn decides(&self) -> bool {
         !(self.has_ties && self.role == Role::Stored)
-            || Time::of(&value.as_ref()).is_some_and(|time| time.chosen.is_some())
     }
 
     /// Returns the number of parameters that the query has for each value.
     pub(super) fn width(&self) -> usize {
-        3 + self.narrowed_by.len()
+        2 + self.narrowed_by.len()
     }
 
-    /// Returns those parameters for the one at a position in `parameters`, except the last, which is the value as it is sent.
+    /// Returns those parameters for the one at a position in `parameters`.
     pub(super) fn row(&self, position: usize, values: &[Value]) -> Vec<Value> {
         let of = |index: Option<&usize>| {
             let literal = |index: usize| self.literals.get(index - values.len());
             let found = index.and_then(|index| values.get(*index).or_else(|| literal(*index)));
-            let found = found.cloned().unwrap_or_default();
-            let time = Time::of_any(&found.as_ref()).map(|time| time.time);
-            time.map_or(found, Value::Timestamp)
+            found.cloned().unwrap_or_default()
         };
         let value = of(self.parameters.get(position).map(|(index, _)| index));
         let other = match &value {
             Value::Uuid(uuid) => uuid.as_bytes().to_vec().into(),
-            time => Time::of_any(&time.as_ref()).map(|time| time.local()).into(),
+            time => Time::of(&time.as_ref()).map(|time| time.local()).into(),
         };
         let narrowing = self.narrowed_by.iter();
         let narrowing = narrowing.map(|one| of(one.values.get(position).or(one.values.first())));
@@ -107,7 +101,6 @@ impl Lookup {
         let rows = (0..count).map(|at| format!("({at}{})", ",?".repeat(self.width())));
         let rows = rows.collect::<Vec<_>>().join(",");
         let (sent, other) = ("quorate_given.column2", "quorate_given.column3");
-        let exact = format!("quorate_given.column{}", self.width() + 1);
         let with_t = format!("replace({other},' ','T')");
         let padded = |text: &str, len| {
             format!("substr({text}||substr('.000000',1+(length({other})>19)),1,{len})")
@@ -145,13 +138,13 @@ impl Lookup {
                 format!("{c} BETWEEN {other} AND {other}||'Z'"),
                 format!("{c} BETWEEN {with_t} AND {with_t}||'Z'"),
                 format!(
-                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds},{exact})"
+                    "{c} IN (substr({other},1,10),substr({other},1,16),substr({with_t},1,16),{seconds})"
                 ),
             ];
             if self.role == Role::Stored && !self.narrowed_by.is_empty() {
                 // A range would read every row with this time, whatever the rest of its key.
                 searches = vec![format!(
-                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds},{exact})",
+                    "{c} IN ({},{with_t},{with_t}||'Z',{}||'Z',replace({sent},' ','T'),{seconds})",
                     usual.join(","),
                     padded(&with_t, 23),
                 )];
@@ -170,7 +163,7 @@ impl Lookup {
                     quoted(&one.column),
                     quoted(by)
                 ),
-                // The driver's form, and those in which Python writes a time back.
+                // The driver's form, and the most common others.
                 None if one.is_time => format!(
                     " AND {c} IN ({v},replace({v},'+00:00',''),replace({v},' 00:00:00+00:00',''),\
                      substr(replace({v},'+00:00','00000'),1,26),{t},replace({t},'+00:00',''),replace({t},'+00:00','Z'),\
@@ -180,11 +173,6 @@ impl Lookup {
             };
         }
         condition.extend(self.condition.iter().map(|own| format!(" AND ({own})")));
-        if self.prefers_sent && !self.scans {
-            condition += &format!(
-                " AND NOT EXISTS (SELECT 1 FROM {table} WHERE {c}={exact} AND {condition})"
-            );
-        }
         // For an OR, SQLite would use only the first columns of an index.
         let (source, searches) = match self.scans {
             true => (
@@ -263,8 +251,8 @@ impl Lookup {
                  stored form: the 16 bytes as a blob, or the digits as a string"
             ),
             false => format!(
-                "{table}.{column} has this timestamp in different formats, and the comparison would miss some; pass a stored \
-                 form, which `SELECT +{column}` returns, or find the row with `{column} = ?`"
+                "{table}.{column} has this timestamp in different formats, and the comparison would miss some; convert the \
+                 column with `quorate convert-times`, or pass a stored form, which `SELECT +{column}` returns"
             ),
         };
         Error::new(ErrorKind::Conversion, text)
@@ -273,7 +261,7 @@ impl Lookup {
 
 /// Reports whether a value has forms.
 pub(super) fn has_forms(value: &ValueRef<'_>) -> bool {
-    matches!(value, ValueRef::Uuid(_)) || Time::of_any(value).is_some()
+    matches!(value, ValueRef::Uuid(_) | ValueRef::Timestamp(_))
 }
 
 /// Returns the table that a step of a plan reads whole, in lower case.

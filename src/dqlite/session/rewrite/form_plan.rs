@@ -145,11 +145,7 @@ impl DqliteSession {
                         && let Some(whole) = self.affordable(None, whole, &given, &names, call)?
                     {
                         found.push(whole);
-                    } else if narrowed
-                        .parameters
-                        .iter()
-                        .any(|(index, _)| narrowed.decides(&values[*index]))
-                    {
+                    } else if narrowed.decides() {
                         found.extend(self.affordable(alone, narrowed, &given, &names, call)?);
                     }
                 }
@@ -219,7 +215,7 @@ impl DqliteSession {
         let edits = Edits::new(statement.sql, scanned_text.flows());
         let can_test = |(index, flow): &(usize, usize)| {
             let flow = &scanned_text.flows()[*flow];
-            let time = Time::of_any(&statement.values[*index].as_ref());
+            let time = Time::of(&statement.values[*index].as_ref());
             // A name that moves ahead would take another argument.
             let is_later = |other: &usize| (*index + 1..statement.values.len()).contains(other);
             let mut others = narrowed.narrowed_by.iter().flat_map(|one| &one.values);
@@ -273,7 +269,7 @@ fn lookups_in(
     given: &Given<'_>,
 ) -> Vec<(Option<Lookup>, Lookup)> {
     let is_time = |index: &usize| {
-        (given.values.get(*index)).is_some_and(|value| Time::of_any(&value.as_ref()).is_some())
+        (given.values.get(*index)).is_some_and(|value| matches!(value, Value::Timestamp(_)))
     };
     let is_stored = |name: &str| {
         columns
@@ -294,10 +290,6 @@ fn lookups_in(
                 is_uuid,
                 is_parent,
                 role: one.role,
-                prefers_sent: one.role == Role::Equal
-                    && parameters
-                        .iter()
-                        .all(|(index, _)| is_odd(&given.values[*index])),
                 key: 0,
                 condition: None,
                 updated: given.updated.clone(),
@@ -360,34 +352,21 @@ fn lookups_in(
     found
 }
 
-fn is_odd(value: &Value) -> bool {
-    Time::of_any(&value.as_ref()).is_some_and(|time| time.is_odd())
-}
-
 /// Returns the columns that parameters are compared with or written to, in a statement that `inserts` or not.
 fn meetings<'a>(flows: &'a [sql::Flow], values: &[Value], inserts: bool) -> Vec<Meeting<'a>> {
     // The statement may derive the stored form from these.
     let converted = flows.iter().filter(|flow| flow.path.fate == Fate::Other);
     let converted: HashSet<_> = converted.map(|flow| flow.index).collect();
-    // An odd time stays as it is beside `<` and `>`. Then it must for `=` too, or `at > ?1 OR at = ?1 AND id > ?2` returns to earlier rows.
-    let sorts_odd = flows.iter().any(|flow| {
-        (flow.paths())
-            .any(|path| matches!(path.fate, Fate::Compared(how) if how != Comparison::Equal))
-            && values.get(flow.index).is_some_and(is_odd)
-    });
     let mut all = HashMap::new();
     for (place, flow) in flows.iter().enumerate() {
         let value = values.get(flow.index).map_or(ValueRef::Null, Value::as_ref);
         for (step, path) in flow.paths().enumerate() {
-            let is_compared = path.arithmetic.is_empty()
-                && Time::of_any(&value).is_some_and(|time| !(sorts_odd && time.is_odd()));
+            let has_time = matches!(value, ValueRef::Timestamp(_));
+            let is_compared = has_time && path.arithmetic.is_empty();
             let is_adapted = step == 0 && path.row.is_none() && path.functions.is_empty();
             let (role, is_time) = match path.fate {
-                Fate::Stored => (Role::Stored, Time::of_any(&value).is_some()),
+                Fate::Stored => (Role::Stored, has_time),
                 Fate::Compared(Comparison::Equal) => (Role::Equal, is_compared),
-                Fate::Listed if values.get(flow.index).is_some_and(is_odd) => {
-                    (Role::Equal, is_compared)
-                }
                 Fate::Compared(Comparison::Sorted) => (Role::Ordered, is_compared),
                 Fate::Compared(_) => (Role::Ordered, is_compared && !is_adapted),
                 _ => (Role::Ordered, false),

@@ -7,7 +7,7 @@
 //! A time is looked up where `operands` cannot give it all of its forms: as a key, in a row value, and in some tests for equality.
 //! It takes the form that is stored.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::tables::quoted;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
-use crate::sql::{Fate, Keyword, Target, Wrapping};
+use crate::sql::{Keyword, Target, Wrapping};
 use crate::value::params::{ParamsRef, at};
 use crate::value::time::{from_unix, parse_timestamp};
 use crate::value::{Value, ValueRef};
@@ -45,15 +45,14 @@ fn key(sql: &str, values: &[ValueRef<'_>]) -> u64 {
     let mut hasher = DefaultHasher::new();
     sql.hash(&mut hasher);
     for (index, value) in values.iter().enumerate().filter(|(_, one)| has_forms(one)) {
-        let is_compared_as_text = Time::of_any(value).is_some_and(|time| time.is_odd());
-        (index, std::mem::discriminant(value), is_compared_as_text).hash(&mut hasher);
+        (index, std::mem::discriminant(value)).hash(&mut hasher);
     }
     hasher.finish()
 }
 
 impl Unchecked<'_> {
-    fn time(&self, index: usize) -> Option<Time<'_>> {
-        Time::of_any(&self.values.get(index)?.as_ref())
+    fn time(&self, index: usize) -> Option<Time> {
+        Time::of(&self.values.get(index)?.as_ref())
     }
 
     fn refusal(&self, index: usize, lookup: &Lookup) -> Error {
@@ -128,9 +127,7 @@ impl DqliteSession {
             let known: &HashSet<_> = known.get_or_insert_with(all);
             known.contains(&format!("{stored:?}"))
         };
-        let has_chosen =
-            (all.iter().flat_map(|one| &one.values)).any(|one| matches!(one, Value::Typed(..)));
-        let (mut found, mut new_keys) = (BTreeMap::new(), HashMap::new());
+        let mut found = BTreeMap::new();
         for (statements, lookups) in &planned {
             for lookup in lookups.iter() {
                 if lookup.is_inline {
@@ -160,18 +157,11 @@ impl DqliteSession {
                     let may_be_free = lookup.role == Role::Stored
                         && !lookup.is_parent
                         && lookup.updated.is_some()
-                        && time.chosen.is_none()
                         && one.item != all[0].item;
-                    if may_be_free || !lookup.decides(&one.values[index]) {
+                    if may_be_free || !lookup.decides() {
                         continue;
                     }
                     let is_stored = !forms.is_empty() && !lookup.has_ties;
-                    if has_chosen && forms.is_empty() && lookup.role == Role::Stored {
-                        // Equal keys of one call get the form of the first.
-                        let row = format!("{:?}", lookup.row(position, &one.values));
-                        let first = new_keys.entry((&lookup.table, &lookup.column, row));
-                        forms.push(Value::Text(first.or_insert_with(|| time.sent()).clone()));
-                    }
                     forms.retain(|form| *form == Value::Text(time.sent()) || !is_known(form));
                     if !forms.is_empty() {
                         let (_, flows) = found.entry(one.item).or_insert((one, Found::new()));
@@ -210,7 +200,6 @@ impl DqliteSession {
             self.texts.facts_of(one.sql).verb,
             Keyword::Insert | Keyword::Replace
         );
-        let mut lengthened = HashMap::new();
         let has_inline = found.values().any(|(lookup, _)| lookup.is_inline);
         let mut placeholders = vec![String::new(); one.values.len()];
         for flow in scanned.flows().iter().filter(|_| has_inline) {
@@ -228,18 +217,19 @@ impl DqliteSession {
             let (Some(time), Some(first)) = (one.time(flow.index), forms.first()) else {
                 continue;
             };
-            let (sent, own) = (Value::Text(time.sent()), Value::Text(time.own()));
+            let sent = Value::Text(time.sent());
             let as_form = |form| time.as_form(form, &edits.name(flow));
             let has_several = forms.iter().any(|form| form != first);
-            // A key that a row has in just this form means that row, and an odd time the rows that it was read from.
+            // A key that a row has in just this form means that row.
             let is_exact = flow.path.row.is_some() && lookup.covers_key && forms.contains(&sent);
-            let misses_some =
-                lookup.role == Role::Equal && has_several && !is_exact && !time.is_odd();
+            let misses_some = lookup.role == Role::Equal && has_several && !is_exact;
             let text = match misses_some.then(|| as_other_side(&time, flow, &edits, "")) {
-                None if forms.contains(&sent) => continue,
                 // Nothing tells which of them a page has ended with.
-                None if has_several && lookup.role == Role::Ordered => continue,
-                None if updates && lookup.role == Role::Stored && time.chosen.is_none() => {
+                None if has_several && lookup.role == Role::Ordered => {
+                    return Err(one.refusal(flow.index, lookup));
+                }
+                None if forms.contains(&sent) => continue,
+                None if updates && lookup.role == Role::Stored => {
                     // That is how a program gives the driver's form to a row which has the instant.
                     let (Some(table), [(_, Target::Named(column))], true) = (
                         &lookup.updated,
@@ -259,25 +249,9 @@ impl DqliteSession {
                 }
                 None => as_form(first),
                 Some(Some(text)) => text,
-                // No release has refused these.
-                Some(None) if forms.iter().all(|form| [&sent, &own].contains(&form)) => {
-                    as_form(&own)
-                }
                 Some(None) => return Err(one.refusal(flow.index, lookup)),
             };
-            if lookup.role == Role::Stored && *first == own {
-                lengthened.insert(flow.index, text.clone());
-            }
             edits.replace(flow, text);
-        }
-        // A CHECK may compare two columns that get the same parameter.
-        for (at, flow) in scanned.flows().iter().enumerate() {
-            if let Some(text) = lengthened
-                .get(&flow.index)
-                .filter(|_| flow.path.fate == Fate::Stored && !found.contains_key(&at))
-            {
-                edits.replace(flow, text.clone());
-            }
         }
         // Such a test may name a later parameter, after which a `?` would get another number.
         let names_later = found.iter().any(|(flow, (lookup, _))| {
@@ -312,15 +286,8 @@ impl DqliteSession {
                 .into_iter()
                 .find(|count| *count >= part.len())
                 .unwrap_or(part.len());
-            let rows = (part.iter()).flat_map(|(one, position, _)| {
-                let exact = one
-                    .time(lookup.parameters[*position].0)
-                    .map(|time| time.sent());
-                lookup
-                    .row(*position, &one.values)
-                    .into_iter()
-                    .chain([exact.into()])
-            });
+            let rows =
+                (part.iter()).flat_map(|(one, position, _)| lookup.row(*position, &one.values));
             let owned: Vec<_> = rows.collect();
             let mut values: Vec<_> = owned.iter().map(Value::as_ref).collect();
             values.resize(count * lookup.width(), ValueRef::Null);
@@ -330,11 +297,10 @@ impl DqliteSession {
                 let Some((one, position, forms)) = part.get_mut(at) else {
                     continue;
                 };
-                let is_same = |given: Time<'_>| match &stored {
-                    Value::Text(text) if given.chosen == Some(text) => true,
+                let is_same = |Time(given)| match &stored {
                     Value::Text(text) if is_guess && text.contains('T') => false,
-                    Value::Text(text) => parse_timestamp(text) == Some(given.time),
-                    Value::Int(seconds) if !is_guess => from_unix(*seconds) == Some(given.time),
+                    Value::Text(text) => parse_timestamp(text) == Some(given),
+                    Value::Int(seconds) if !is_guess => from_unix(*seconds) == Some(given),
                     _ => false,
                 };
                 if one.time(lookup.parameters[*position].0).is_none_or(is_same) {

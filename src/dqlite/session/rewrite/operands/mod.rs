@@ -29,7 +29,7 @@ const LONG_LIST: usize = 8;
 pub(super) fn may_be_adapted(value: &ValueRef<'_>) -> bool {
     matches!(
         value,
-        ValueRef::Timestamp(_) | ValueRef::Json(_) | ValueRef::Decimal(_) | ValueRef::Typed(..)
+        ValueRef::Timestamp(_) | ValueRef::Json(_) | ValueRef::Decimal(_)
     )
 }
 
@@ -152,7 +152,7 @@ fn split_between(time: &Spellings, flow: &Flow, edits: &mut Edits<'_>) {
 /// Returns an expression for a time that equals the other side of its comparison in any form, if that side is known. No index
 /// serves it. `more` is added to its condition.
 pub(super) fn as_other_side(
-    time: &Time<'_>,
+    time: &Time,
     flow: &Flow,
     edits: &Edits<'_>,
     more: &str,
@@ -198,21 +198,14 @@ fn adapt_list(
         return;
     }
     for (flow, value) in members.iter().zip(values()) {
-        let (kind, (open, close)) = match Time::of(value) {
-            Some(time) => ("t", time.to_own_form()),
-            None => match (is_decimal(value), has_other_scales(value)) {
-                (true, true) => ("ns", Default::default()),
-                (true, false) => ("n", Default::default()),
-                (false, true) => ("s", Default::default()),
-                (false, false) => ("", Default::default()),
-            },
+        let kind = match (is_decimal(value), has_other_scales(value)) {
+            _ if Time::of(value).is_some() => "t",
+            (true, true) => "ns",
+            (true, false) => "n",
+            (false, true) => "s",
+            (false, false) => "",
         };
-        edits.wrap(
-            &flow.place,
-            Layer::Value,
-            format!("({open}"),
-            format!("{close},'{kind}')"),
-        );
+        edits.wrap(&flow.place, Layer::Value, "(", format!(",'{kind}')"));
     }
     let numbers = " UNION ALL SELECT +CAST(v AS NUMERIC) FROM given WHERE kind IN ('n','ns')";
     let scales = has_scales.then(scales::of_given);

@@ -9,15 +9,11 @@ use std::fmt::Write;
 use chrono::{DateTime, FixedOffset, NaiveTime, Timelike};
 
 use crate::dqlite::wire::tuple::timestamp_text;
-use crate::value::time::parse_timestamp;
 use crate::value::{Value, ValueRef};
-
-/// PostgreSQL's number of the type `timestamptz`.
-const TIMESTAMPTZ: u32 = 1184;
 
 /// Returns the queries for what [`Spellings::all`] lists, for these times in the table `given`. The text continues a WITH, and needs
 /// one more query.
-pub(super) fn of_given<'a>(times: impl Iterator<Item = Time<'a>>) -> String {
+pub(super) fn of_given(times: impl Iterator<Item = Time>) -> String {
     let kinds = times.map(|time| Spellings::of(&time, ""));
     let kinds: BTreeSet<_> = kinds.map(|one| (one.digits, one.is_utc)).collect();
     let mut text = String::new();
@@ -51,54 +47,14 @@ pub(super) fn of_given<'a>(times: impl Iterator<Item = Time<'a>>) -> String {
 }
 
 /// A parameter that is a time.
-pub(crate) struct Time<'a> {
-    pub(crate) time: DateTime<FixedOffset>,
-    /// The text that is sent, if the program has chosen one.
-    pub(crate) chosen: Option<&'a str>,
-}
+pub(crate) struct Time(pub(crate) DateTime<FixedOffset>);
 
-impl<'a> Time<'a> {
-    pub(crate) fn of(value: &ValueRef<'a>) -> Option<Self> {
+impl Time {
+    pub(crate) fn of(value: &ValueRef<'_>) -> Option<Self> {
         match *value {
-            ValueRef::Timestamp(time) => Some(Time { time, chosen: None }),
-            ValueRef::Typed(TIMESTAMPTZ, text) => {
-                let found = Time {
-                    time: parse_timestamp(text)?,
-                    chosen: Some(text),
-                };
-                let mut padded = found.local();
-                padded += if padded.len() == SECOND {
-                    ".000000"
-                } else {
-                    "00000"
-                };
-                let is_derived = text.len() == found.local().len()
-                    || [DAY, MINUTE, SECOND + 4, SECOND + 7].contains(&text.len());
-                (is_derived && padded.starts_with(text)).then_some(found)
-            }
+            ValueRef::Timestamp(time) => Some(Time(time)),
             _ => None,
         }
-    }
-
-    /// Like [`of`](Self::of), and also for a text that is compared as it is, such as one with a T.
-    pub(crate) fn of_any(value: &ValueRef<'a>) -> Option<Self> {
-        match *value {
-            ValueRef::Typed(TIMESTAMPTZ, text) => Some(Time {
-                time: parse_timestamp(text)?,
-                chosen: Some(text),
-            }),
-            _ => Time::of(value),
-        }
-    }
-
-    /// Reports whether it is such a text.
-    pub(crate) fn is_odd(&self) -> bool {
-        (self.chosen).is_some_and(|text| Time::of(&ValueRef::Typed(TIMESTAMPTZ, text)).is_none())
-    }
-
-    /// Returns the text that is sent.
-    pub(crate) fn sent(&self) -> String {
-        self.chosen.map_or_else(|| self.own(), str::to_owned)
     }
 
     /// Returns the expression that derives another form of the time from its placeholder.
@@ -117,28 +73,16 @@ impl<'a> Time<'a> {
         format!("(replace(substr({placeholder},1,{len}),'{from}','{to}')||'{rest}')")
     }
 
-    /// Returns the driver's own text. It is empty for a year that cannot be sent.
-    pub(crate) fn own(&self) -> String {
-        timestamp_text(&self.time).unwrap_or_default()
+    /// Returns the text that is sent. It is empty for a year that cannot be sent.
+    pub(crate) fn sent(&self) -> String {
+        timestamp_text(&self.0).unwrap_or_default()
     }
 
     /// Returns that text without its offset.
     pub(crate) fn local(&self) -> String {
-        let mut own = self.own();
-        own.truncate(own.len().saturating_sub("+00:00".len()));
-        own
-    }
-
-    /// Returns what has to stand before and after the placeholder for it to be the driver's own text.
-    pub(crate) fn to_own_form(&self) -> (&'static str, String) {
-        let Some(chosen) = self.chosen else {
-            return Default::default();
-        };
-        let (own, len) = (self.own(), chosen.len().min(self.local().len()));
-        (
-            "(substr(",
-            format!(",1,{len})||'{}')", own.get(len..).unwrap_or_default()),
-        )
+        let mut text = self.sent();
+        text.truncate(text.len().saturating_sub("+00:00".len()));
+        text
     }
 }
 
@@ -165,17 +109,15 @@ pub(super) struct Spellings {
 }
 
 impl Spellings {
-    pub(super) fn of(time: &Time<'_>, placeholder: &str) -> Spellings {
-        let (open, close) = time.to_own_form();
-        let parameter = [open, placeholder, &close].concat();
-        let time = crate::value::time::with_whole_minutes(time.time);
+    pub(super) fn of(time: &Time, placeholder: &str) -> Spellings {
+        let time = crate::value::time::with_whole_minutes(time.0);
         // chrono counts a leap second in the nanoseconds.
         let fraction = time.nanosecond() % 1_000_000_000;
         let zeros =
             (1..=NANOS as u32).take_while(|power| fraction.is_multiple_of(10_u32.pow(*power)));
         let digits = NANOS - zeros.count();
         Spellings {
-            parameter,
+            parameter: placeholder.to_owned(),
             digits,
             shortest: match digits {
                 0 if time.time() == NaiveTime::MIN => DAY,
