@@ -2438,7 +2438,7 @@ quorate_status quorate_config_new(const char *url,
  * - `connect_timeout` (default 5s): libpq's name for `dial_timeout`, in seconds; 0 is no limit
  * - `allow_cleartext_password` (default off): whether a password may be sent in clear text over a connection without TLS
  * - `transaction_guard` (default on): whether transactions are refused on Picodata, which accepts `BEGIN` and ignores it
- * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its value](postgres.md#values), as psycopg does
+ * - `parameter_types` (default auto): on PostgreSQL, `value` gives every parameter but a string [the type of its value](postgres.md#values), as psycopg does; Python has only that
  * - `crash_guard` (default on): whether statements and values that crash or corrupt a Picodata instance are refused; see [Picodata](picodata.md#what-crashes-or-corrupts-an-instance)
  * - `wait_for_cluster` (default on): whether a call on Picodata is retried until its deadline while no instance can be reached, or none can run a read, a bulk insert or a write to a global table yet; `off` returns that error at once; `switchover` retries only a query, or a write to one bucket, that is refused while a master is replaced, for up to 5 s
  * - `startup_parameters`: settings that each session starts with: `search_path=app TimeZone=UTC`, with a backslash before a space or a backslash in a value. Picodata ignores those that it does not know
@@ -4218,8 +4218,9 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  *
  * - the columns, as bytes that are themselves a pickle: a list with a tuple for each column, which has its name, its
  * `quorate_type` and the OID of its type, as in `quorate_rows_column_type` and `quorate_rows_column_detail`. If
- * the server has sent declared types, their tuple is entry 0 of this pickle's memo, and no part of the list. A
- * reader that has seen the same bytes before need not read them again;
+ * the server has sent declared types, their tuple is entry 0 of this pickle's memo, and no part of the list. Entry 1
+ * is the session's time zone, if the pool has `parameter_types=value`. A reader that has seen the same bytes before
+ * need not read them again;
  * - a list of rows, each a tuple of values;
  * - whether these were the last rows;
  * - the size in bytes of the buffer that the next row needs, if this buffer had no room for even one row; else
@@ -4230,9 +4231,12 @@ quorate_status quorate_connection_command_tag(const struct quorate_connection *c
  * Values are None, bool, int, float, str, bytes, `datetime.datetime`, `datetime.date`, `uuid.UUID`, `decimal.Decimal`,
  * and the result of `json.loads` for a document. An array of decimal numbers is its JSON text, so that no digits are
  * lost. The time zone of a timestamp is its offset, or None in a column without time zone. A string that is not UTF-8
- * becomes bytes. A value that these types cannot hold, such as a year after 9999, makes `pickle.loads` fail. A
- * timestamp that dqlite stores in an unusual format, for example as a number, is constructed by the Python package
- * `quorate`, which preserves the stored form.
+ * becomes bytes. A value that these types cannot hold, such as a year after 9999, makes `pickle.loads` fail. A date
+ * that dqlite stores in a DATE column is a `datetime.date`.
+ *
+ * With `parameter_types=value`, values are those of psycopg, and the pickle needs the Python package `quorate`: a `timestamptz` is
+ * in the session's time zone, a `real` has the digits that the server prints, `time` and `interval` are `datetime.time` and
+ * `datetime.timedelta`, `void` is an empty string, and an array is a list of such values.
  */
 
 /**

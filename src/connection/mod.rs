@@ -329,7 +329,7 @@ impl Connection {
     }
 
     #[inline]
-    fn exec_text(&mut self, sql: &Text<'_>, params: impl Params) -> Result<ExecResult> {
+    pub(crate) fn exec_text(&mut self, sql: &Text<'_>, params: impl Params) -> Result<ExecResult> {
         params.with_values(|params| {
             self.reported(sql, Some(params), |own| own.exec_values(sql, params))
         })

@@ -111,9 +111,8 @@ impl<'a> Statement<'a> {
     /// Returns the table of a write that begins at `at`, and the index after its alias.
     fn target_of(&self, at: usize) -> Option<(&'a str, usize)> {
         let is_update = self.is_word(at, &["update"]);
-        if !is_update
-            && !(self.is_word(at, &["insert", "merge"]) && self.is_word(at + 1, &["into"]))
-        {
+        let has_into = self.is_word(at, &["insert", "merge"]) && self.is_word(at + 1, &["into"]);
+        if !is_update && !has_into {
             return None;
         }
         let mut first = if is_update { at + 1 } else { at + 2 };

@@ -1,4 +1,5 @@
-"""Generated times and decimal numbers on dqlite. What is read is what was written, and comparisons and ORDER BY agree with Python's.
+"""Generated times and decimal numbers on dqlite. What is read is what was written, and comparisons and ORDER BY agree with
+Python's.
 
 Each runner passes the values in the types of its own language. `run.py` runs this after the matrix.
 """
@@ -29,8 +30,13 @@ TESTS: dict[str, Test] = {
     "v BETWEEN ? AND ?": operator.eq,
     "(v, 1) = (?, 1)": operator.eq,
 }
-# When the clocks went back in Berlin, New York and on Lord Howe Island, with the hours of their offsets before and after; and a new year.
-CHANGES = [("2024-10-27T01:00", 2, 1), ("2024-11-03T06:00", -4, -5), ("2024-04-06T15:00", 11, 10.5), ("2025-01-01T00:00", 14, -12)]
+# When the clocks went back in Berlin, New York and on Lord Howe Island, with their offsets before and after; and a new year.
+CHANGES = [
+    ("2024-10-27T01:00", 2, 1),
+    ("2024-11-03T06:00", -4, -5),
+    ("2024-04-06T15:00", 11, 10.5),
+    ("2025-01-01T00:00", 14, -12),
+]
 
 
 def times(random: Random) -> list[datetime]:
@@ -50,7 +56,8 @@ def decimals(random: Random, most: int) -> list[Decimal]:
     """Return numbers of up to `most` digits, each in two scales."""
     found = ["0", "0.00", "-0.0", "100", "100.0"]
     for digits in (1, 2, 3, 14, 15, most, most):
-        whole, sign, point = random.randrange(10 ** (digits - 1), 10**digits - 1), random.choice(["", "-"]), random.randint(1, 8)
+        whole = random.randrange(10 ** (digits - 1), 10**digits - 1)
+        sign, point = random.choice(["", "-"]), random.randint(1, 8)
         for text in (str(one).zfill(point + 1) for one in (whole, whole + 1)):
             found += [f"{sign}{text[:-point]}.{text[-point:]}{zeros}" for zeros in ("", "0" * random.randint(1, 9))]
     return [Decimal(one) for one in found]

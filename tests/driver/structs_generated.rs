@@ -104,7 +104,8 @@ impl<'p, T: Plain> Sample<'p, T> {
         let expected: Vec<_> = sorted.iter().cloned().map(&shape).collect();
         assert_eq!(read.expect(&about), expected, "{about}");
 
-        let tests: [(&str, fn(&T, &T) -> bool); 4] =
+        type Holds<T> = fn(&T, &T) -> bool;
+        let tests: [(&str, Holds<T>); 4] =
             [("=", T::eq), ("<", T::lt), ("<=", T::le), (">", T::gt)];
         for v in self.values.iter().take(4) {
             for (operator, holds) in tests {

@@ -317,7 +317,8 @@ class PostgresGrammar(Grammar):
         change = self.within("a", False, [first]) if self.chance(0.2) else [first]
         use = [*change, *self.pick(self.statements, self.transaction)("a"), self.look("a"), Call("a", "close")]
         on_pool = replace(first, on=POOL)
-        others: list[Step] = [on_pool, Batch((on_pool, Statement("SELECT 1"))), Statement(f"{first.sql}; SELECT 1 / {self.pick(0, 1)}")]
+        script = Statement(f"{first.sql}; SELECT 1 / {self.pick(0, 1)}")
+        others: list[Step] = [on_pool, Batch((on_pool, Statement("SELECT 1"))), script]
         after = self.pick(self.look(POOL), self.look(POOL), self.write())
         return [*use, after] if self.chance(0.7) else [self.pick(*others), after]
 

@@ -155,7 +155,7 @@ def test_an_open_pool_never_moves_to_another_cluster(site, sides):
         pool.exec(f"INSERT INTO t VALUES ('{own}')")
         kill(node)
         node = site.start(other, 1)
-        with pytest.raises(quorate.Error, match="leads another cluster.*open the pool again"):
+        with pytest.raises(quorate.Error, match=r"leads another cluster.*open the pool again"):
             pool.exec("INSERT INTO t VALUES ('stray')", timeout=2)
         assert ask(site.url(1), SIDES) == []
         kill(node)

@@ -19,11 +19,11 @@ pub(crate) struct Checks(Box<[(usize, Check)]>);
 #[derive(Debug, Clone, Copy)]
 enum Check {
     /// A member of `IN (…)` whose type would take a list as one text.
-    NoList(Server),
+    ListMember(Server),
     /// A `date`, or an array of them, without a cast that asks for the date alone.
-    NoTimeOfDay,
+    Date,
     /// `json` or `jsonb`, which would take an empty array, `{}`, for an object.
-    NoCollection,
+    Json,
 }
 
 impl Checks {
@@ -41,15 +41,15 @@ impl Checks {
                 element_of(kind).is_some() || matches!(*kind, Type::JSON | Type::JSONB);
             *is_cast |= flow.is_cast;
             if flow.is_member() && !takes_lists {
-                checks.push((index, Check::NoList(server)));
+                checks.push((index, Check::ListMember(server)));
             }
         }
         for (index, (kind, is_cast)) in types.iter().map(base).zip(is_cast).enumerate() {
             if !is_cast && *element_of(kind).map_or(kind, base) == Type::DATE {
-                checks.push((index, Check::NoTimeOfDay));
+                checks.push((index, Check::Date));
             }
             if matches!(*kind, Type::JSON | Type::JSONB) {
-                checks.push((index, Check::NoCollection));
+                checks.push((index, Check::Json));
             }
         }
         Checks(checks.into())
@@ -72,18 +72,20 @@ impl Checks {
     pub(crate) fn run(&self, values: &[ValueRef<'_>]) -> Result<()> {
         for (index, check) in &self.0 {
             match (check, values.get(*index)) {
-                (Check::NoCollection, Some(value)) if is_collection(value) => {
+                (Check::Json, Some(value)) if is_collection(value) => {
                     let text = "the statement expects JSON, and a list is sent as an array; wrap it in quorate.Json";
                     return Err(at(*index, misuse(text.into())));
                 }
-                (Check::NoList(server), Some(value)) if is_list(value) || is_collection(value) => {
+                (Check::ListMember(server), Some(value))
+                    if is_list(value) || is_collection(value) =>
+                {
                     let cure = match server {
                         Server::Postgres => "write `= ANY(?)` for IN, and `<> ALL(?)` for NOT IN",
                         Server::Picodata => "write a parameter for each element: `IN (?, ?)`",
                     };
                     return Err(list_as_member(*index, cure));
                 }
-                (Check::NoTimeOfDay, Some(value)) if has_time_of_day(&value.untyped()) => {
+                (Check::Date, Some(value)) if has_time_of_day(&value.untyped()) => {
                     let text = "the statement expects date, which would lose the time of day; pass a date or \
                                 midnight, or cast the parameter to timestamp to keep the time, or to date to drop it";
                     return Err(at(*index, misuse(text.into())));

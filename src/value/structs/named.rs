@@ -9,10 +9,12 @@ use crate::value::Value;
 use crate::value::structs::bind::{Unbound, entry_of, refuse, value_of};
 use crate::value::structs::is;
 
+/// A field with an error of its own, which does not matter if it is left out. It has no value if serde has skipped it.
+type Field = (Cow<'static, str>, Option<Result<Value, Error>>);
+
 #[derive(Default)]
 pub(super) struct All {
-    /// Each field has an error of its own, which does not matter if it is left out. It has no value if serde has skipped it.
-    pub(super) fields: Vec<(Cow<'static, str>, Option<Result<Value, Error>>)>,
+    pub(super) fields: Vec<Field>,
     /// Whether serde has not told of skipped fields, as for a map or a struct with `flatten`.
     pub(super) may_lack_some: bool,
 }

@@ -96,10 +96,10 @@ class Options(TypedDict, total=False):
     service_url: Value
     session_reset: Value
     sharding: Value
-    sqlite_values: bool | str
     sharding_delay: Duration
     snapshot_compression: bool | str
     snapshot_params: Value
+    sqlite_values: bool | str
     ssl_max_protocol_version: Value
     ssl_min_protocol_version: Value
     sslcert: Value

@@ -12,8 +12,8 @@ from quorate.pool import Pool
 class SharedPool(Pool):
     """A pool that tells when its last connection was closed.
 
-    A closed connection still refers to its pool. A later `connect` must not get that pool: it belongs to the cluster that it has
-    found, which may have been restored since.
+    A closed connection still refers to its pool. A later `connect` must not get that pool: it belongs to the cluster that it
+    has found, which may have been restored since.
     """
 
     has_served = False

@@ -128,7 +128,8 @@ class _Numeric(sqltypes.Numeric):  # type: ignore[type-arg]
         return process
 
     def result_processor(self, dialect: Dialect, coltype: object) -> Processor:
-        from_float: Any = super().result_processor(dialect, coltype)
+        parent: Any = super()
+        from_float: Any = parent.result_processor(dialect, coltype)
         if not self.asdecimal:
             return from_float  # type: ignore[no-any-return]
         places = self._effective_decimal_return_scale

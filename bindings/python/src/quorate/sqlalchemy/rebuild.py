@@ -1,8 +1,8 @@
 """Alembic's batch mode on a stock server: a table is recreated, filled, and put in the place of the old one.
 
-Such a server cannot drop a table to which rows refer while it has foreign keys. They are off from before the transaction until its
-end, and are checked before the commit, as SQLite advises (https://www.sqlite.org/lang_altertable.html, "Making Other Kinds Of Table
-Schema Changes"). The engine needs none of this.
+Such a server cannot drop a table to which rows refer while it has foreign keys. They are off from before the transaction
+until its end, and are checked before the commit, as SQLite advises (https://www.sqlite.org/lang_altertable.html, "Making
+Other Kinds Of Table Schema Changes"). The engine needs none of this.
 """
 
 from __future__ import annotations
