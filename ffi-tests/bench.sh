@@ -42,7 +42,7 @@ if [ -z "${QUORATE_PREFIX:-}" ]; then
 fi
 export PKG_CONFIG_PATH="$QUORATE_PREFIX/lib/pkgconfig" LD_LIBRARY_PATH="$QUORATE_PREFIX/lib"
 # shellcheck disable=SC2046
-cc -std=c11 -D_GNU_SOURCE -O2 -Iffi-tests $(pkg-config --cflags quorate) -o "$work/bench" ffi-tests/bench.c \
+cc -std=c23 -D_GNU_SOURCE -O2 -Iffi-tests $(pkg-config --cflags quorate) -o "$work/bench" ffi-tests/bench.c \
     $(pkg-config --libs quorate)
 
 instructions() {

@@ -93,7 +93,7 @@ build() { # program, output, flags…
     program=$1 output=$2
     shift 2
     # shellcheck disable=SC2086
-    "$CC" -std=c11 -D_GNU_SOURCE $cflags "$@" -o "$output" "ffi-tests/$program.c" $libs
+    "$CC" -std=c23 -D_GNU_SOURCE $cflags "$@" -o "$output" "ffi-tests/$program.c" $libs
 }
 
 run() { # name, command…
@@ -113,7 +113,7 @@ beside() { # name, flags of the library…
     kind=$1
     shift
     # shellcheck disable=SC2086
-    "$CC" -std=c11 -D_GNU_SOURCE $cflags -rdynamic -o "$work/beside" ffi-tests/beside.c \
+    "$CC" -std=c23 -D_GNU_SOURCE $cflags -rdynamic -o "$work/beside" ffi-tests/beside.c \
         -Wl,--whole-archive -l:libsqlite3.a -Wl,--no-whole-archive "$@" -lm -ldl -lpthread
     for order in first last; do
         run "beside, $kind, stock dqlite $order" env QUORATE_TEST_URL="$dqlite" "$work/beside" $order
@@ -153,7 +153,7 @@ for mode in $modes; do
         printf '#include <quorate.h>\n%s\n' \
             'quorate_value made() { return quorate_make_named(QUORATE_TEXT("id"), quorate_make_blob("x", 1)); }' >"$work/one.c"
         # shellcheck disable=SC2086
-        "$CXX" -std=c++17 $cflags -Wconversion -Wold-style-cast -x c++ -c "$work/one.c" -o "$work/one.o"
+        "$CXX" -std=c++23 $cflags -Wconversion -Wold-style-cast -x c++ -c "$work/one.c" -o "$work/one.o"
         for example in quickstart fruit load; do
             # shellcheck disable=SC2086
             "$CC" -std=c99 $cflags "examples/c/$example.c" -o "$work/$example" $libs
@@ -188,7 +188,7 @@ for mode in $modes; do
             archive=${QUORATE_PREFIX:+$QUORATE_PREFIX/lib/libquorate.a}
             # glibc warns of what looks for shared libraries at run time.
             # shellcheck disable=SC2086
-            "$CC" -std=c11 -D_GNU_SOURCE $cflags -static -o "$work/static" ffi-tests/static.c "${archive:-target/debug/libquorate.a}" \
+            "$CC" -std=c23 -D_GNU_SOURCE $cflags -static -o "$work/static" ffi-tests/static.c "${archive:-target/debug/libquorate.a}" \
                 -lpthread -lm -ldl 2>"$work/out" || { cat "$work/out" >&2 && exit 1; }
             run static "$work/static"
         fi
@@ -225,7 +225,7 @@ for mode in $modes; do
         fi
         for program in threads random; do
             # shellcheck disable=SC2086
-            "$CC" -std=c11 -D_GNU_SOURCE $cflags -fsanitize=thread -c -o "$work/$program.o" "ffi-tests/$program.c"
+            "$CC" -std=c23 -D_GNU_SOURCE $cflags -fsanitize=thread -c -o "$work/$program.o" "ffi-tests/$program.c"
             # shellcheck disable=SC2046,SC2086
             "$CC" -rdynamic -o "$work/$program-tsan" "$work/$program.o" $library \
                 $(pkg-config --static --libs-only-l quorate | sed 's/-lquorate//')

@@ -329,7 +329,7 @@ make_cargo_mutants() {
 }
 
 if ! has cargo; then
-    echo "cargo is missing: install Rust 1.88 or later with rustup" >&2
+    echo "cargo is missing: install Rust 1.100 or later with rustup" >&2
     exit 1
 fi
 

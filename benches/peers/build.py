@@ -21,7 +21,7 @@ ENVIRONMENT = {
     # Otherwise libpq looks for a Kerberos ticket before each connection.
     "PGGSSENCMODE": "disable",
 }
-# Go downloads this version if the installed one is older. From 1.27 on, database/sql lets a driver copy values to variables.
+# Go downloads this version if the installed one is older.
 GO = "go1.27.5+auto"
 
 

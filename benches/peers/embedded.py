@@ -173,7 +173,7 @@ PARTS: dict[str, Callable[[Bench], Iterator[Figure]]] = {
 
 def measure(parts: Sequence[str], quick: bool) -> Iterator[Figure]:
     CALLS.parent.mkdir(exist_ok=True)
-    flags = ["-std=c11", "-O2", "-Wall", "-Wextra", "-pthread", f"-I{PREFIX}/include", f"-L{PREFIX}/lib"]
+    flags = ["-std=c23", "-O2", "-Wall", "-Wextra", "-pthread", f"-I{PREFIX}/include", f"-L{PREFIX}/lib"]
     run("cc", *flags, HERE / "calls.c", "-lquorate", "-lsqlite3", "-o", CALLS)
     with ExitStack() as stack:
         bench = Bench(stack, quick)

@@ -15,7 +15,7 @@ trap finish EXIT
 trap 'exit 1' INT TERM
 
 # shellcheck disable=SC2046
-cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o "$work/pairs" benches/proofs/pairs.c $(pkg-config --cflags --libs quorate)
+cc -std=c23 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror -o "$work/pairs" benches/proofs/pairs.c $(pkg-config --cflags --libs quorate)
 mkfifo "$work/commands"
 : >"$work/server.out"
 python3 bindings/testing/cluster.py picodata 1 <"$work/commands" >"$work/server.out" &

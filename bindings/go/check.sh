@@ -9,7 +9,6 @@ if [ -n "$unformatted" ]; then
     exit 1
 fi
 
-# The code that Go 1.27 and later versions read rows with is covered too.
 export GOTOOLCHAIN=go1.27.5+auto
 for module in . replace/* otelquorate; do
     (cd "$module" && go vet ./... && go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...)

@@ -7,7 +7,6 @@ compile() {
     go list -export -deps -test "$@" >/dev/null
 }
 
-# As in test.sh.
 export GOTOOLCHAIN=go1.27.5+auto
 for module in . replace/* otelquorate compat; do
     (cd "$module" && compile -race ./...)

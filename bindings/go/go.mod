@@ -1,3 +1,3 @@
 module github.com/quorate/quorate/bindings/go
 
-go 1.19
+go 1.27.0

@@ -6,7 +6,6 @@
 set -eu
 cd "$(dirname "$0")"
 
-# The tests also cover the code that Go 1.27 and later versions read rows with.
 export GOTOOLCHAIN=go1.27.5+auto
 # `make test-picodata` runs the tests that need a real Picodata.
 skip="^(TestReal.*${SKIP:+|$SKIP})\$"

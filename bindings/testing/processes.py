@@ -7,14 +7,11 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, TypeVar
 
 DEADLINE = 30.0
-T = TypeVar("T")
-Process = TypeVar("Process", bound=subprocess.Popen[bytes])
 
 
-def wait_for(what: str, condition: Callable[[], T | None]) -> T:
+def wait_for[T](what: str, condition: Callable[[], T | None]) -> T:
     """Call `condition` until it returns a value that is not None, for at most 30 s."""
     end = time.monotonic() + DEADLINE
     while True:
@@ -37,7 +34,7 @@ def is_stopped(pid: int) -> bool:
     return all(stat.rsplit(") ", 1)[1].startswith("T") for stat in stats)
 
 
-class Processes(Generic[Process]):
+class Processes[Process: subprocess.Popen[bytes]]:
     """The instances of a cluster: one process each, on one host."""
 
     first_port = 0

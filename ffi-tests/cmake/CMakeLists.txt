@@ -1,5 +1,5 @@
 # A user's project, built by scripts/check-install.sh.
-cmake_minimum_required(VERSION 3.13)
+cmake_minimum_required(VERSION 4.4)
 project(user C)
 
 find_package(quorate ${WANTED} REQUIRED)

@@ -11,9 +11,9 @@ PYTHON_PROGRAMS := benches bindings/testing engine/tools examples ffi-tests fuzz
 python-check:
 	@scripts/install-deps.sh python
 	$(PYTHON) bindings/python/tools/declare.py --check
-	cd bindings/python && ../../$(PYTHON) -m ruff check --quiet
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m ruff check --quiet
 	$(PYTHON) -m ruff check --quiet --config bindings/python/pyproject.toml $(PYTHON_PROGRAMS)
-	cd bindings/python && ../../$(PYTHON) -m mypy
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m mypy
 	$(PYTHON) -m mypy --strict --exclude test_ tests/stages bindings/testing/not_run.py bindings/testing/causes.py bindings/testing/stock_node.py bindings/testing/dqlite_testing engine/tools
 
 # Against real servers: the tests, SQLAlchemy's suite, and a part of Django's.
@@ -23,14 +23,14 @@ python-test: python-check python-own python-suite libraries-quick-python django-
 python-own:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q --ignore=tests/test_package.py -m 'not real_picodata$(if $(MARKED), and $(MARKED))' $(PYTEST)
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m pytest -q --ignore=tests/test_package.py -m 'not real_picodata$(if $(MARKED), and $(MARKED))' $(PYTEST)
 
 python-package-test: wheel
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q tests/test_package.py
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m pytest -q tests/test_package.py
 
-# The tests with another Python: make python-test-on INTERPRETER=python3.9. A wheel has to be there for its own tests.
+# The tests with another Python: make python-test-on INTERPRETER=python3.15t. A wheel has to be there for its own tests.
 python-test-on:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
@@ -39,7 +39,7 @@ python-test-on:
 	QUORATE_LIBRARY=$(CURDIR)/target/debug/libquorate.so \
 		target/python-venv-on/bin/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation \
 		--editable bindings/python
-	cd bindings/python && ../../target/python-venv-on/bin/python -m pytest -q
+	cd bindings/python && '$(CURDIR)/target/python-venv-on/bin/python' -m pytest -q
 
 python-suite:
 	@scripts/install-deps.sh python
@@ -51,7 +51,7 @@ test-logins: export QUORATE_LOGIN_SEEDS ?= $(SEED)-$(shell expr $(SEED) + 5000)
 test-logins:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_generated_logins.py
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m pytest -q -s tests/test_generated_logins.py
 
 python-bench: build
 	@scripts/install-deps.sh python
@@ -130,7 +130,7 @@ go-package-test: bindings-prefix go-module
 .PHONY: libraries libraries-quick-go libraries-quick-python
 
 LIBRARIES_LOG := $(CURDIR)/target/libraries.log
-LIBRARIES_PYTHON := ../../../target/libraries-venv/bin/python
+LIBRARIES_PYTHON := '$(CURDIR)/target/libraries-venv/bin/python'
 
 libraries: bindings-prefix
 	@scripts/install-deps.sh libraries
@@ -149,7 +149,7 @@ libraries-quick-go: debug-library
 libraries-quick-python:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python/libraries && ../../../$(PYTHON) -m pytest -q test_alembic.py test_documented.py test_frames.py \
+	cd bindings/python/libraries && '$(CURDIR)/$(PYTHON)' -m pytest -q test_alembic.py test_documented.py test_frames.py \
 		test_sqlalchemy.py -k 'not duckdb'
 
 # Real programs for sqlite3, judged by their own tests, and parameters beside psycopg: bindings/python/suites/README.md.
@@ -181,4 +181,4 @@ suite-psycopg: export QUORATE_PSYCOPG_SEEDS ?= 10
 suite-psycopg:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_beside_psycopg.py tests/test_psycopg_values.py
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m pytest -q -s tests/test_beside_psycopg.py tests/test_psycopg_values.py

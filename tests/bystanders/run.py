@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import shlex
-import sqlite3
 import sys
 import time
 from collections import Counter, deque
@@ -16,7 +15,7 @@ from faults import FAILURES, WrongAnswer
 from nodes import Nodes, add_options, started
 from programs import Program, generate
 from scenes import Scene
-from shared import not_run, report
+from shared import report
 from stage import Stage
 from states import STATES
 
@@ -88,9 +87,6 @@ def parse_options() -> argparse.Namespace:
 
 def main() -> int:
     options, programs = parse_options(), []
-    if not hasattr(sqlite3, "SQLITE_BUSY_SNAPSHOT"):
-        not_run(NAME, "sqlite3 tells error codes only from Python 3.11 on")
-        return 0
     for seed in range(options.seed, options.seed + options.seeds):
         programs += [Program(seed, options.scenes)] if options.scenes else generate(seed, options.all, options.only)
     if not programs:

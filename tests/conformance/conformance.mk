@@ -4,7 +4,6 @@
 
 # The runners in C and Go.
 CONFORMANCE := $(CURDIR)/target/conformance
-# From Go 1.27 on, database/sql lets the driver convert values, so that their errors have a kind and an outcome.
 CONFORMANCE_GO := GOTOOLCHAIN=go1.27.5+auto $(WITH_DEBUG_LIBRARY) go
 
 .PHONY: conformance conformance-runners conformance-lint
@@ -18,7 +17,7 @@ conformance-runners: $(DEBUG_LIBRARY)/quorate.pc
 	@scripts/install-deps.sh go
 	$(DEBUG_BUILD) --example conformance_runner
 	@mkdir -p '$(CONFORMANCE)'
-	$(CC) -std=c11 -O1 -g -Wall -Wextra -Werror -pthread -Iinclude tests/conformance/runners/runner.c -Ltarget/debug -lquorate \
+	$(CC) -std=c23 -O1 -g -Wall -Wextra -Werror -pthread -Iinclude tests/conformance/runners/runner.c -Ltarget/debug -lquorate \
 		-o '$(CONFORMANCE)/c'
 	cd tests/conformance/runners/go && $(CONFORMANCE_GO) build -o '$(CONFORMANCE)/go' .
 

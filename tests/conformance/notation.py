@@ -6,9 +6,9 @@ import ast
 import json
 import re
 import uuid
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 TOKEN = re.compile(r"(?:(\w+)=)?(?:(\w*)('(?:[^'\\]|\\.)*')|([^\s,;']+))|(;)")
 CONSTANTS = {"null": "null:", "true": "bool:1", "false": "bool:0"}
 

@@ -582,6 +582,7 @@ struct TlsProxy {
 
 impl TlsProxy {
     fn start(target: &str, authority: &Authority, identity: &Identity) -> TlsProxy {
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut roots = rustls::RootCertStore::empty();
         let root = CertificateDer::from_pem_slice(authority.0.as_bytes()).unwrap();

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Union
+from typing import Any
 
 import quorate
 from cluster import STANDIN, loopback
@@ -232,4 +232,4 @@ class Picodata:
         yield Place(self.url, "", {}, tuple, list)
 
 
-Server = Union[Dqlite, Postgres, Picodata]
+Server = Dqlite | Postgres | Picodata

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -14,9 +14,9 @@ ODD_NUMBERS = (1.5, Decimal("2.5"), "1.0", "1e2", "x", "", True, 2**15, 2**31, 2
 FRACTIONS = (0, 19.99, -0.0, 0.1, 16_777_217, Decimal("1.005"), "1.5", "1e2", " 2.5 ", ".5", "NaN", 2.675)
 ODD_FRACTIONS = (1e39, 1e-50, float("inf"), "x", "-Infinity", 2**63, True, Decimal("1e400"), "1,5")
 MOMENTS = (
-    datetime(2026, 3, 29, 2, 30, tzinfo=timezone.utc),
+    datetime(2026, 3, 29, 2, 30, tzinfo=UTC),
     datetime(1999, 12, 31, 23, 59, 59, 999_999, tzinfo=EAST),
-    datetime(1, 1, 2, tzinfo=timezone.utc),
+    datetime(1, 1, 2, tzinfo=UTC),
     "2026-01-02 03:04:05+01:00",
     "2026-01-02T03:04:05.5Z",
 )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from typing import Any, Union
+from typing import Any
 
 # Between these marks is a part of a text that the reducer may leave out. Parts are not nested.
 OPTIONAL = re.compile("\x02([^\x03]*)\x03")
@@ -98,7 +98,7 @@ class Whole:
     on: str = POOL
 
 
-Step = Union[Statement, Call, Batch, Retried, Together, Rows, Whole]
+Step = Statement | Call | Batch | Retried | Together | Rows | Whole
 
 
 @dataclass(frozen=True)

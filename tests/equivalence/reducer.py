@@ -23,7 +23,7 @@ def reduced(program: Program, shows: Test[Program]) -> Program:
             return program
 
 
-def with_fewer(whole: T, name: str, least: int, shows: Test[T]) -> T:
+def with_fewer[T: Any](whole: T, name: str, least: int, shows: Test[T]) -> T:
     """Leave out items of a field: halves of it first, and single ones at last."""
     size = max(1, len(getattr(whole, name)) // 2)
     while size:
@@ -38,7 +38,7 @@ def with_fewer(whole: T, name: str, least: int, shows: Test[T]) -> T:
     return whole
 
 
-def with_each(whole: T, name: str, simpler: Callable[..., object], shows: Test[T]) -> T:
+def with_each[T: Any](whole: T, name: str, simpler: Callable[..., object], shows: Test[T]) -> T:
     """Make each item of a field simpler."""
     for index, item in enumerate(getattr(whole, name)):
 

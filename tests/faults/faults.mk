@@ -59,7 +59,7 @@ faults-clients: $(DEBUG_LIBRARY)/quorate.pc
 	@scripts/install-deps.sh faults
 	$(DEBUG_BUILD) --example faults_client
 	@mkdir -p target/faults
-	$(CC) -std=c11 -O1 -g -Wall -Wextra -Werror -Iinclude tests/faults/client.c -Ltarget/debug -lquorate -o target/faults/c
+	$(CC) -std=c23 -O1 -g -Wall -Wextra -Werror -Iinclude tests/faults/client.c -Ltarget/debug -lquorate -o target/faults/c
 	cd tests/faults/go && $(WITH_DEBUG_LIBRARY) go build -o ../../../target/faults/go .
 
 faults-judge:

@@ -13,7 +13,6 @@ import sys
 from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
-from typing import Union
 
 from commits import MONITOR_PORT, Commits
 from network import Network, run
@@ -279,7 +278,7 @@ class Picodata(Machines, RealPicodata):
         self.make_master(members[(members.index(index) + (index in self.masters())) % len(members)])
 
 
-Servers = Union[Dqlite, PicodataTables, Picodata]
+Servers = Dqlite | PicodataTables | Picodata
 DATABASES: dict[str, type[Servers]] = {
     "dqlite": Dqlite,
     "postgres": Postgres,

@@ -9,7 +9,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 import quorate
@@ -102,7 +102,7 @@ def test_a_cluster_with_a_tenth_of_the_memory(tmp_path, limit):
             cli("sql", nodes.url(), f".remove {nodes.address(lost)}")
             nodes.launch(3)
             until("three voters", lambda: cli("sql", nodes.url(), ".cluster").count("voter") == 3)
-        before, moment, after = writer.acknowledged, datetime.now(timezone.utc), writer.acknowledged + 1
+        before, moment, after = writer.acknowledged, datetime.now(UTC), writer.acknowledged + 1
         with step("backup"):
             cli("backup", nodes.url(), tmp_path / "backup")
             shutil.rmtree(tmp_path / "backup")

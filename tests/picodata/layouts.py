@@ -11,7 +11,7 @@ import sys
 import tempfile
 import unittest
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from uuid import UUID
@@ -151,7 +151,7 @@ class Replicas(OnCluster):
 
     def test_scan_follows_every_kind_of_key(self) -> None:
         pool, paged = self.pool(), self.pool(options="sql_motion_row_max=20")
-        start = datetime(2026, 1, 1, tzinfo=timezone.utc)
+        start = datetime(2026, 1, 1, tzinfo=UTC)
         keys: dict[str, Callable[[int], object]] = {
             "TEXT": lambda n: f"é{n:03}",
             "DOUBLE": lambda n: n / 4 - 3,

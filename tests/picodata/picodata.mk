@@ -34,7 +34,7 @@ test-picodata:
 picodata-languages:
 	@status=0; \
 	cargo test --all-features --test picodata real_ -- --ignored --test-threads 1 || status=1; \
-	(cd bindings/python && ../../$(PYTHON) -m pytest -k 'picodata_dialect or picodata_operands or real_many_rows') || status=1; \
+	(cd bindings/python && '$(CURDIR)/$(PYTHON)' -m pytest -k 'picodata_dialect or picodata_operands or real_many_rows') || status=1; \
 	(cd bindings/go/compat && $(WITH_LIBRARY) GOTOOLCHAIN=go1.27.5+auto go test -count=1 -run '^TestReal' ./...) || status=1; \
 	exit $$status
 

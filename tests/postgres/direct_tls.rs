@@ -21,6 +21,7 @@ use crate::common::postgres::{Auth, PostgresCluster, PostgresOptions};
 fn start_proxy(server: String, protocols: &[&str]) -> String {
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::default().self_signed(&key).unwrap();
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let mut config = ServerConfig::builder_with_provider(ring::default_provider().into())
         .with_protocol_versions(rustls::ALL_VERSIONS)
         .unwrap()

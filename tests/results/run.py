@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Union
 
 from programs import ALL, PROBE, ROUND, SCHEMA, Step, generate
 
@@ -24,7 +23,7 @@ from cluster import loopback  # noqa: E402
 from dqlite_testing import DqliteNodes  # noqa: E402
 
 # The checksums of rows, or an error.
-Answer = Union[list[int], str]
+Answer = list[int] | str
 Player = Callable[[Step], Answer]
 
 # They share a node, which keeps their databases in memory.

@@ -83,8 +83,6 @@ def main() -> int:
     parser.add_argument("--programs", type=int, default=8, help="how many run in each place")
     parser.add_argument("--all-paths", action="store_true", help="fail unless each path is reached in each place")
     options = parser.parse_args()
-    if sys.version_info < (3, 11):
-        sys.exit("this needs Python 3.11 or later: before that, a rollback of sqlite3 resets the cursors")
     seeds, differing = range(options.first, options.first + options.programs), 0
     reached: dict[str, Counter[str]] = {place: Counter() for place in PLACES}
     for place, start in PLACES.items():

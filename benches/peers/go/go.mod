@@ -1,6 +1,6 @@
 module github.com/quorate/quorate/benches/peers/go
 
-go 1.25.0
+go 1.27.0
 
 require (
 	example.org/original v1.1.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import uuid
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 from workloads import Driver, Work, Workload
@@ -87,7 +87,7 @@ def insert(is_many: bool) -> Work:
     def work(driver: Driver, rows: int) -> Callable[[], None]:
         cursor, sql = driver.autocommit.cursor(), driver.sql("INSERT INTO sale VALUES (?, ?, ?, ?, ?, ?)")
         cursor.execute("TRUNCATE sale")
-        start = datetime(2024, 1, 1, tzinfo=timezone.utc)
+        start = datetime(2024, 1, 1, tzinfo=UTC)
         values = [
             (n * 50, start + timedelta(n), Decimal(n) / 4, uuid.UUID(int=n), n if n % 2 else None, "paid" if n % 3 else None)
             for n in range(rows)

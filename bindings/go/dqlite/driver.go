@@ -305,7 +305,7 @@ func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if own := c.driver.options.ctx; own.Done() != nil {
 		bounded, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer capi.AfterFunc(own, cancel)()
+		defer context.AfterFunc(own, cancel)()
 		ctx = bounded
 	}
 	conn, err := pool.Acquire(ctx)

@@ -1,6 +1,6 @@
 module github.com/quorate/quorate/bindings/go/otelquorate
 
-go 1.23.0
+go 1.27.0
 
 replace github.com/quorate/quorate/bindings/go => ../
 

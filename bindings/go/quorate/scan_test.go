@@ -1,5 +1,3 @@
-//go:build go1.27
-
 package quorate_test
 
 import (
@@ -18,7 +16,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
 )
 
-// Before Go 1.27, database/sql converts what Next returns.
+// Behind a wrapper of the driver, database/sql converts what Next returns.
 func TestAValueIsScannedAsItIsConverted(t *testing.T) {
 	values := map[string]string{
 		"dqlite": "SELECT 0, -1, 300, 3000000000, 1.5, 2.0, 'text', '', '12', 'true', x'0061', x'', NULL, '2024-07-01 12:30:00'",

@@ -11,7 +11,7 @@ import sqlalchemy as sa
 
 import quorate
 
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 
 
 @pytest.fixture

@@ -5,7 +5,6 @@ from __future__ import annotations
 import datetime
 import decimal
 from concurrent.futures import ThreadPoolExecutor
-from typing import Optional
 
 import pytest
 import sqlalchemy as sa
@@ -20,7 +19,7 @@ class Author(Base):
     __tablename__ = "author"
     id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
     name: orm.Mapped[str] = orm.mapped_column(unique=True)
-    alive: orm.Mapped[Optional[bool]]  # noqa: UP045 (Python 3.9)
+    alive: orm.Mapped[bool | None]
     books: orm.Mapped[list[Book]] = orm.relationship(back_populates="author", order_by="Book.id")
 
 
@@ -31,7 +30,7 @@ class Book(Base):
     copies: orm.Mapped[int] = orm.mapped_column(default=0)
     price: orm.Mapped[decimal.Decimal] = orm.mapped_column(sa.Numeric(10, 2), default=decimal.Decimal("2.50"))
     printed: orm.Mapped[datetime.datetime] = orm.mapped_column(
-        sa.DateTime(timezone=True), default=lambda: datetime.datetime(2024, 7, 1, 12, 30, tzinfo=datetime.timezone.utc)
+        sa.DateTime(timezone=True), default=lambda: datetime.datetime(2024, 7, 1, 12, 30, tzinfo=datetime.UTC)
     )
     author_id: orm.Mapped[int] = orm.mapped_column(sa.ForeignKey("author.id"))
     author: orm.Mapped[Author] = orm.relationship(back_populates="books")
@@ -69,7 +68,7 @@ def test_a_model_with_a_relation(engine_url: str) -> None:
         first = authors[0].books[0]
         assert (first.copies, first.price) == (40, decimal.Decimal("2.50"))
         # SQLAlchemy stores no offset in SQLite.
-        zone = None if engine.name == "sqlite" else datetime.timezone.utc
+        zone = None if engine.name == "sqlite" else datetime.UTC
         assert first.printed == datetime.datetime(2024, 7, 1, 12, 30, tzinfo=zone)
         assert [authors[0].alive, authors[300].alive] == [None, True]
         names = [author.name for author in authors]

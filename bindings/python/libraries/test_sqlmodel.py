@@ -1,6 +1,5 @@
 """SQLModel."""
 
-from typing import Optional
 
 import pytest
 from sqlalchemy.exc import IntegrityError
@@ -8,17 +7,17 @@ from sqlmodel import Field, Relationship, Session, SQLModel, col, create_engine,
 
 
 class Team(SQLModel, table=True):
-    id: Optional[int] = Field(default=None, primary_key=True)
+    id: int | None = Field(default=None, primary_key=True)
     name: str = Field(unique=True)
-    heroes: list["Hero"] = Relationship(back_populates="team")
+    heroes: list[Hero] = Relationship(back_populates="team")
 
 
 class Hero(SQLModel, table=True):
-    id: Optional[int] = Field(default=None, primary_key=True)
+    id: int | None = Field(default=None, primary_key=True)
     name: str
-    strong: Optional[bool] = None
-    team_id: Optional[int] = Field(default=None, foreign_key="team.id")
-    team: Optional[Team] = Relationship(back_populates="heroes")
+    strong: bool | None = None
+    team_id: int | None = Field(default=None, foreign_key="team.id")
+    team: Team | None = Relationship(back_populates="heroes")
 
 
 def test_a_model_with_a_relation(engine_url: str) -> None:

@@ -6,7 +6,6 @@ import datetime
 import decimal
 import gc
 import re
-import sys
 import uuid
 
 import polars
@@ -33,7 +32,6 @@ def test_pyarrow_reads_a_table(filled: str) -> None:
     assert table.slice(9_999).to_pylist()[0]["name"] == "é9999"
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="pandas 3, which reads Arrow streams, begins with Python 3.11")
 def test_pandas_reads_a_cursor(filled: str) -> None:
     import pandas
 
@@ -158,7 +156,7 @@ def test_polars_infers_types_from_the_values(dqlite: str, picodata: str) -> None
         assert cursor.fetchone() == (2, None, "x")
     with quorate.connect(picodata) as connection:
         frame = polars.read_database("SELECT 1.5 AS a, timestamptz '2024-01-01Z' AS b UNION ALL SELECT 2.25, NULL", connection)
-        moment = datetime.datetime(2024, 1, 1, tzinfo=datetime.timezone.utc)
+        moment = datetime.datetime(2024, 1, 1, tzinfo=datetime.UTC)
         assert frame.rows() == [(decimal.Decimal("1.50"), moment), (decimal.Decimal("2.25"), None)]
 
 

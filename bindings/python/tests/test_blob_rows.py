@@ -92,7 +92,6 @@ def db(request):
         yield db
 
 
-@pytest.mark.skipif(not hasattr(sqlite3, "Blob"), reason="needs Python 3.11")
 @pytest.mark.parametrize("loss", LOSSES)
 def test_sqlite3_ends_the_blob(loss):
     with closing(sqlite3.connect(":memory:", isolation_level=None)) as db:

@@ -54,7 +54,6 @@ def story(db):
     return [db.execute(sql).fetchall() for sql in statements], calls
 
 
-@pytest.mark.skipif(not hasattr(sqlite3.Connection, "create_window_function"), reason="it needs Python 3.11")
 def test_each_call_is_made_once_and_in_order_whichever_way_it_takes(db, monkeypatch):
     by_socket, reply = [], _callbacks._reply
     monkeypatch.setattr(_callbacks, "_reply", lambda *arguments: by_socket.append(reply(*arguments)))

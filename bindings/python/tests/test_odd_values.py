@@ -18,7 +18,7 @@ ODD = {
     "before the year 1": ("CASE WHEN i IN (3, 4) THEN date '0044-03-15 BC' ELSE date '2024-01-01' END", DAY),
     "a point in time": (
         "timestamptz '2024-01-01Z' + CASE WHEN i IN (3, 4) THEN interval '9000 years' ELSE interval '0' END",
-        datetime.datetime(2024, 1, 1, tzinfo=datetime.timezone.utc),
+        datetime.datetime(2024, 1, 1, tzinfo=datetime.UTC),
     ),
     "a time on the wall": (
         "timestamp '2024-01-01' + CASE WHEN i IN (3, 4) THEN interval '9000 years' ELSE interval '0' END",
@@ -101,7 +101,7 @@ def test_an_odd_value_of_dqlite_belongs_to_its_row(dqlite: str) -> None:
         # Python has no year 0.
         values = [(1, good), (2, "0000-01-01"), (3, good), (4, "0000-01-01T10:00:00Z"), (5, good)]
         connection.executemany("INSERT INTO t VALUES (?, ?)", values)
-        moment = datetime.datetime(2024, 2, 29, 12, 30, 1, tzinfo=datetime.timezone.utc)
+        moment = datetime.datetime(2024, 2, 29, 12, 30, 1, tzinfo=datetime.UTC)
         query = "SELECT id, v FROM t ORDER BY id"
         found, errors = rows_of(connection.execute(query).fetchone)
         assert found == [(1, moment), (3, moment), (5, moment)] and errors == [1, 2]

@@ -16,7 +16,7 @@ from quorate.sqlalchemy.picodata import PicodataDialect
 from sqlalchemy import func, literal, select
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship
 
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 MARK = uuid.UUID(int=5)
 
 

@@ -148,7 +148,7 @@ def test_arrays_are_created_written_and_reflected(connection: sa.Connection, tab
         (sa.Numeric, [Decimal("1.5"), Decimal(2)]),
         (sa.Boolean, [True, False]),
         (sa.Uuid, [uuid.UUID(int=5), None]),
-        (sa.DateTime(timezone=True), [datetime.datetime(2024, 2, 29, 1, 2, 3, 4, datetime.timezone.utc)]),
+        (sa.DateTime(timezone=True), [datetime.datetime(2024, 2, 29, 1, 2, 3, 4, datetime.UTC)]),
         (sa.Date, [datetime.date(2024, 2, 29)]),
     ]
     columns = [sa.Column(f"a{index}", sa.ARRAY(kind)) for index, (kind, _) in enumerate(values)]

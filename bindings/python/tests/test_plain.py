@@ -8,14 +8,14 @@ import sqlite3
 import uuid
 from collections.abc import Iterator
 from contextlib import closing
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 
 import pytest
 import quorate
 import quorate.sqlite3
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY, a DATETIME UNIQUE, b DATE, c TEXT, d); CREATE INDEX by_b ON t (b, id)"
-MOMENT = datetime(2024, 3, 1, tzinfo=timezone.utc)
+MOMENT = datetime(2024, 3, 1, tzinfo=UTC)
 ID = uuid.UUID(int=0xABC)
 # Each value with the text that the manual says is sent. The strings are other forms of the same ones.
 VALUES = [

@@ -44,7 +44,7 @@ SCRIPTS = [
 NOON = datetime.datetime(2024, 3, 1, 12)
 VALUES = [
     *(None, True, 7, 1 << 40, 1 << 70, 0.1, decimal.Decimal("1.50"), "7", b"\0\xff", uuid.UUID(int=1), [1, 2], ["a"], [NOON]),
-    *(NOON, NOON.replace(tzinfo=datetime.timezone.utc), NOON.date(), NOON.time(), datetime.timedelta(1, 2)),
+    *(NOON, NOON.replace(tzinfo=datetime.UTC), NOON.date(), NOON.time(), datetime.timedelta(1, 2)),
 ]
 
 

@@ -12,7 +12,7 @@ import struct
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from datetime import datetime, time, timedelta, timezone
+from datetime import UTC, datetime, time, timedelta
 from decimal import Decimal
 from random import Random
 from typing import Any
@@ -42,7 +42,7 @@ def moment(random: Random) -> datetime:
 
 
 def instant(random: Random) -> datetime:
-    return moment(random).replace(tzinfo=timezone.utc).astimezone(random.choice((zone(random), ZoneInfo(random.choice(ZONES)))))
+    return moment(random).replace(tzinfo=UTC).astimezone(random.choice((zone(random), ZoneInfo(random.choice(ZONES)))))
 
 
 def integer(bits: int) -> Callable[[Random], int]:
@@ -107,7 +107,7 @@ TYPES: list[tuple[str, Callable[[Random], Any]]] = [
     ("numrange", between(number)),
     ("daterange", between(lambda random: moment(random).date())),
     ("tsrange", between(moment)),
-    ("tstzrange", between(lambda random: moment(random).replace(tzinfo=timezone.utc))),
+    ("tstzrange", between(lambda random: moment(random).replace(tzinfo=UTC))),
     ("nummultirange", lambda random: quorate.Multirange(between(number)(random) for _ in range(random.randint(1, 3)))),
 ]
 EXPRESSIONS = [
@@ -223,9 +223,9 @@ def test_a_zone_that_is_an_offset(both: tuple[Any, Any], name: str) -> None:
 def test_the_first_and_the_last_time_of_python_come_back(both: tuple[Any, Any], name: str) -> None:
     both[0].execute(f"SET TIME ZONE '{name}'")
     for edge in (datetime.min, datetime.max):
-        naive, aware = both[0].execute("SELECT %s::timestamptz, %s", [edge, edge.replace(tzinfo=timezone.utc)]).fetchone()
+        naive, aware = both[0].execute("SELECT %s::timestamptz, %s", [edge, edge.replace(tzinfo=UTC)]).fetchone()
         assert (naive.replace(tzinfo=None), naive.tzinfo) == (edge, ZoneInfo(name))
-        assert aware - edge.replace(tzinfo=timezone.utc) == timedelta()
+        assert aware - edge.replace(tzinfo=UTC) == timedelta()
 
 
 @pytest.mark.parametrize("array", ["10000-1-1 date", "0044-3-15BC timestamp", "20000-1-1 timestamptz", "24:00 time"])
@@ -258,7 +258,7 @@ def test_sqlalchemy_returns_what_it_does_on_psycopg(picodata: str) -> None:
         (postgresql.ARRAY(sa.DateTime(timezone=True)), [at, None]),
         (postgresql.ARRAY(sa.Uuid(as_uuid=False)), [str(uuid.UUID(int=5))]),
         (postgresql.ARRAY(sa.Interval), [timedelta(1)]),
-        (postgresql.TSTZRANGE(), postgresql.Range(at.replace(tzinfo=timezone.utc), None)),
+        (postgresql.TSTZRANGE(), postgresql.Range(at.replace(tzinfo=UTC), None)),
         (postgresql.INET(), ipaddress.ip_address("10.0.0.1")),
     ]
     found, url = [], picodata.partition("?")[0]
@@ -299,7 +299,7 @@ def prepared(db: Any, word: str) -> int:
 
 def test_rows_share_a_statement_whichever_values_are_null_or_small(both: tuple[Any, Any]) -> None:
     both[0].execute("CREATE TEMP TABLE t (a bigint, b float8, c timestamptz, d numeric)")
-    rows = list(itertools.product((None, 1, 2**20, 2**40), (None, 0.1), (None, datetime.now(timezone.utc)), (None, Decimal(1))))
+    rows = list(itertools.product((None, 1, 2**20, 2**40), (None, 0.1), (None, datetime.now(UTC)), (None, Decimal(1))))
     assert both[0].cursor().executemany("INSERT INTO t VALUES (%s, %s, %s, %s)", rows).rowcount == len(rows)
     assert both[0].execute("SELECT * FROM t").fetchall() == rows
     assert prepared(both[0], "INSERT") == 1

@@ -78,7 +78,7 @@ def test_a_reflected_table_is_used_and_recreated(engine: sa.Engine, item: sa.Tab
     found = sa.Table(item.name, sa.MetaData(), autoload_with=engine)
     assert [column.name for column in found.primary_key] == ["id", "part"]
     assert {index.name for index in found.indexes} == {f"{item.name}_name", f"{item.name}_sold"}
-    mark, made = uuid.uuid4(), datetime.datetime(2024, 5, 6, 7, 8, 9, tzinfo=datetime.timezone.utc)
+    mark, made = uuid.uuid4(), datetime.datetime(2024, 5, 6, 7, 8, 9, tzinfo=datetime.UTC)
     row = (1, 2, "n", decimal.Decimal("2.50"), 1.5, mark, made, True)
     with engine.connect() as connection:
         connection.execute(found.insert(), dict(zip(found.c.keys(), row)))

@@ -37,9 +37,7 @@ def stop_once(frame):
 def enter(frame, *_):
     if not frame.f_code.co_filename.startswith(package):
         return None
-    # Before 3.11, this exception would pass a generator's `try`, unlike that of a handler.
-    if sys.version_info >= (3, 11) or not frame.f_code.co_flags & inspect.CO_GENERATOR:
-        stop_once(frame)
+    stop_once(frame)
     last = ""
     def step(frame, event, _):
         nonlocal last

@@ -76,7 +76,7 @@ WEST = datetime.timezone(-datetime.timedelta(hours=3, minutes=30))
 WALL = datetime.datetime(2024, 7, 1, 12, 0, 0, 5)
 
 
-@pytest.mark.parametrize("zone", [None, datetime.timezone.utc, EAST, WEST], ids=str)
+@pytest.mark.parametrize("zone", [None, datetime.UTC, EAST, WEST], ids=str)
 def test_all_clients_read_the_same_instant(dqlite: str, zone: datetime.timezone | None) -> None:
     engine = engine_of(dqlite)
     event = sa.Table(
@@ -89,7 +89,7 @@ def test_all_clients_read_the_same_instant(dqlite: str, zone: datetime.timezone 
     )
     event.create(engine)
     at = WALL.replace(tzinfo=zone)
-    instant = at if zone else at.replace(tzinfo=datetime.timezone.utc)
+    instant = at if zone else at.replace(tzinfo=datetime.UTC)
     wall = WALL if at.utcoffset() else at
     with engine.begin() as connection:
         connection.execute(event.insert(), {"id": 1, "at": at, "wall": wall, "stamp": at})
@@ -98,7 +98,7 @@ def test_all_clients_read_the_same_instant(dqlite: str, zone: datetime.timezone 
                 with pytest.raises(sa.exc.StatementError, match=r"DateTime\(timezone=True\)"):
                     connection.execute(statement)
     with quorate.connect(dqlite) as direct:
-        in_utc = WALL.replace(tzinfo=datetime.timezone.utc)
+        in_utc = WALL.replace(tzinfo=datetime.UTC)
         assert direct.execute("SELECT at, wall, stamp FROM event").fetchall() == [(instant, in_utc, instant)]
         # The formats in which other clients write it.
         texts = (f"{at}", at.isoformat(), at.isoformat(timespec="milliseconds") + ("" if zone else "Z"))

@@ -8,7 +8,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -81,7 +81,7 @@ def shown(value: Any) -> str:
     if isinstance(value, (list, tuple, sa.Row)):
         return f"[{', '.join(map(shown, value))}]"
     # psycopg returns a time in the session's zone.
-    return repr(value.astimezone(timezone.utc) if isinstance(value, datetime) and value.tzinfo else value)
+    return repr(value.astimezone(UTC.tzinfo) if isinstance(value, datetime) and value.tzinfo else value)
 
 
 class Trial:

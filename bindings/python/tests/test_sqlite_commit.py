@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sqlite3
-import sys
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -47,7 +46,6 @@ def refused_and_mended(module: Any, database: object, begin: str, commit: Callab
         return seen
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="an older sqlite3 has other rules for scripts and blocks")
 @pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN", "SAVEPOINT a"])
 @pytest.mark.parametrize("way", COMMITS)
 def test_a_refused_commit_leaves_what_it_leaves_in_sqlite3(way: str, begin: str, dqlite: str, tmp_path: Path) -> None:

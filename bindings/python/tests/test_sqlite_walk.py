@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sqlite3
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -130,11 +129,9 @@ def walk(module: Any, path: Path, steps: str) -> Iterator[tuple[str, object]]:
 def test_the_same_calls_give_the_same_results(names: str, tmp_path: Path) -> None:
     found, wanted = (list(walk(module, tmp_path / module.__name__, WALK[names])) for module in (ours, sqlite3))
     # An older sqlite3 has no codes, and other exceptions.
-    if sys.version_info >= (3, 11):
-        assert [pair for pair in zip(found, wanted) if pair[0] != pair[1]] == []
+    assert [pair for pair in zip(found, wanted) if pair[0] != pair[1]] == []
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="an older sqlite3 has other words")
 def test_mistakes_have_the_same_words() -> None:
     def told(module: Any) -> Iterator[tuple[str, str]]:
         with closing(module.connect(":memory:")) as db:

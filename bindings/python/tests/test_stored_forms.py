@@ -2,7 +2,7 @@
 
 import copy
 import pickle
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from itertools import product
 from uuid import UUID
@@ -11,7 +11,7 @@ import pytest
 import quorate
 
 ID = UUID("6f1c0a52-93d4-4b7e-8a11-5c2e9d7b3f60")
-DAY = datetime(2024, 3, 1, tzinfo=timezone.utc)
+DAY = datetime(2024, 3, 1, tzinfo=UTC)
 LATER = [DAY + timedelta(microseconds=n) for n in range(1, 1100)]
 SHORT = ["2024-03-01" + clock for clock in ("", " 00:00:00", " 10:00:01", " 10:00:01.250000")]
 

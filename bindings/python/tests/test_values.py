@@ -14,7 +14,7 @@ from uuid import UUID
 import pytest
 import quorate
 
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 EAST = datetime.timezone(datetime.timedelta(hours=5, minutes=30))
 
 

@@ -36,7 +36,6 @@ LIMITS_WAIT = 0x8000
 
 _ANSWERS = {LEADER: 1, CLUSTER: 3, DUMP: 9}
 _HEADER = struct.Struct("<IBBH")
-T = TypeVar("T")
 Self = TypeVar("Self", bound="Client")
 
 
@@ -226,7 +225,7 @@ class Client:
         return Body(self.ask(COPY, word(PIN) + bytes(16) + text(database))).number()
 
 
-def ask_once(address: str, patience: float, question: Callable[[Client], T]) -> T | None:
+def ask_once[T](address: str, patience: float, question: Callable[[Client], T]) -> T | None:
     """Ask on a new connection. Return None if the node gives no answer, or refuses."""
     try:
         with closing(Client(address, patience)) as client:

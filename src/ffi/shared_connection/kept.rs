@@ -22,7 +22,7 @@ struct LargeResult;
 impl LargeResult {
     fn claim() -> Option<Self> {
         let more = |count| (count < MOST_LARGE_RESULTS).then_some(count + 1);
-        let claimed = LARGE_RESULTS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
+        let claimed = LARGE_RESULTS.try_update(Ordering::Relaxed, Ordering::Relaxed, more);
         claimed.ok().map(|_| LargeResult)
     }
 }

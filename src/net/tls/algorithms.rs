@@ -21,6 +21,8 @@ use zeroize::Zeroizing;
 
 /// Returns the provider of all sessions.
 pub(super) fn provider() -> Arc<CryptoProvider> {
+    // aws-lc-rs has it, but would be a second, large library of cryptography to compile.
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let mut provider = rustls::crypto::ring::default_provider();
     // Last, since it is the slowest: only a server that insists gets it.
     provider.kx_groups.push(&P521);

@@ -125,6 +125,7 @@ impl<'a> Server<'a> {
     }
 
     fn start(&self) -> ServerConnection {
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let provider = Arc::new(ring::default_provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(self.versions)

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use ring::rand::{SecureRandom, SystemRandom};
+
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::stream::ResponsePattern;
@@ -47,8 +49,7 @@ impl Names {
 /// same bits in a forked child.
 fn random_prefix() -> Result<Box<str>> {
     let mut bytes = [0; 12];
-    let random = rustls::crypto::ring::default_provider().secure_random;
-    random.fill(&mut bytes).map_err(|_| {
+    SystemRandom::new().fill(&mut bytes).map_err(|_| {
         Error::new(
             ErrorKind::Internal,
             "the system returned no random bytes for the names of prepared statements",

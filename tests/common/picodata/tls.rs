@@ -44,6 +44,7 @@ impl Certificates {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(names).unwrap();
         let certificate = certificate.signed_by(&key, &self.issuer).unwrap();
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let config = ServerConfig::builder_with_provider(ring::default_provider().into())
             .with_protocol_versions(rustls::ALL_VERSIONS)
             .unwrap()

@@ -16,7 +16,7 @@ from typing import Any
 
 import quorate
 
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
 
 def decode(word: str) -> Any:
@@ -42,7 +42,7 @@ def decode(word: str) -> Any:
 
 def encode(value: Any) -> str:
     if isinstance(value, datetime.datetime):
-        since = value.replace(tzinfo=value.tzinfo or datetime.timezone.utc) - EPOCH
+        since = value.replace(tzinfo=value.tzinfo or datetime.UTC) - EPOCH
         offset = int((value.utcoffset() or datetime.timedelta()).total_seconds())
         return f"timestamp:{since.days * 86400 + since.seconds},{since.microseconds * 1000},{offset}"
     return {

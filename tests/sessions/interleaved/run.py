@@ -114,8 +114,6 @@ def main() -> int:
     parser.add_argument("--programs", type=int, default=10)
     parser.add_argument("--steps", type=int, default=8, help="how many are shown of a program that differs")
     options = parser.parse_args()
-    if sys.version_info < (3, 11):
-        sys.exit("this needs Python 3.11 or later: before that, sqlite3 has no window functions")
     reads, local, differing = Counter[str](), Counter[str](), 0
     for seed in range(options.first, options.first + options.programs):
         faulthandler.dump_traceback_later(LONGEST_PROGRAM, exit=True)

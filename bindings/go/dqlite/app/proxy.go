@@ -161,7 +161,7 @@ func (p *proxy) relayToNode(conn net.Conn, local string) {
 func (p *proxy) dialForNode(ctx context.Context, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer capi.AfterFunc(p.ctx, cancel)()
+	defer context.AfterFunc(p.ctx, cancel)()
 	conn, err := p.dial(ctx, address)
 	if err != nil || conn == nil {
 		return nil, err

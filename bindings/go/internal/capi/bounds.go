@@ -44,7 +44,7 @@ func bound(ctx context.Context) (bounds, error) {
 		}
 		b.cancel = cancel
 		cancel.ctx = ctx
-		b.stop = AfterFunc(ctx, func() {
+		b.stop = context.AfterFunc(ctx, func() {
 			// The timeout ends the call at the deadline by itself, and its error says so.
 			if limited && ctx.Err() == context.DeadlineExceeded {
 				cancel.drop()

@@ -162,7 +162,7 @@ func quorateGoDial(handle C.uintptr_t, address *C.char, length C.size_t, timeout
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	done.ctx = ctx
-	AfterFunc(ctx, done.fire)
+	context.AfterFunc(ctx, done.fire)
 	answered := make(chan dialled, 1)
 	go func(address string) {
 		// This is the result if the function panics or ends its goroutine.

@@ -64,7 +64,7 @@ func fromList(v reflect.Value) (value.Value, error) {
 	if err != nil && !isNotFinite(err) {
 		return whole, err
 	}
-	// encoding/json writes U+FFFD in place of bytes that are not UTF-8, up to Go 1.26 as an escape. A text of the database
+	// encoding/json writes U+FFFD in place of bytes that are not UTF-8, perhaps as an escape. A text of the database
 	// would silently be another.
 	isReplaced := bytes.Contains(whole.Bytes, []byte(`\ufffd`)) || bytes.ContainsRune(whole.Bytes, utf8.RuneError)
 	if err == nil && !isReplaced && !dependsOnType(v) {

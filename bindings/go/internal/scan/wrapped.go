@@ -15,7 +15,7 @@ import (
 // mostWrappers ends a chain of wrappers that leads back to itself.
 const mostWrappers = 32
 
-// isNull reports whether a type is an sql.Null[T], which Go 1.19 cannot name.
+// isNull reports whether a type is an sql.Null[T], of any T.
 func isNull(kind reflect.Type) bool {
 	return kind.PkgPath() == "database/sql" && strings.HasPrefix(kind.Name(), "Null[")
 }

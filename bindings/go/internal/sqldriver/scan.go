@@ -1,5 +1,3 @@
-//go:build go1.27
-
 package sqldriver
 
 import (
@@ -18,7 +16,7 @@ import (
 
 var _ driver.RowsColumnScanner = (*Rows)(nil)
 
-// ScanColumn copies a value of the current row to the variable that dest points to. From Go 1.27 on, database/sql calls
+// ScanColumn copies a value of the current row to the variable that dest points to. database/sql calls
 // it in place of Next. The result is the same, but a value that has the variable's type is copied only once, and values can
 // also be read into types that database/sql does not know: arrays and JSON into slices, maps and structs, an interval into
 // a time.Duration, a uuid into a [16]byte, and addresses into the types of net and net/netip.

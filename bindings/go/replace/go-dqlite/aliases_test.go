@@ -83,7 +83,7 @@ import (
 func built(t *testing.T, name string, flags ...string) string {
 	dir, here := t.TempDir(), run(t, ".", "pwd")
 	run(t, ".", "cp", "-R", "testdata/"+name+"/.", "go.sum", dir)
-	lines := fmt.Sprintf("module program\ngo 1.19\nreplace %s => %q\nreplace github.com/quorate/quorate/bindings/go => %q\n",
+	lines := fmt.Sprintf("module program\ngo 1.27.0\nreplace %s => %q\nreplace github.com/quorate/quorate/bindings/go => %q\n",
 		module, here, filepath.Join(here, "../.."))
 	for _, alias := range aliases {
 		lines += fmt.Sprintf("replace %s => %q\n", alias.path, filepath.Join(here, "../../aliases", alias.dir))

@@ -1,7 +1,7 @@
 // This is quorate's replacement for go-dqlite. It is not Canonical's module, and contains none of its code.
 module github.com/canonical/go-dqlite/v3
 
-go 1.19
+go 1.27.0
 
 require github.com/quorate/quorate/bindings/go v0.0.0
 

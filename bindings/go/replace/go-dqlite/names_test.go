@@ -1,5 +1,3 @@
-//go:build go1.23
-
 package dqlite_test
 
 import (

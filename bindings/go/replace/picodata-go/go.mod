@@ -1,6 +1,6 @@
 module github.com/picodata/picodata-go
 
-go 1.24.0
+go 1.27.0
 
 require github.com/quorate/quorate/bindings/go v0.0.0
 

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterator
-from typing import Annotated, Optional
+from typing import Annotated
 
 from fastapi import Depends, FastAPI, HTTPException
 from sqlalchemy.exc import IntegrityError
@@ -10,9 +10,9 @@ from sqlmodel import Field, Session, SQLModel, create_engine, select
 
 
 class Fruit(SQLModel, table=True):
-    id: Optional[int] = Field(default=None, primary_key=True)
+    id: int | None = Field(default=None, primary_key=True)
     name: str = Field(unique=True)
-    ripe: Optional[bool] = None
+    ripe: bool | None = None
 
 
 engine = create_engine(os.environ["DATABASE"])

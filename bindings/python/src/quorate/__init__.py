@@ -93,8 +93,7 @@ from quorate.watching import Watch
 
 if TYPE_CHECKING:
     from sqlite3 import Row as Row
-
-    from typing_extensions import Unpack
+    from typing import Unpack
 else:
 
     def __getattr__(name: str) -> Any:

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import datetime
-import re
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from quorate._errors import ProgrammingError
 from quorate._library import shown
-
-T = TypeVar("T")
 
 PARSE_DECLTYPES: Final = 1
 """Flag for `detect_types`: select a column's converter by its declared type."""
@@ -33,7 +30,7 @@ SQLITE_ADAPTERS: dict[type, Callable[[Any], Any]] = {datetime.datetime: lambda v
 """Where sqlite3 stores a value in another form than this driver: it adds no offset to a naive time."""
 
 
-def register_adapter(kind: type[T], adapter: Callable[[T], Any], /) -> None:
+def register_adapter[T](kind: type[T], adapter: Callable[[T], Any], /) -> None:
     """Register `adapter` to convert parameters of exactly this type before they are sent, on all connections and databases."""
     if not isinstance(kind, type) or not callable(adapter):
         raise TypeError(f"register_adapter expects a type and a function, not {shown(kind)} and {shown(adapter)}")
@@ -78,9 +75,7 @@ def adapt(value: Any, protocol: Any = PrepareProtocol, alternative: Any = ..., /
 
 
 def _timestamp(stored: bytes) -> datetime.datetime:
-    # Before Python 3.11, `fromisoformat` knows no Z, and only fractions of three or six digits.
-    text = re.sub(r"\.\d+", lambda fraction: fraction[0].ljust(7, "0")[:7], stored.decode())
-    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00"))
+    return datetime.datetime.fromisoformat(stored.decode())
 
 
 register_converter("date", lambda stored: _timestamp(stored).date())

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import TypeVar
 
 from quorate import _gevent, _interrupt
 from quorate._ending import end
 from quorate._interrupt import _cancel_own_calls, cooperate
 
-T = TypeVar("T")
 
-
-def run_in_thread(work: Callable[[], T]) -> T:
+def run_in_thread[T](work: Callable[[], T]) -> T:
     """Do work that may block and accepts no cancel handle. An exception from a signal handler ends the wait of the
     main thread, and the work continues without it."""
     cooperate()
@@ -30,7 +27,7 @@ def run_in_thread(work: Callable[[], T]) -> T:
     return job.result()
 
 
-def run_to_end(work: Callable[[], T]) -> T:
+def run_to_end[T](work: Callable[[], T]) -> T:
     """Do work in which another library makes calls that wait."""
     if not _gevent.gevent:
         return work()

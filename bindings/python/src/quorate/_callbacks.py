@@ -16,7 +16,7 @@ from ctypes import c_void_p
 from functools import partial
 from operator import attrgetter
 from types import SimpleNamespace
-from typing import Any, NamedTuple, Optional
+from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._ending import end
@@ -67,7 +67,7 @@ class Candidate(NamedTuple):
 EventFunction = Callable[[Event], object]
 BalanceFunction = Callable[[Sequence[Candidate]], int]
 LogFunction = Callable[[int, str], object]
-DialFunction = Callable[[str, Optional[float]], socket.socket]
+DialFunction = Callable[[str, float | None], socket.socket]
 
 _LEVELS = {
     c.LOG_LEVEL_ERROR: logging.ERROR,
@@ -117,7 +117,7 @@ class Entry(threading.local):
         next(calls)
         self.enter: Callable[[Any], int] = calls.send
 
-    def _calls(self, function: Callable[[Any], int]) -> Generator[int, Any, None]:
+    def _calls(self, function: Callable[[Any], int]) -> Generator[int, Any]:
         answer = 0
         while True:
             try:

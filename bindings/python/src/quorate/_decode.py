@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from ctypes import c_char
 from functools import lru_cache, partial
 from types import SimpleNamespace
-from typing import Any, Union
+from typing import Any
 
 from quorate import _declarations as c
 from quorate._documents import Unparsed
@@ -36,7 +36,7 @@ MARSHALLED = b")"
 """The first byte of a result that is no pickle."""
 Row = tuple[Any, ...]
 Readers = dict[int, Callable[[Any], Any]]
-Run = Union[list[Row], Error]
+Run = list[Row] | Error
 """Consecutive rows, or the error of one that cannot be returned."""
 
 # The Python types for those of the library, for columns without a value that shows the type.
@@ -58,7 +58,7 @@ MAKERS: Makers = {
     ("datetime", "datetime"): datetime.datetime,
     ("datetime", "date"): datetime.date,
     ("datetime", "timezone"): datetime.timezone,
-    ("datetime", "timezone.utc"): datetime.timezone.utc,
+    ("datetime", "timezone.utc"): datetime.UTC,
     ("datetime", "timedelta"): datetime.timedelta,
     ("decimal", "Decimal"): decimal.Decimal,
     ("uuid", "UUID"): uuid.UUID,

@@ -24,15 +24,13 @@ from collections.abc import Callable
 from ctypes import POINTER, c_int32, c_void_p
 from functools import partial
 from time import monotonic
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from quorate import _declarations as c
 from quorate._ending import end
 from quorate._errors import invoke, take
 from quorate._library import library
 from quorate._owner import CancelHandle, Handle
-
-T = TypeVar("T")
 
 # Of the functions that can fail, these never wait. Any other one is assumed to.
 _NEVER_WAITS = re.compile(
@@ -56,7 +54,7 @@ _local: Any = None
 _main_hub: Any = None
 
 
-class Job(Generic[T]):
+class Job[T]:
     """Work that another thread or greenlet does, and whose result or exception is taken once."""
 
     def __init__(self, work: Callable[[], T], done: Callable[[], object] = tuple) -> None:
@@ -117,7 +115,7 @@ def _original(name: str) -> Any:
     return sys.modules["gevent.monkey"].get_original("_thread", name)
 
 
-def call_back(function: Callable[..., T], *arguments: object, from_any_thread: bool = False) -> T:
+def call_back[T](function: Callable[..., T], *arguments: object, from_any_thread: bool = False) -> T:
     """Call a function of the program for the library. On a helper thread, a new greenlet calls it while the thread waits.
     So it does with `from_any_thread` on a thread of the library, for which nothing may wait without gevent's knowledge."""
     hub = _hub_to_call(from_any_thread) if gevent else None
@@ -146,12 +144,12 @@ def _hub_to_call(from_any_thread: bool) -> Any:
     return None if hub is None or end.has_begun or hub.thread_ident == _original("get_ident")() else hub
 
 
-def _work_for(hub: Any, work: Callable[[], T]) -> T:
+def _work_for[T](hub: Any, work: Callable[[], T]) -> T:
     _local.hub = hub
     return work()
 
 
-def wait_for(work: Callable[[], T], cancel: Callable[[], object]) -> tuple[Callable[[], T], BaseException | None]:
+def wait_for[T](work: Callable[[], T], cancel: Callable[[], object]) -> tuple[Callable[[], T], BaseException | None]:
     """Do work on a helper thread, to its end. Return a function that gives its result, and the exception that was thrown
     into the greenlet meanwhile, for which `cancel` was called."""
     global _main_hub

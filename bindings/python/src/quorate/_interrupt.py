@@ -45,13 +45,11 @@ _is_fired = PYFUNCTYPE(c_bool, c_void_p)(("quorate_cancel_is_fired", library))
 # How many seconds the end of the interpreter lets the calls of other threads go on, and how long it waits for cancelled ones.
 _END_GRACE = 0.25
 _END_TIMEOUT = 1.0
-# From Python 3.11 on, handlers run only where a function begins, a call ends or a loop repeats: not on the way into `finally`.
-_IS_FINALLY_SURE = sys.version_info >= (3, 11)
 _OF_NO_HANDLE = ("closed", "null_pointer")
 _NO_ASKER = SimpleNamespace(gi_running=False)
 
 
-def _check_signals() -> Generator[bool, object, None]:
+def _check_signals() -> Generator[bool, object]:
     """Yield true, each time it is asked, if a signal handler raises or has raised an exception.
 
     This is a generator, because handlers run when Python code is entered: a function would raise before its `try` is
@@ -396,7 +394,8 @@ class ConnectionLock:
 
     def _make_ready(self, thread: int) -> None:
         self.ready, asker = None, _main.asker() if thread == _main.thread else None
-        if _IS_FINALLY_SURE and self._errands is None and not end.has_begun and asker in (None, _main.askers[0]):
+        # Handlers run only where a function begins, a call ends or a loop repeats: not on the way into `finally`.
+        if self._errands is None and not end.has_begun and asker in (None, _main.askers[0]):
             # Both have the same object for the thread. Comparing two would take a level of recursion.
             take_lock = _hold.taker(self.owners, thread, self.busy)
             release = _hold.quick_releaser(self.owners, thread, self.busy)

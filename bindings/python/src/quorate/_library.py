@@ -11,11 +11,10 @@ import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from quorate._declarations import FUNCTIONS, TIMEOUT_DEFAULT, TIMEOUT_NONE, VERSION_MAJOR, VERSION_MINOR, Bytes
 
-T = TypeVar("T")
 # In the package, the library has this name on each system.
 NAME = "libquorate.so"
 INSTALLED_NAME = "libquorate.dylib" if sys.platform == "darwin" else NAME
@@ -82,7 +81,7 @@ def text_from(function: Any, *arguments: Any) -> str:
     return text_at(function(*arguments, ctypes.byref(length)), length.value)
 
 
-def record_of(kind: Callable[..., T], structure: Any, /, **given: Any) -> T:
+def record_of[T](kind: Callable[..., T], structure: Any, /, **given: Any) -> T:
     """Copy the members of a structure of the library into the fields of the same names, apart from those `given`."""
     for name in kind.__annotations__.keys() - given.keys():
         if name == "latency":

@@ -12,7 +12,7 @@ from io import BytesIO
 from itertools import chain, islice, repeat
 from operator import length_hint
 from pickle import Pickler
-from typing import Any, Union
+from typing import Any
 
 from quorate import _declarations as c
 from quorate import _interrupt
@@ -34,7 +34,7 @@ _LARGE_BATCH = 1024
 # A round trip takes no further row once its values have about so many bytes.
 _PART_SIZE = 4 * 1024 * 1024
 # The parameters that are sent at once, and what is sent.
-_Part = tuple[list[Parameters], Union[BatchHandle, bytes]]
+_Part = tuple[list[Parameters], BatchHandle | bytes]
 
 
 class Many:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from datetime import timedelta
-from typing import TypedDict, Union
+from typing import TypedDict
 
 from quorate._credentials import PasswordFunction
 
-Duration = Union[float, timedelta, str]
-Value = Union[str, float, timedelta, "os.PathLike[str]", Sequence[object]]
+Duration = float | timedelta | str
+Value = str | float | timedelta | os.PathLike[str] | Sequence[object]
 
 
 class Options(TypedDict, total=False):

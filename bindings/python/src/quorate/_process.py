@@ -7,12 +7,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """A value that each process makes for itself, when it first asks for it."""
 
     def __init__(self, make: Callable[[], T]) -> None:

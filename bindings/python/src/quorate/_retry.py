@@ -6,18 +6,16 @@ import itertools
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import TypeVar
 
 from quorate import _declarations as c
 from quorate._errors import Error, mark_unknown, status_of
 from quorate._library import check_timeout, library
 from quorate._session import Session
 
-S = TypeVar("S", bound=Session)
-T = TypeVar("T")
 
-
-def run(open_connection: Callable[[float | None], AbstractContextManager[S]], body: Callable[[S], T], limit: float | None) -> T:
+def run[S: Session, T](
+    open_connection: Callable[[float | None], AbstractContextManager[S]], body: Callable[[S], T], limit: float | None
+) -> T:
     """Run `body` on a connection in a transaction, and commit that, all within `limit` seconds."""
     until = None
     if limit is not None:
@@ -45,7 +43,7 @@ def run(open_connection: Callable[[float | None], AbstractContextManager[S]], bo
         del before
 
 
-def _attempt(connection: S, body: Callable[[S], T]) -> T:
+def _attempt[S: Session, T](connection: S, body: Callable[[S], T]) -> T:
     """Run the transaction once. An error has the outcome of all of it."""
     connection.begin()
     begun = connection._state().transaction

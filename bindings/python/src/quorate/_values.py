@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import Any, NamedTuple, TypeVar, Union
+from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._adapters import PrepareProtocol, adapters, conformed
@@ -20,13 +20,12 @@ from quorate._errors import DataError, Error, ProgrammingError
 from quorate._library import shown
 from quorate._statements import names
 
-T = TypeVar("T")
-Parameters = Union[Sequence[Any], Mapping[str, Any], None]
+Parameters = Sequence[Any] | Mapping[str, Any] | None
 """By position, for `?`; or by name, for `:name`, if the database supports names (dqlite). None means no
 parameters."""
 
 _EPOCH = datetime.datetime(1970, 1, 1)
-_EPOCH_IN_UTC = _EPOCH.replace(tzinfo=datetime.timezone.utc)
+_EPOCH_IN_UTC = _EPOCH.replace(tzinfo=datetime.UTC)
 _EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 _SECOND = datetime.timedelta(seconds=1)
 # PostgreSQL's numbers of types.
@@ -63,7 +62,7 @@ def typed(number: int, text: str) -> Sent:
 
 
 def _moment(value: datetime.datetime) -> Sent:
-    if type(value) is datetime.datetime and value.tzinfo is datetime.timezone.utc:
+    if type(value) is datetime.datetime and value.tzinfo is datetime.UTC:
         return c.TYPE_TIMESTAMP, (value - _EPOCH_IN_UTC, 0)
     offset = value.utcoffset() or datetime.timedelta()
     return c.TYPE_TIMESTAMP, (value.replace(tzinfo=None) - offset - _EPOCH, offset // _SECOND)
@@ -111,10 +110,10 @@ def json_text(value: Any) -> bytes:
 
 def moment_text(value: datetime.datetime) -> str:
     # Without an offset, PostgreSQL would take the session's time zone.
-    return (value if value.tzinfo else value.replace(tzinfo=datetime.timezone.utc)).isoformat()
+    return (value if value.tzinfo else value.replace(tzinfo=datetime.UTC)).isoformat()
 
 
-def by_type(table: Mapping[type, T], value: Any) -> T | None:
+def by_type[T](table: Mapping[type, T], value: Any) -> T | None:
     """Return the entry for the class of a value or its nearest base, or None."""
     return next((table[kind] for kind in type(value).__mro__ if kind in table), None)
 

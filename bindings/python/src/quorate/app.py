@@ -27,7 +27,7 @@ from quorate.connection import Connection
 from quorate.pool import Pool
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 RolesFunction = Callable[[int, "list[NodeInfo]"], object]
 

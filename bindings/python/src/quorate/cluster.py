@@ -21,7 +21,7 @@ from quorate._options import PoolOptions
 from quorate._owner import BufferHandle, ClusterHandle, DumpHandle, NodesHandle, Owner
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 
 class NodeRole(enum.IntEnum):

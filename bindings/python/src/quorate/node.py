@@ -20,7 +20,7 @@ from quorate._owner import Handle, NodesHandle, Owner
 from quorate.cluster import NodeInfo, unsigned
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 
 class NodeConfigHandle(Handle):

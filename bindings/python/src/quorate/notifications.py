@@ -148,7 +148,7 @@ class Notifications(Session):
         with self._turn:
             self._call(library.quorate_connection_listen, name, len(name))
 
-    def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Generator[Notify, None, None]:
+    def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Generator[Notify]:
         """Yield notifications as they arrive, until `timeout` seconds have passed in total (by default, forever) or
         `stop_after` have been yielded. Notifications that arrive during other calls are queued for this one. `cancel`,
         `close` and Ctrl-C interrupt the wait.

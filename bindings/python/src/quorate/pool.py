@@ -47,7 +47,7 @@ from quorate.stats import EndpointStats, Stats, read_endpoints, read_stats
 from quorate.watching import Watch
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
+    from typing import Unpack
 
 T = TypeVar("T")
 # How long the end of the interpreter waits for a pool, in seconds; and for one that is still in use.

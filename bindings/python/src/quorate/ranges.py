@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
 
-class Range(Generic[T]):
+class Range[T]:
     """The values between two bounds, with the attributes of psycopg's class. None is no bound. `bounds` says which of them
     belong to the range: `[)`, `(]`, `()` or `[]`."""
 

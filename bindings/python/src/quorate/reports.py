@@ -8,16 +8,16 @@ import uuid
 from collections.abc import Callable
 from ctypes import c_void_p, string_at
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Union
+from typing import Any, NamedTuple
 
 from quorate import _declarations as c
 from quorate._errors import Error, ProgrammingError, _read
 from quorate._library import library, record_of, text_at, text_of
 
-Attributes = dict[str, Union[str, int, float, bool]]
+Attributes = dict[str, str | int | float | bool]
 # No text has a NUL after it, so its pointer is read as a number.
 _address = c_void_p.from_buffer
-_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
 
 class SpanEvent(NamedTuple):

@@ -11,13 +11,13 @@ from collections import namedtuple
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from functools import lru_cache, partial
-from typing import Any, Union
+from typing import Any
 
 from quorate._errors import NotSupportedError
 from quorate._statements import quoted
 
 RowMaker = Callable[[tuple[Any, ...]], Any]
-RowFactory = Union[Callable[[Sequence[str]], RowMaker], Callable[[Any, Any], Any]]
+RowFactory = Callable[[Sequence[str]], RowMaker] | Callable[[Any, Any], Any]
 """A callable that receives the column names and returns a function that builds a row from its values. As in sqlite3, it
 may instead receive the cursor and the values and return the row, as `sqlite3.Row` does."""
 

@@ -14,5 +14,5 @@ suite-orm-values: export QUORATE_MATRIX := whole
 suite-orm-values:
 	@scripts/install-deps.sh python
 	$(DEBUG_BUILD)
-	cd bindings/python && ../../$(PYTHON) -m pytest -q -s tests/test_sqlalchemy_matrix.py
+	cd bindings/python && '$(CURDIR)/$(PYTHON)' -m pytest -q -s tests/test_sqlalchemy_matrix.py
 	$(WITH_DJANGO) long-term -m pytest -q -s test_matrix.py

@@ -11,7 +11,6 @@ import os
 import re
 import sqlite3
 import struct
-import sys
 import uuid
 import zoneinfo
 from collections import Counter
@@ -217,7 +216,6 @@ def pattern(random, depth=0):
     return "|".join(branch() for _ in range(random.choice([1, 1, 1, 2])))
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="this Python has no atomic groups")
 @pytest.mark.filterwarnings("ignore::FutureWarning", "ignore::DeprecationWarning")
 def test_regexp(both, random):
     counts = Counter()

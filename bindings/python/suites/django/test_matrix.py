@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
@@ -15,7 +15,7 @@ from django.db.models import Case, F, Func, Max, Value, When
 from django.db.models.functions import Cast, Coalesce, Greatest
 from verdicts import IS_WHOLE, judge
 
-NOON = datetime(2024, 3, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2024, 3, 1, 12, tzinfo=UTC)
 # A field, a value that it holds, and a value nearby.
 SUBJECTS: dict[str, tuple[Any, Any, Any]] = {
     "integer": (models.BigIntegerField, 2**53, 2**53 + 1),

@@ -198,6 +198,7 @@ fn shown_by(
             return (answer == *b"N").then(Vec::new);
         }
     }
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .ok()?
@@ -279,6 +280,7 @@ mod tests {
             rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(end.cast_unsigned());
         let certificate = params.self_signed(&key).unwrap();
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()

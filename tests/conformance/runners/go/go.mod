@@ -1,6 +1,6 @@
 module github.com/quorate/quorate/tests/conformance/runners/go
 
-go 1.19
+go 1.27.0
 
 require github.com/quorate/quorate/bindings/go v0.0.0
 

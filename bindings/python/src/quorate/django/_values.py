@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterable, Mapping
-from typing import Any, Union
+from typing import Any
 
 import quorate
 from quorate._converters import Converters
 from quorate._query import PLAIN
 
 Row = tuple[Any, ...]
-Parameters = Union[Row, dict[str, Any]]
+Parameters = Row | dict[str, Any]
 
 CONVERTERS = Converters(quorate.PARSE_DECLTYPES | quorate.PARSE_COLNAMES, known=sqlite3.converters)
 

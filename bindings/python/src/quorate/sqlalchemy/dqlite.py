@@ -10,7 +10,7 @@ import datetime
 import decimal
 import re
 from collections.abc import Callable
-from typing import Any, Optional
+from typing import Any
 from weakref import WeakSet
 
 from sqlalchemy import cast, type_coerce
@@ -26,11 +26,11 @@ from quorate.sqlalchemy.literals import inline_parameters
 
 # The number of parameters that every server accepts.
 _FEW = 255
-Processor = Optional[Callable[[Any], Any]]
+Processor = Callable[[Any], Any] | None
 
 # The digits that each float keeps.
 _DIGITS = 15
-_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+_EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 # A time as any client writes it, with or without an offset; or seconds since 1970.
 _TIME = re.compile(
     r"(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d)(?::(\d\d)(?:\.(\d{1,6})\d*)?)? ?(?:(Z)|([+-]\d\d):?(\d\d))?)?|(-?\d+)",
@@ -77,7 +77,7 @@ class _DateTime(base.DATETIME):
                     "a DateTime without a time zone takes no local time with an offset: pass a naive time or UTC, or declare "
                     "DateTime(timezone=True); convert the rows that have an offset with quorate convert-times"
                 )
-            return f"{to_text(value.astimezone(datetime.timezone.utc))}+00:00"
+            return f"{to_text(value.astimezone(datetime.UTC))}+00:00"
 
         return process
 
@@ -90,7 +90,7 @@ class _DateTime(base.DATETIME):
         def process(value: Any) -> Any:
             moment = _read_time(value) if isinstance(value, str) and not own else value
             if type(moment) is datetime.date:
-                moment = datetime.datetime.combine(moment, datetime.time(), datetime.timezone.utc)
+                moment = datetime.datetime.combine(moment, datetime.time(), datetime.UTC)
             if not isinstance(moment, datetime.datetime):
                 return from_text(value)
             return moment if self.timezone else moment.replace(tzinfo=None)

@@ -326,7 +326,7 @@ class PicodataIdentifierPreparer(compiler.IdentifierPreparer):
 def _literal(value: datetime.date) -> str:
     """Return a point in time as a literal. One without an offset is in UTC, like a parameter."""
     if isinstance(value, datetime.datetime) and value.tzinfo is not None:
-        value = value.astimezone(datetime.timezone.utc).replace(tzinfo=None)
+        value = value.astimezone(datetime.UTC).replace(tzinfo=None)
     return f"CAST('{value.isoformat()}' AS DATETIME)"
 
 

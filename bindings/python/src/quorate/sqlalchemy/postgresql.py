@@ -8,7 +8,7 @@ from __future__ import annotations
 import decimal
 import re
 from collections.abc import Callable, Mapping
-from typing import Any, Optional
+from typing import Any
 from urllib.parse import quote
 
 from sqlalchemy import types as sqltypes
@@ -32,7 +32,7 @@ _THEIRS: dict[Any, Any] = PGDialect_psycopg.colspecs
 _NEED_MODULE = (sqltypes.JSON, ranges.AbstractRange)
 _COMMENT = re.compile(r"--.*|/\*[\s\S]*?\*/")
 
-Processor = Optional[Callable[[Any], Any]]
+Processor = Callable[[Any], Any] | None
 
 
 def _with_cast(kind: Any) -> Any:

@@ -32,7 +32,6 @@ from quorate.sqlite3._session import Session
 from quorate.stats import read_stat
 
 C = TypeVar("C", bound=Cursor)
-Made = TypeVar("Made", bound="Connection")
 
 
 def _forwarded(name: str) -> Callable[..., Any]:
@@ -299,7 +298,7 @@ def _checked_autocommit(value: object) -> bool | int:
 
 
 @overload
-def connect(
+def connect[Made: "Connection"](
     database: Database,
     timeout: float = 5.0,
     detect_types: int = 0,

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import sys
 import time
-import warnings
 from typing import TYPE_CHECKING, Any, Final
 
 from quorate._adapters import (
@@ -100,9 +98,6 @@ def __getattr__(name: str) -> Any:
     """Return SQLite's constants, and the SQLite version that embedded databases use."""
     if name.startswith(("SQLITE_", "version")) and hasattr(_standard, name):
         return getattr(_standard, name)
-    if name == "OptimizedUnicode" and sys.version_info < (3, 12):
-        warnings.warn("OptimizedUnicode is another name of str, which Python 3.12 has removed", DeprecationWarning, 2)
-        return str
     if name not in ("sqlite_version", "sqlite_version_info"):
         raise AttributeError(f"module 'quorate.sqlite3' has no attribute {name!r}")
     if not _versions:

@@ -1,7 +1,7 @@
 // A program for go-dqlite. original_test.go builds it as it is, and again with the replacement.
 module calls
 
-go 1.19
+go 1.27.0
 
 require github.com/canonical/go-dqlite/v3 v3.0.4
 
