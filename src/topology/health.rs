@@ -207,10 +207,7 @@ impl Breaker {
                     failures.pop_front();
                 }
                 failures.push_back(now);
-                if failures.len() < self.config.failures.max(1) as usize {
-                    return false;
-                }
-                true
+                failures.len() >= self.config.failures.max(1) as usize
             }
             State::Open { .. } | State::HalfOpen { .. } => false,
         };

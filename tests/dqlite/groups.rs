@@ -72,7 +72,11 @@ type Answer = Result<u64, i32>;
 
 fn in_sqlite(sqlite: &rusqlite::Connection, (sql, params): Write) -> Answer {
     let answer = sqlite.execute(sql, params).map(|rows| rows as u64);
-    answer.map_err(|error| error.sqlite_error().map_or(1, |error| error.extended_code))
+    answer.map_err(|error| {
+        error
+            .sqlite_error()
+            .map_or(1, |error| error.extended_code.get())
+    })
 }
 
 fn content_query(table: &str) -> String {

@@ -46,11 +46,11 @@ impl<'b> Plain<'b> {
         }
         for column in 0..row.len() {
             match row.cell(column) {
-                Some(Cell::Null) => self.out.put([b'N']),
+                Some(Cell::Null) => self.out.put(*b"N"),
                 Some(Cell::Bool(truth)) => self.truth(truth),
                 Some(Cell::Int(integer)) => self.integer(integer),
                 Some(Cell::Float(real)) => {
-                    self.out.put([b'g']);
+                    self.out.put(*b"g");
                     self.out.put(real.to_le_bytes());
                 }
                 Some(Cell::Blob(span)) => self.sized(b's', row.span(span)),

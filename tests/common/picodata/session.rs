@@ -93,8 +93,8 @@ struct Silent;
 impl Session {
     pub fn new(node: usize) -> Session {
         let mut context = DecodeContext::default();
-        context.awaiting_ssl = true;
-        context.awaiting_startup = true;
+        context.awaiting_frontend_ssl = true;
+        context.awaiting_frontend_startup = true;
         Session {
             node,
             secure: false,
@@ -120,7 +120,7 @@ impl Session {
             let message = match Message::decode(&mut self.input, &self.context) {
                 Ok(Some(message)) => message,
                 Ok(None) => return Verdict::Open,
-                Err(_) if self.context.awaiting_startup => return Verdict::Closed,
+                Err(_) if self.context.awaiting_frontend_startup => return Verdict::Closed,
                 Err(error) => {
                     self.refuse(&PgError::new("58030", format!("IO error: {error}")));
                     self.flush(output);
@@ -158,7 +158,7 @@ impl Session {
                         Verdict::Open
                     });
                 }
-                Negotiation::None => self.context.awaiting_ssl = false,
+                Negotiation::None => self.context.awaiting_frontend_ssl = false,
                 _ => return Err(Silent),
             },
             (Phase::Greeting, Message::CancelRequest(_)) => {
@@ -262,7 +262,7 @@ impl Session {
                 Authentication::SASL(vec!["SCRAM-SHA-256".to_owned()])
             }
         };
-        self.context.awaiting_startup = false;
+        self.context.awaiting_frontend_startup = false;
         self.say(Answer::Authentication(request));
         Ok(())
     }

@@ -16,7 +16,7 @@ const MAX_TITLES: usize = 10;
 /// The most bytes of such a line, and of that with the names. Each is read with every delimiter.
 pub(super) const MAX_HEADER: usize = 1 << 20;
 
-pub(super) const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+pub(super) const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// The column that a field belongs to.
 struct Field {
