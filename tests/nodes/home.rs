@@ -127,7 +127,7 @@ fn a_user() {
     for line in std::io::stdin().lines() {
         let line = line.unwrap();
         if line == "fill" {
-            for number in count(&pool).. {
+            for number in count(&pool)..i64::MAX {
                 pool.exec("INSERT INTO t VALUES (?)", (number,)).unwrap();
                 println!("\n=> {number}");
             }
