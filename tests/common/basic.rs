@@ -116,11 +116,13 @@ pub fn not_run(reason: &str) {
     report("NOT RUN", reason);
 }
 
-/// Returns the directory of the build profile, such as `target/debug`. Tests, benchmarks and examples are one level
-/// below it. Cargo tells its paths only to the package under test.
+/// Returns the directory of the build profile, such as `target/debug`. Below it, examples are in `examples`, and tests and benchmarks
+/// in `build/PACKAGE/HASH/out`. Cargo tells its paths only to the package under test.
 pub fn build_directory() -> PathBuf {
     let test = std::env::current_exe().unwrap();
-    test.ancestors().nth(2).unwrap().to_owned()
+    let is_example = test.parent().unwrap().ends_with("examples");
+    let levels = if is_example { 2 } else { 5 };
+    test.ancestors().nth(levels).unwrap().to_owned()
 }
 
 /// Returns the program `quorate` that was built with the running test.

@@ -131,7 +131,7 @@ def build(page: Page, root: Path, folder: Path, go: list[str]) -> list[str] | No
     if page.language == "python":
         return [sys.executable, str(source)]
     program = str(folder / "program")
-    crate = ["--extern", f"quorate={DEBUG}/libquorate.rlib", "-L", f"dependency={DEBUG}/deps"]
+    crate = ["--extern", f"quorate={DEBUG}/libquorate.rlib", *(f"-Ldependency={one}" for one in DEBUG.glob("build/*/*/out"))]
     command = {
         "rust": ["rustc", "--edition=2024", "-Dwarnings", "-Cstrip=debuginfo", *crate, "-o", program, str(source)],
         "go": [*go, "build", "-o", program, str(source)],

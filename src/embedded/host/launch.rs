@@ -229,10 +229,11 @@ fn programs() -> Vec<PathBuf> {
     let mut folders = Vec::new();
     if let Some(folder) = own.as_deref().and_then(Path::parent) {
         folders.push(folder.to_owned());
-        // cargo puts tests and examples into these folders, below the program.
-        if folder.ends_with("deps") || folder.ends_with("examples") {
-            folders.extend(folder.parent().map(Path::to_owned));
-        }
+        // Below the program, cargo puts examples into `examples`, and tests into `build/PACKAGE/HASH/out`.
+        let build = (folder.ancestors().nth(3)).filter(|one| one.ends_with("build"));
+        let of_tests = build.filter(|_| folder.ends_with("out"));
+        let below = of_tests.or(folder.ends_with("examples").then_some(folder));
+        folders.extend(below.and_then(Path::parent).map(Path::to_owned));
         // `lib` and `lib/x86_64-linux-gnu` of an installation.
         let is_lib = |lib: &&Path| lib.ends_with("lib") || lib.ends_with("lib64");
         let lib = folder.ancestors().take(2).find(is_lib);
