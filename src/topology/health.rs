@@ -199,20 +199,20 @@ impl Breaker {
     /// Records that the instance failed. Returns true if that opened the breaker.
     pub(crate) fn failed(&self, now: Instant) -> bool {
         let mut state = self.state.lock();
-        let opened = match &mut *state {
-            State::Closed(failures) => {
-                while failures.front().is_some_and(|first| {
-                    now.saturating_duration_since(*first) >= self.config.window
-                }) {
-                    failures.pop_front();
-                }
-                failures.push_back(now);
-                failures.len() >= self.config.failures.max(1) as usize
+        if let State::Closed(failures) = &mut *state {
+            while failures
+                .front()
+                .is_some_and(|first| now.saturating_duration_since(*first) >= self.config.window)
+            {
+                failures.pop_front();
             }
-            State::Open { .. } | State::HalfOpen { .. } => false,
-        };
-        *state = State::Open { since: now };
-        opened
+            failures.push_back(now);
+            if failures.len() < self.config.failures.max(1) as usize {
+                return false;
+            }
+        }
+        let before = std::mem::replace(&mut *state, State::Open { since: now });
+        matches!(before, State::Closed(_))
     }
 
     /// Opens the breaker, whatever was counted. Returns true if it was closed.
