@@ -531,7 +531,7 @@ impl Table {
             .error(format!("cannot {verb}: {error}{fix}"))
             .with_source(error);
         match code {
-            Some(code) => error.with_code(code.get()),
+            Some(code) => error.with_code(code),
             None => error,
         }
     }

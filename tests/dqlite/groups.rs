@@ -72,11 +72,7 @@ type Answer = Result<u64, i32>;
 
 fn in_sqlite(sqlite: &rusqlite::Connection, (sql, params): Write) -> Answer {
     let answer = sqlite.execute(sql, params).map(|rows| rows as u64);
-    answer.map_err(|error| {
-        error
-            .sqlite_error()
-            .map_or(1, |error| error.extended_code.get())
-    })
+    answer.map_err(|error| error.sqlite_error().map_or(1, |error| error.extended_code))
 }
 
 fn content_query(table: &str) -> String {

@@ -97,11 +97,7 @@ fn generated_loads_leave_what_one_row_at_a_time_leaves_in_sqlite() {
                 // The rows behind the one that fails are not run.
                 let error =
                     node.exec_many(&sql, rows[start..].iter().take(index - start + 3).copied());
-                assert_eq!(
-                    error.unwrap_err().code(),
-                    code.map(i32::from),
-                    "seed {seed}, row {index}"
-                );
+                assert_eq!(error.unwrap_err().code(), *code, "seed {seed}, row {index}");
                 (start, failures) = (index + 1, failures + 1);
             }
         }

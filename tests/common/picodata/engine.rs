@@ -161,7 +161,7 @@ impl Engine {
             .db
             .prepare_cached(sql)
             .map_err(|error| refusal(&error))?;
-        let columns = statement.columns().map(|column| {
+        let columns = statement.columns().into_iter().map(|column| {
             (
                 column.name().to_owned(),
                 column.decl_type().and_then(Type::declared),

@@ -58,7 +58,7 @@ fn in_sqlite(sqlite: &rusqlite::Connection, sql: &str) -> Answer {
     };
     result.unwrap_or_else(|error| match error {
         rusqlite::Error::SqlInputError { error, .. } | rusqlite::Error::SqliteFailure(error, _) => {
-            Answer::Failure(error.extended_code.get() as u64)
+            Answer::Failure(error.extended_code as u64)
         }
         other => panic!("{sql}: {other}"),
     })

@@ -182,7 +182,7 @@ mod tests {
                 continue;
             };
             let code = error.sqlite_error().unwrap().extended_code;
-            let error = crate::dqlite::outcome::statement_error(code.get() as u64, "");
+            let error = crate::dqlite::outcome::statement_error(code as u64, "");
             let mut program = Program::default();
             let mut explain = sqlite.prepare(&format!("EXPLAIN {write}")).unwrap();
             let mut rows = explain.query([]).unwrap();
