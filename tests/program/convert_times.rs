@@ -157,3 +157,26 @@ fn no_trigger_and_no_action_of_a_foreign_key_runs() {
     db.pool.exec("UPDATE day SET at = at", ()).unwrap();
     assert_eq!(db.texts(joined), ["2024-03-01 10:00:00+00:00 1"]);
 }
+
+#[test]
+fn a_day_stays_its_day() {
+    let db = Database::with(
+        "CREATE VIRTUAL TABLE notes USING fts5(body); CREATE TABLE notes_log (day DATE);
+         INSERT INTO notes_log VALUES ('1990-02-03 00:00:00+08:00'), ('1990-02-04 00:00:00-05:00'), ('1990-02-05'), (19900206)",
+    );
+    db.convert(&["notes_log.day"]).good();
+    let days = ["1990-02-03", "1990-02-04", "1990-02-05", "19900206"];
+    assert_eq!(db.texts("SELECT day || '' FROM notes_log"), days);
+}
+
+#[test]
+fn no_row_loses_the_row_that_it_refers_to() {
+    let db = Database::with(
+        "CREATE TABLE day (day TEXT PRIMARY KEY); INSERT INTO day VALUES ('2024-03-01');
+         CREATE TABLE sale (at DATETIME, day TEXT AS (substr(at, 1, 10)) STORED REFERENCES day);
+         INSERT INTO sale VALUES ('2024-03-01 02:00:00+08:00')",
+    );
+    let ended = db.convert(&["sale.at"]);
+    assert!(ended.err.contains("rows of sale would lose"), "{ended:?}");
+    assert_eq!(db.texts("SELECT day FROM sale"), ["2024-03-01"]);
+}

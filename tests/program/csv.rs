@@ -296,6 +296,25 @@ fn a_damaged_file_is_not_imported_in_silence() {
 }
 
 #[test]
+fn imported_times_sort_by_their_instants_and_a_printed_float_is_that_float() {
+    let cluster = Cluster::start(1);
+    let url = format!("dqlite://{}/app", cluster.address(0));
+    let create = "create table t (at datetime, n numeric)";
+    let steps = [
+        "--no-header",
+        &url,
+        create,
+        ".import - t",
+        "select n from t order by at",
+    ];
+    let file = "at,n\n2024-03-31T03:00:00+01:00,3\n2024-03-31T00:30:00+00:00,0.30000000000000004\n2024-03-31T01:00:00Z,9007199254740993.0\n";
+    assert_eq!(
+        pipe(&steps, file).good(),
+        "0.30000000000000004\n9007199254740993\n3\n"
+    );
+}
+
+#[test]
 fn a_file_as_people_or_pandas_write_it_gives_the_rows_of_the_clean_one() {
     let options = PostgresOptions::new().user("app", "T0psecret", Auth::Trust);
     let (postgres, cluster) = (PostgresCluster::start(&options), Cluster::start(1));
@@ -304,6 +323,7 @@ fn a_file_as_people_or_pandas_write_it_gives_the_rows_of_the_clean_one() {
         "id, city, n, ratio, born\n1, Paris, 7, Infinity, 1990/02/03\n2, \"Rome, Italy\", , , \n3, , 8, -Infinity, 1990/12/13",
         "\"id\"; \"city\"; \"n\"; \"ratio\"; \"born\"\r\n1; \"Paris\"; 7; inf; 3 Feb 1990\r\n2; Rome, Italy; ; ;\r\n3;; 8; -inf; Dec 13, 1990\r\n",
         "id | city        | n | ratio | born\n1  | Paris       | 7 | inf   | 03-Feb-1990\n2  | Rome, Italy |   |       |\n3  |             | 8 | -inf  | 1990.12.13\n",
+        "id,city,n,ratio,born\n1,Paris,7,inf,1990-02-03 00:00:00+08:00\n2,\"Rome, Italy\",,,\n3,,8,-inf,1990-12-13 00:00:00-05:00\n",
         "id,city,n,ratio,born\n1,Paris,7.0,inf,1990-2-3\n2,\"Rome, Italy\",\"\",\"\",\"\"\n3,,8.0,-inf,13 December 1990\n",
     ];
     for url in [
@@ -328,6 +348,9 @@ fn a_file_as_people_or_pandas_write_it_gives_the_rows_of_the_clean_one() {
                 "id,city\n1, Paris\n2, Rome\n",
                 "line 2 has a space behind each",
             ),
+            ("id,city,n\n1, Paris,\n", "line 2 has a space behind each"),
+            ("id,city\n1, Paris\n2,\n", "line 2 has a space behind each"),
+            ("born\nMay 2024\n", "May 2024"),
             ("born\n3 Feb 90\n", "column born"),
             ("born\n01-02-03\n", "column born"),
         ] {

@@ -2,7 +2,7 @@
 
 pub(crate) mod columns;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use clap::Args;
@@ -16,13 +16,14 @@ use columns::{Catalog, Column, all_rows, as_stored, command, quoted};
 const DESCRIPTION: &str = "\
 Rewrites each time in the named columns as the same instant in UTC, in the
 format that the driver writes: 2024-03-01 10:00:00+00:00. A time without an
-offset is taken as UTC. The offsets are not kept. Values that are no times stay
-as they are. quorate check names the columns that need this.
+offset is taken as UTC. The offsets are not kept. In a DATE column, a local
+midnight keeps its day. Values that are no times stay as they are. quorate check
+names the columns that need this.
 
 All columns are converted in one transaction, which holds the write lock. No
-trigger runs, and no other column changes. Columns that a foreign key ties
-together must be named together. If two rows would get the same unique key,
-they are listed, and nothing is changed.
+trigger runs, and of the other columns only generated ones change. Columns that
+a foreign key ties together must be named together. If two rows would get the
+same unique key, they are listed, and nothing is changed.
 
 First stop the programs that write other formats, such as those that pass local
 times to quorate 0.6 or to go-dqlite.";
@@ -77,6 +78,8 @@ pub(crate) fn run(options: &Options) -> Result<(), Stop> {
         let change = (column, column.of_time(format_of(&mut transaction, &tied)?));
         tables.entry(&*column.table).or_default().push(change);
     }
+    let children = catalog.children(|name| tables.keys().any(|one| one.eq_ignore_ascii_case(name)));
+    let orphans_before = orphans(&mut transaction, &children)?;
     let (mut summary, mut reasons) = (Vec::new(), Vec::new());
     for (table, changes) in &tables {
         for change in changes {
@@ -90,8 +93,27 @@ pub(crate) fn run(options: &Options) -> Result<(), Stop> {
             reasons.join("; ")
         )));
     }
+    let counts = orphans(&mut transaction, &children)?
+        .into_iter()
+        .zip(orphans_before);
+    if let Some((child, _)) =
+        (children.iter().zip(counts)).find(|(_, (after, before))| after > before)
+    {
+        return Err(refused(format!(
+            "nothing was changed, because rows of {child} would lose the rows that they refer to: a key is generated from these \
+             times, or its two ends have different types; convert them by UPDATE"
+        )));
+    }
     transaction.commit()?;
     summary.iter().try_for_each(|line| say(&escape(line)))
+}
+
+/// Counts for each table the rows that refer to a missing one.
+fn orphans(connection: &mut Connection, tables: &BTreeSet<&str>) -> Result<Vec<u64>> {
+    let sql = "SELECT count(*) FROM pragma_foreign_key_check(?1)";
+    (tables.iter())
+        .map(|table| connection.query_row(sql, [*table]))
+        .collect()
 }
 
 fn find<'a>(catalog: &'a Catalog, name: &str) -> Result<&'a Column, Stop> {

@@ -1,19 +1,21 @@
 //! The columns of a dqlite database, and the SQL that reads the times in them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use quorate::{Config, Connection, FromRow, Params, Result};
 
-/// The tables of a virtual one have its name before theirs, and only its module may write to them.
-const COLUMNS: &str = "SELECT own.name, part.name, upper(part.type) FROM sqlite_master AS own, pragma_table_info(own.name) AS part \
-    WHERE own.type = 'table' AND own.rootpage > 0 AND substr(own.name, 1, 7) <> 'sqlite_' AND NOT EXISTS (SELECT 1 FROM sqlite_master \
-    WHERE type = 'table' AND rootpage = 0 AND substr(own.name, 1, length(name) + 1) = name || '_') ORDER BY own.name, part.cid";
+/// Only its module may write to the tables of a virtual one, whose type is `shadow`.
+const COLUMNS: &str = "SELECT own.name, part.name, upper(part.type) FROM pragma_table_list AS own, pragma_table_info(own.name) AS part \
+    WHERE own.schema = 'main' AND own.type = 'table' AND substr(own.name, 1, 7) <> 'sqlite_' ORDER BY own.name, part.cid";
 const LINKS: &str = "SELECT own.name, link.`from`, link.`table`, \
     coalesce(link.`to`, (SELECT name FROM pragma_table_info(link.`table`) WHERE pk = link.seq + 1), '') \
     FROM sqlite_master AS own, pragma_foreign_key_list(own.name) AS link WHERE own.type = 'table' AND own.rootpage > 0";
 
 /// The Unix times of the years 1 to 9999, which the driver reads as times.
 const SECONDS: &str = "BETWEEN -62135596800 AND 253402300799";
+/// These may as well be dates without separators, or days as spreadsheets count them.
+const AMBIGUOUS: &str = "BETWEEN 1 AND 99999999";
 
 /// Returns a configuration with which statements and values pass unchanged.
 pub(crate) fn as_stored(config: &Config) -> Result<Config> {
@@ -61,20 +63,27 @@ impl Column {
     /// | `stored` | that text; for a Unix time, `2024-03-01 08:00:00` |
     /// | `zone` | `+02:00`; or `Z`, or empty |
     /// | `fraction` | `50` |
-    /// | `utc` | `2024-03-01 08:00:00` |
+    /// | `utc` | `2024-03-01 08:00:00`; in a DATE column, a local midnight is that of its day |
     pub(crate) fn of_time(&self, result: &str) -> String {
         let column = self.sql();
         let is_unix = match &*self.declared {
             "DATE" | "DATETIME" | "TIMESTAMP" => {
-                format!("typeof({column})='integer' AND {column} {SECONDS}")
+                format!(
+                    "typeof({column})='integer' AND {column} {SECONDS} AND {column} NOT {AMBIGUOUS}"
+                )
             }
             _ => "0".to_owned(),
         };
+        let is_day = u8::from(self.declared == "DATE");
+        let utc = format!(
+            "CASE WHEN {is_day} AND clock GLOB '* 00:00:00' AND trim(fraction,'0')='' THEN clock \
+             ELSE datetime(clock,-(substr(zone,1,3)*60+(substr(zone,1,1)||substr(zone,5)))||' minutes') END AS utc"
+        );
         let steps = [
             "CASE WHEN stored GLOB '*Z' THEN 'Z' WHEN stored GLOB '*:*[+-][0-9][0-9]:[0-9][0-9]' THEN substr(stored,-6) ELSE '' END AS zone",
             "replace(substr(stored,1,length(stored)-length(zone)),'T',' ') AS local",
             "substr(local||substr(' 00:00:00',length(local)-9),1,19) AS clock, substr(local,21) AS fraction",
-            "datetime(clock,-(substr(zone,1,3)*60+(substr(zone,1,1)||substr(zone,5)))||' minutes') AS utc",
+            &utc,
         ];
         let stored = format!(
             "SELECT CASE WHEN {is_unix} THEN datetime({column},'unixepoch') ELSE {column} END AS stored"
@@ -111,6 +120,13 @@ impl Catalog {
             columns: columns.into_iter().map(column).collect(),
             links: all_rows(connection, LINKS, ())?,
         })
+    }
+
+    /// Returns the tables whose foreign keys begin or end in one of these.
+    pub(crate) fn children(&self, is_meant: impl Fn(&str) -> bool) -> BTreeSet<&str> {
+        let linked =
+            (self.links.iter()).filter(|(child, _, parent, _)| is_meant(child) || is_meant(parent));
+        linked.map(|(child, ..)| &**child).collect()
     }
 
     /// Returns a column, and all that foreign keys tie to it.

@@ -22,7 +22,8 @@ pub(super) fn with_iso_date(text: &str) -> Cow<'_, str> {
     let read = |format| {
         let (date, rest) = NaiveDate::parse_and_remainder(text, format).ok()?;
         let mut numbers = text[..text.len() - rest.len()].split(|c: char| !c.is_ascii_digit());
-        let has_year = numbers.any(|digits| digits.len() == 4) && date.year() >= 0;
+        // A space of a format also matches nothing, which would make `May 2024` the 20th of May in the year 24.
+        let has_year = numbers.any(|digits| digits.len() == 4 && digits.parse() == Ok(date.year()));
         let is_whole = rest.is_empty() || rest.starts_with([' ', 'T']);
         (has_year && is_whole).then(|| format!("{date}{rest}"))
     };
@@ -52,6 +53,13 @@ mod tests {
                     assert_eq!(with_iso_date(&text), format!("{date}{time}"), "{text}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_month_is_no_date() {
+        for text in ["May 2024", "February 1990"] {
+            assert_eq!(with_iso_date(text), text);
         }
     }
 

@@ -30,6 +30,8 @@ pub(in crate::sql) enum Kind {
     Blob,
     /// A time that SQLite stores as text, or as a number of seconds since 1970, and parses itself.
     SqliteTime,
+    /// The same for a column of days, in which a local midnight is its day.
+    SqliteDate,
     /// A time that the server parses according to its own settings.
     Time,
     /// The same for a column that would drop a time of day.
@@ -49,7 +51,8 @@ impl Kind {
             // know, such as JSON or UUID, accepts every value.
             Server::Dqlite => match declared.as_str() {
                 "boolean" => Kind::BoolAsNumber,
-                "date" | "datetime" | "timestamp" => Kind::SqliteTime,
+                "date" => Kind::SqliteDate,
+                "datetime" | "timestamp" => Kind::SqliteTime,
                 // These two are integers only by the letter of the rules.
                 _ if has(&["point", "interval"]) => Kind::Any,
                 _ if has(&["int"]) => Kind::SqliteNumber,
@@ -110,18 +113,24 @@ impl Kind {
             Kind::SqliteNumber if is_changed_by_sqlite(plain) => Err(format!(
                 "{plain:?} has more digits than SQLite keeps in a number: declare the column TEXT"
             )),
-            Kind::SqliteNumber => number(plain),
+            Kind::SqliteNumber => whole_number(plain).or_else(|_| match plain.parse() {
+                // It has lost its digits before it was printed.
+                Ok(value) if f64::is_finite(value) && float(value) == plain => {
+                    Ok(Value::Float(value))
+                }
+                _ => number(plain),
+            }),
             Kind::Bool => truth(plain).map(Value::Bool),
             Kind::BoolAsNumber => match plain.parse() {
                 Ok(number) => Ok(Value::Int(number)),
                 Err(_) => truth(plain).map(|value| Value::Int(value.into())),
             },
             Kind::Blob => blob(plain),
-            Kind::SqliteTime => match plain.parse() {
+            Kind::SqliteTime | Kind::SqliteDate => match plain.parse() {
                 // A smaller number may be a day as spreadsheets count them, or a date without separators. A larger one
                 // may be in milliseconds, or a date and time without separators.
                 Ok(seconds) if plain.len() >= 9 && digits(plain) <= 10 => Ok(Value::Int(seconds)),
-                _ => sqlite_time(&with_iso_date(plain)),
+                _ => sqlite_time(&with_iso_date(plain), self == Kind::SqliteDate),
             },
             Kind::Timestamp => time(&with_iso_date(plain)).map(Value::Timestamp),
             Kind::Time | Kind::Date => match with_iso_date(plain) {
@@ -229,16 +238,20 @@ fn blob(text: &str) -> Result<Value, String> {
     })
 }
 
-/// Returns the value to store for a time. SQLite compares texts, so one with an offset is stored in UTC, as a parameter is.
-fn sqlite_time(text: &str) -> Result<Value, String> {
+/// Returns the value to store for a time. SQLite compares texts, so it is stored in UTC and without a `T`, as a parameter is.
+fn sqlite_time(text: &str, is_of_days: bool) -> Result<Value, String> {
     // PostgreSQL writes these. As texts, they are in the right order with every time.
     if matches!(text, "infinity" | "-infinity") {
         return Ok(Value::Text(text.to_owned()));
     }
     let time = time(text)?;
     if *time.offset() != Utc.fix() {
-        return Ok(Value::Timestamp(time.with_timezone(&Utc.fix())));
+        return Ok(match is_of_days && time.time() == NaiveTime::MIN {
+            true => Value::Text(time.date_naive().to_string()),
+            false => Value::Timestamp(time.with_timezone(&Utc.fix())),
+        });
     }
+    let text = &*text.replace(['T', 't'], " ").replace(['Z', 'z'], "+00:00");
     let (local, offset) = split_offset(text).map_or((text, ""), |(local, _)| (local, "+00:00"));
     // SQLite's functions need two digits for each number.
     let minute = time.format("%H:%M").to_string();

@@ -205,8 +205,8 @@ impl Layout {
     ) -> Result<Option<Checked>, String> {
         let mut rows = self.rows(file);
         let mut checked = Checked::default();
-        // The first row that looks padded although the header is not, and the number of such rows.
-        let (mut first_padded, mut padded) = (None, 0);
+        // The first row that looks padded although the header is not, and whether a row has a value without a space.
+        let (mut first_padded, mut has_tight_row) = (None, false);
         while let Some(record) = rows.next()? {
             if interrupt.was_pressed() {
                 return Ok(None);
@@ -220,16 +220,15 @@ impl Layout {
             checked.count += 1;
             if looks_padded(&record, &values) {
                 first_padded.get_or_insert(record.line);
-                padded += 1;
             }
+            let mut later = record.fields.iter().skip(1).flatten();
+            has_tight_row |= later.any(|text| !text.starts_with(' '));
             if self.is_short(&record) {
                 checked.short.get_or_insert((record.line, 0)).1 += 1;
             }
         }
         // With one delimiter, a single value that begins with a space makes its row look so.
-        if let Some(line) =
-            first_padded.filter(|_| self.fields.len() > 2 || padded == checked.count)
-        {
+        if let Some(line) = first_padded.filter(|_| self.fields.len() > 2 || !has_tight_row) {
             return Err(format!(
                 "line {line} has a space behind each delimiter, and the header in line {} has none. To drop those \
                  spaces, put one behind each delimiter of the header too; to keep them, put the values in double quotes",
@@ -329,12 +328,12 @@ impl Layout {
     }
 }
 
-/// Reports whether each delimiter of a row has a space behind it, and one of its `values` keeps that space.
+/// Reports whether each delimiter of a row has a space or an empty field behind it, and one of its `values` keeps that space.
 fn looks_padded(record: &Record, values: &[Value]) -> bool {
     let mut later = record.fields.iter().zip(&record.quoted).skip(1);
     let is_kept = |value: &Value| matches!(value, Value::Text(text) if text.starts_with(' '));
     later.all(|(text, is_quoted)| {
-        !is_quoted && text.as_ref().is_some_and(|text| text.starts_with(' '))
+        !is_quoted && text.as_ref().is_none_or(|text| text.starts_with(' '))
     }) && values.iter().skip(1).any(is_kept)
 }
 
