@@ -1,5 +1,7 @@
 //! Runs the text of one migration in the open transaction, as it is written.
 
+use std::collections::BTreeSet;
+
 use crate::connection::Connection;
 use crate::error::{Error, ErrorField, ErrorKind, Result};
 use crate::sql::{self, Facts, Text};
@@ -39,14 +41,56 @@ fn run_statements(connection: &mut Connection, text: &str) -> Result<()> {
             "it would end the transaction that records it; remove its BEGIN, COMMIT and ROLLBACK";
         return Err(at_line(Error::new(ErrorKind::Misuse, cause), text, ending));
     }
-    if statements.len() > FEW && try_whole(connection, text)? {
+    let keys = |one: &str| (!dialect.is_postgres()).then(|| wanted_keys(one)).flatten();
+    let switches_keys = statements.iter().any(|one| keys(one) == Some(false));
+    if statements.len() > FEW && !switches_keys && try_whole(connection, text)? {
         return Ok(());
     }
+    let mut wants_keys = true;
     for statement in statements {
+        wants_keys = keys(statement).unwrap_or(wants_keys);
+        if !wants_keys {
+            check_no_action(connection, statement)
+                .map_err(|error| at_line(error, text, statement))?;
+        }
         (connection.exec_text(&verbatim(connection, statement), ()))
             .map_err(|error| at_line(error, text, statement))?;
     }
     Ok(())
+}
+
+/// Returns what a `PRAGMA foreign_keys` asks for. SQLite ignores it in a transaction.
+fn wanted_keys(statement: &str) -> Option<bool> {
+    let pragma = sql::pragma(statement).filter(|one| one.name == "foreign_keys")?;
+    Some(sql::is_on(&pragma.argument?))
+}
+
+/// Fails if a statement that was meant to run without foreign keys could run an ON DELETE action.
+fn check_no_action(connection: &mut Connection, statement: &str) -> Result<()> {
+    const PARENTS: &str = "SELECT k.\"table\" FROM sqlite_master AS m, pragma_foreign_key_list(m.name) AS k, pragma_foreign_keys \
+                           WHERE foreign_keys AND m.type = 'table' AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
+    let words = |text: &str| {
+        let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+        BTreeSet::from_iter(words.map(str::to_ascii_lowercase))
+    };
+    let written = words(statement);
+    let has = |name: &str| words(name).is_subset(&written);
+    let deletes = has("delete") || has("replace into");
+    if !deletes || !Facts::of(statement, connection.dialect()).verb.is_dml() {
+        return Ok(());
+    }
+    let parents = connection
+        .query(PARENTS, ())?
+        .typed()
+        .collect::<Result<Vec<String>>>()?;
+    let Some(parent) = parents.iter().find(|one| has(one)) else {
+        return Ok(());
+    };
+    let cause = format!(
+        "PRAGMA foreign_keys does nothing in the transaction of a migration, so this may delete or change the rows that refer to \
+         {parent}; remove the pragma if that is meant, or migrate on a pool with on_connect=PRAGMA foreign_keys = OFF"
+    );
+    Err(Error::new(ErrorKind::Misuse, cause))
 }
 
 /// Returns false if one of the statements has failed, and all are undone.

@@ -302,6 +302,25 @@ fn a_migration_has_no_placeholders() {
 }
 
 #[test]
+fn a_migration_that_turns_foreign_keys_off_does_not_cascade() {
+    let db = TestDatabase::new("");
+    let mut pool = db.pool_with("");
+    let tables = "CREATE TABLE p (id INTEGER PRIMARY KEY); CREATE TABLE c (id REFERENCES p ON DELETE CASCADE);
+        INSERT INTO p VALUES (1); INSERT INTO c VALUES (1), (1)";
+    for write in ["INSERT OR REPLACE INTO p VALUES (1)", "DELETE FROM p"] {
+        let text = format!("PRAGMA foreign_keys = off;\n{write}");
+        assert_says(
+            runner(&[tables, &text]).run(&mut pool),
+            &["line 2", "on_connect"],
+        );
+    }
+    let harmless =
+        "PRAGMA foreign_keys = off; DELETE FROM c WHERE rowid = 1; PRAGMA foreign_keys = on";
+    runner(&[tables, harmless]).run(&mut pool).unwrap();
+    assert_eq!(column(&pool, "SELECT id FROM c"), [1]);
+}
+
+#[test]
 fn rows_that_had_no_parent_before_stop_no_migration() {
     let db = TestDatabase::new("");
     let mut lax = db.pool_with("on_connect=PRAGMA foreign_keys = off");
