@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::connection::Connection;
 use crate::connection::Reads;
-use crate::connection::pacing::{Paced, Roles};
+use crate::connection::pacing::{Course, Paced, Roles};
 use crate::connection::rows::Held;
 use crate::connection::skipped::Skipped;
 use crate::connection::transaction_state::TransactionState;
@@ -107,17 +107,6 @@ pub(super) enum Purpose {
     Batch,
     /// The rows of one call. As after a single statement, dqlite's transaction can go on after its error.
     Rows,
-}
-
-/// What a connection knows of a batch whose statements depend on each other.
-#[derive(Debug)]
-pub(super) struct Course {
-    pub(super) roles: Roles,
-    /// The number of results that have begun.
-    pub(super) begun: usize,
-    /// Whether the driver has to fail the transaction of a statement that fails.
-    pub(super) fails_transaction: bool,
-    paced: Option<Box<Paced>>,
 }
 
 /// How far the results of a batch have been read, without the connection that they are read from.

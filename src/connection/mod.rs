@@ -15,7 +15,7 @@
 //! | `contending` | a write that waits for the lock leaves the last connection to reads; `lock_wait`: its state |
 //! | `bounds` | deadlines that apply for a part of the time |
 //! | `rows`, `batch` | the results of a query and of a batch; `skipped`: the rest of a batch that Picodata has not run |
-//! | `pacing` | a batch whose transactions are sent in parts |
+//! | `pacing` | a batch whose transactions are sent in parts; `paced_steps`: its results |
 //! | `parked` | results that wait on the server while other statements run; `ahead`: rows that are received before one |
 //! | `scan` | the rows of a Picodata table, page by page |
 //! | `copy` | the steps of a COPY; `copy_streams`: its writer and its reader |
@@ -38,6 +38,7 @@ pub(crate) mod group;
 mod lock_wait;
 pub(crate) mod many;
 pub(crate) mod notifications;
+mod paced_steps;
 mod pacing;
 mod parked;
 mod pool_call;
@@ -60,8 +61,8 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::connection::batch::Course;
 use crate::connection::group::Turn;
+use crate::connection::pacing::Course;
 use crate::connection::recovery::RecoveringSession;
 use crate::connection::reporter::Reporter;
 use crate::connection::rows::{Held, Rows};

@@ -7,21 +7,16 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::connection::Connection;
-use crate::connection::skipped::next_step;
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{ErrorKind, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::Skipping;
-use crate::pool::driver::{BatchStep, ExecResult, Session};
-use crate::sql::{Effect, Facts, Span, Text, Texts};
+use crate::pool::driver::Session;
+use crate::sql::{Effect, Facts, Span, Texts};
 use crate::value::params::BatchItem;
-
-const NOT_RUN: &str =
-    "an earlier statement of the batch has failed in its transaction, so this one was not run";
 
 /// What a statement does to the transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Role {
+pub(super) enum Role {
     Empty,
     Plain,
     /// BEGIN or SAVEPOINT.
@@ -117,23 +112,34 @@ impl Roles {
     }
 }
 
+/// What a connection knows of a batch whose statements depend on each other.
+#[derive(Debug)]
+pub(super) struct Course {
+    pub(super) roles: Roles,
+    /// The number of results that have begun.
+    pub(super) begun: usize,
+    /// Whether the driver has to fail the transaction of a statement that fails.
+    pub(super) fails_transaction: bool,
+    pub(super) paced: Option<Box<Paced>>,
+}
+
 /// The progress of a batch that is sent in parts.
 #[derive(Debug)]
 pub(super) struct Paced {
-    unsent: VecDeque<BatchItem>,
+    pub(super) unsent: VecDeque<BatchItem>,
     /// Those of `unsent`.
     roles: VecDeque<Role>,
     /// The number of results that the session still has.
-    sent: usize,
+    pub(super) sent: usize,
     /// The role of the statement whose result is read, and whether it is meant for a transaction.
-    current: Role,
-    is_inside: bool,
+    pub(super) current: Role,
+    pub(super) is_inside: bool,
     /// Whether that statement was answered without the session.
-    is_local: bool,
+    pub(super) is_local: bool,
     /// The kind of the skipped statements' errors, while the transaction has failed.
-    failure: Option<ErrorKind>,
+    pub(super) failure: Option<ErrorKind>,
     /// The same after a deadline, a cancel or a lost connection. A later statement could overtake the one that was sent.
-    stop: Option<ErrorKind>,
+    pub(super) stop: Option<ErrorKind>,
 }
 
 impl Paced {
@@ -167,7 +173,7 @@ impl Paced {
         Ok(paced)
     }
 
-    fn begin_part(&mut self, in_transaction: bool) {
+    pub(super) fn begin_part(&mut self, in_transaction: bool) {
         self.current = self.roles.front().copied().unwrap_or(Role::Plain);
         self.is_inside = in_transaction || self.current == Role::Begin;
     }
@@ -176,64 +182,17 @@ impl Paced {
         !self.unsent.is_empty()
     }
 
-    /// Returns the result of the next statement.
-    pub(super) fn next_step(&mut self, connection: &mut Connection) -> Result<BatchStep> {
-        if self.sent == 0 && self.has_unsent() {
-            self.begin_part(connection.in_transaction());
-            let may_end = !connection.in_transaction()
-                || matches!(self.current, Role::Release | Role::Commit | Role::Rollback);
-            let local = self.answer_locally(connection);
-            self.is_local = local.is_some();
-            connection.session.batch_may_end = Some(may_end && !self.is_local);
-            if let Some(result) = local {
-                self.forget(1);
-                return result.map(|()| BatchStep::Done(ExecResult::default()));
-            }
-            let sent = connection.read_recovering(|recovering, call| {
-                call.check()?;
-                recovering.attempt(&Text::none(), call, |session, call| {
-                    self.send_part(session, call)
-                })
-            });
-            self.sent = sent.inspect_err(|_| self.forget(1))?;
-            // The part may have another session than the batch had when it was sent.
-            (connection.session).note_batch_settings(&self.unsent.make_contiguous()[..self.sent]);
-            self.forget(self.sent);
-        }
-        self.sent = self.sent.saturating_sub(1);
-        let step = connection.read(next_step)?;
-        if matches!(self.current, Role::RollbackTo | Role::Rollback) {
-            self.failure = None;
-        }
-        Ok(step)
-    }
-
-    fn forget(&mut self, count: usize) {
+    pub(super) fn forget(&mut self, count: usize) {
         self.unsent.drain(..count);
         self.roles.drain(..count);
     }
 
-    /// Returns the result of the current statement if it is not to be sent.
-    fn answer_locally(&mut self, connection: &mut Connection) -> Option<Result<()>> {
-        if let Some(kind) = self.stop {
-            let text = "the batch has ended with an earlier statement, so this one was not run";
-            return Some(Err(Error::new(kind, text)));
-        }
-        let kind = self.failure?;
-        if self.current == Role::Rollback {
-            connection.undo_failed(connection.reading.or(connection.deadline));
-            self.failure = None;
-            return Some(connection.begin_empty_result());
-        }
-        match (connection.session.transaction.lost(), self.current) {
-            (Some(lost), _) => Some(Err(lost.error())),
-            (None, Role::Empty | Role::RollbackTo) => None,
-            (None, _) => Some(Err(Error::new(kind, NOT_RUN))),
-        }
-    }
-
     /// Sends the next statements that need not wait for each other, and returns their number.
-    fn send_part(&mut self, session: &mut dyn Session, call: &Call<'_>) -> Result<usize> {
+    pub(super) fn send_part(
+        &mut self,
+        session: &mut dyn Session,
+        call: &Call<'_>,
+    ) -> Result<usize> {
         let count = match session.single_writer().map(|writer| writer.skipping()) {
             _ if self.failure.is_some() => 1,
             // PostgreSQL needs no help once the transaction that was lost has ended.
@@ -254,24 +213,6 @@ impl Paced {
         match error.item().filter(|index| (1..count).contains(index)) {
             Some(count) => session.start_batch(&unsent[..count], call).map(|()| count),
             None => Err(error),
-        }
-    }
-
-    /// Records that the current statement has failed, and rolls back if it was to end its transaction.
-    pub(super) fn note_failed(&mut self, connection: &mut Connection, error: &Error) {
-        if error.ends_call() {
-            self.stop.get_or_insert(error.kind());
-        } else if !self.is_local && connection.session.peek().is_none_or(Session::is_broken) {
-            self.stop.get_or_insert(ErrorKind::Disconnected);
-        }
-        if matches!(self.current, Role::Commit | Role::Rollback)
-            && connection.session.transaction.lost().is_none()
-            && error.outcome() != Outcome::Unknown
-        {
-            connection.undo_failed(connection.reading.or(connection.deadline));
-            self.failure = None;
-        } else if self.is_inside {
-            self.failure.get_or_insert(error.later_kind());
         }
     }
 }

@@ -6,7 +6,7 @@
 //! | `trust` | keeps an outdated statement from failing a transaction |
 //! | `declared` | prepares a text again for values that need their own types |
 //! | `run` | runs a statement, and retries it where that is harmless; `typed_params`: with parameters of the crate `postgres`; `sets`: with many sets |
-//! | `once` | runs a text that is not likely to come again, without preparing it |
+//! | `once` | runs a text that is not likely to come again, without preparing it; `seen`: which those are |
 //! | `batch` | many statements in one round trip; `shared_sync`: which of them share a Sync; `steps`: their progress |
 //! | `pipeline` | the statements of several callers in one round trip |
 //! | `commit` | a COMMIT behind statements of the driver |
@@ -28,6 +28,7 @@ mod pipeline;
 mod prepare;
 mod reset;
 pub(super) mod run;
+mod seen;
 mod sets;
 mod shared_sync;
 mod state;
@@ -73,11 +74,10 @@ use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::Response;
 use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
-use crate::postgres::session::late_stop::LateStop;
-use crate::postgres::session::once::Seen;
 use crate::postgres::session::prepare::Names;
 use crate::postgres::session::run::Run;
-use crate::postgres::session::state::{Doubts, Leftovers, Transaction};
+use crate::postgres::session::seen::Seen;
+use crate::postgres::session::state::{Doubts, LateStop, Leftovers, Transaction};
 use crate::postgres::session::steps::Steps;
 use crate::postgres::session::types::Types;
 use crate::postgres::statements::{Prepared, StatementParams};

@@ -114,7 +114,7 @@ pub(crate) use crate::sql::sharing::{History, Tables};
 pub(crate) use crate::sql::spans::Span;
 pub(crate) use crate::sql::split::{first_statement, statements};
 pub(crate) use crate::sql::sqlite::{
-    Attached, Pragma, attached, calls_optimize, dropped_table, has_conflict_clause, pragma,
+    Attached, Pragma, attached, calls_optimize, dropped_table, has_conflict_clause, pragma, quoted,
     selects_from_target, vacuums_into, with_texts,
 };
 pub(crate) use crate::sql::stored_columns::query_of_stored;

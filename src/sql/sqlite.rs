@@ -227,6 +227,11 @@ pub(crate) fn selects_from_target(query: &str, write: &str) -> bool {
     (query.windows(2)).any(|pair| matches!(&*pair[0], "from" | "join") && Some(&*pair[1]) == target)
 }
 
+/// Returns a name in backquotes. In double quotes, SQLite would take one that it does not know for a string.
+pub(crate) fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

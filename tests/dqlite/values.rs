@@ -656,7 +656,11 @@ fn a_value_that_would_become_another_is_refused() {
         let in_batch = db.send_batch(&batch).and_then(|results| results.close());
         for error in [db.exec(sql, (value,)).unwrap_err(), in_batch.unwrap_err()] {
             let found = (error.kind(), error.outcome());
-            assert_eq!(found, (ErrorKind::Misuse, Outcome::NotSent), "{error}");
+            let kind = match value {
+                ValueRef::Decimal(_) => ErrorKind::Conversion,
+                _ => ErrorKind::Misuse,
+            };
+            assert_eq!(found, (kind, Outcome::NotSent), "{error}");
         }
     }
     let sql = "SELECT count(*) FROM v WHERE x = ?1 AND id IN (SELECT value FROM json_each(?1))";

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
 use crate::dqlite::outcome::SQLITE_ERROR;
-use crate::dqlite::session::fit::offsets::items_as_sent;
+use crate::dqlite::session::fit::in_utc::items_as_sent;
 use crate::dqlite::session::kind::{Kind, is_conditional};
 use crate::dqlite::session::others::savepoint_state::{Savepoint, SchemaTraits};
 use crate::dqlite::session::pending::Step;

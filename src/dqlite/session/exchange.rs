@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::dqlite::session::fit::offsets::as_sent;
+use crate::dqlite::session::fit::in_utc::as_sent;
 use crate::dqlite::session::others::guard::may_crash_server;
 use crate::dqlite::session::others::savepoint_state::Savepoint;
 use crate::dqlite::session::statements::Statement;

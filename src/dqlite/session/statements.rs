@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::session::fit::offsets::as_sent;
+use crate::dqlite::session::fit::in_utc::as_sent;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::{DB, DqliteSession};
 use crate::dqlite::wire::request::Request;

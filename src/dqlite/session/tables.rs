@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::dqlite::channel::as_not_sent;
-use crate::dqlite::session::fit::Known;
+use crate::dqlite::session::fit::known::Known;
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::rewrite::form_lookup::Plans;
 use crate::dqlite::session::statements::Statement;
@@ -248,8 +248,4 @@ pub(super) fn columns(table: &[Column], targets: &[&Target]) -> Vec<Option<Colum
         .iter()
         .map(|one| Column::find(table, one).cloned())
         .collect()
-}
-
-pub(super) fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }

@@ -15,15 +15,8 @@ use crate::pool::opening::RunningThread;
 use crate::postgres::channel::given_up;
 use crate::postgres::login::connect::send_cancel;
 use crate::postgres::session::PostgresSession;
+use crate::postgres::session::state::LateStop;
 use crate::thread;
-
-/// The progress of a request to cancel.
-#[derive(Default)]
-pub(super) struct LateStop {
-    /// Whether the server has passed it on, once that is known.
-    has_arrived: Option<bool>,
-    waiting: Option<Arc<Waker>>,
-}
 
 impl PostgresSession {
     /// Leaves the rest of a cancellation to the next call, or else gives the session up. `has_arrived` says whether the server has

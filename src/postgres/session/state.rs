@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 
+use crate::net::waker::Waker;
 use crate::postgres::kind::Kind;
 use crate::sql::{Effect, Facts, SessionEffect};
 
@@ -110,6 +112,14 @@ impl Leftovers {
     pub(super) fn note_leaving(&mut self) {
         self.is_leaving = true;
     }
+}
+
+/// The progress of a request to cancel.
+#[derive(Default)]
+pub(super) struct LateStop {
+    /// Whether the server has passed it on, once that is known.
+    pub(super) has_arrived: Option<bool>,
+    pub(super) waiting: Option<Arc<Waker>>,
 }
 
 /// A session's reasons to doubt its statements.

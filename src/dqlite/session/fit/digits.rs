@@ -1,7 +1,7 @@
 //! Decimal numbers that a column would round. SQLite converts the text of a number to a 64-bit integer or a float, unless the column is
 //! one of texts or has no type (<https://sqlite.org/datatype3.html>, "Type Affinity").
 
-use crate::dqlite::session::fit::{Meeting, Use};
+use crate::dqlite::session::fit::known::{Meeting, Use};
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::ValueRef;
 use crate::value::decimal::{Decimal, exact_float, exact_integer};

@@ -4,56 +4,28 @@
 //! This holds with `rewrite=off` too. A statement without such a value pays one look at each parameter.
 
 mod digits;
-pub(super) mod offsets;
+pub(super) mod in_utc;
+pub(super) mod known;
+mod offsets;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::fit::offsets::{check_list, is_local, is_local_list};
+use crate::dqlite::session::fit::in_utc::is_local;
+use crate::dqlite::session::fit::known::{Meeting, Use};
+use crate::dqlite::session::fit::offsets::{check_day, check_list, is_local_list};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
 use crate::dqlite::session::tables::{Column, FOREIGN_KEYS};
 use crate::error::{Error, Result};
 use crate::net::call::Call;
-use crate::net::deadline::Deadline;
 use crate::sql::{self, Fate, Target};
 use crate::value::ValueRef;
 use crate::value::params::{BatchItem, Params, ParamsRef, at, by_position};
 
 /// The most texts that a session remembers.
 const MOST_TEXTS: usize = 1024;
-
-/// What a statement does with a parameter and a column.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Use {
-    Stored,
-    /// The result of arithmetic with it is stored.
-    Computed,
-    /// Also by a foreign key.
-    Compared,
-}
-
-/// A column that a parameter meets.
-struct Meeting {
-    parameter: usize,
-    place: Place,
-    declared: String,
-    usage: Use,
-}
-
-/// A table and its column.
-type Place = (String, String);
-
-/// What a session has learned for these checks. It holds until the schema changes.
-#[derive(Default)]
-pub(super) struct Known {
-    meetings: HashMap<String, Arc<[Meeting]>>,
-    /// The texts with a table that does not exist yet. They are remembered for one call.
-    provisional: Vec<String>,
-    /// The columns without local times, and when to look at each again.
-    in_utc: HashMap<Place, Deadline>,
-}
 
 impl DqliteSession {
     /// Reports whether any of the values may have to be refused.
@@ -126,7 +98,7 @@ impl DqliteSession {
             return false;
         };
         let fits = |(one, value): (&Meeting, _)| match is_local(value) {
-            true => known.is_in_utc(&one.place),
+            true => known.is_in_utc(&one.place) && check_day(value, one).is_ok(),
             false => digits::check(value, one).is_ok(),
         };
         check_list(sql, &values).is_ok() && self.doubtful(all, &values).all(fits)
@@ -186,7 +158,8 @@ impl DqliteSession {
         let all = self.meetings_of(sql, writes, call)?;
         for (one, value) in Vec::from_iter(self.doubtful(&all, values)) {
             let found = match is_local(value) {
-                true => self.find_local_times(&one.place, writes, call)?,
+                true => (self.find_local_times(&one.place, writes, call)?)
+                    .or_else(|| check_day(value, one).err()),
                 false => digits::check(value, one).err(),
             };
             if let Some(error) = found {

@@ -3,22 +3,21 @@
 //! Releases up to 0.6 and go-dqlite have stored each time with its own offset. Their rows would be hours off in each comparison with a
 //! time in UTC, and sort wrongly beside a new row. So a local time is refused for a column that has such rows.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
-use chrono::{DateTime, FixedOffset};
+use chrono::NaiveTime;
 
 use crate::dqlite::session::DqliteSession;
-use crate::dqlite::session::fit::{Known, Place};
+use crate::dqlite::session::fit::in_utc::has_offset;
+use crate::dqlite::session::fit::known::{Meeting, Place};
 use crate::dqlite::session::kind::Kind;
 use crate::dqlite::session::statements::Statement;
-use crate::dqlite::session::tables::quoted;
-use crate::dqlite::wire::tuple::Offsets;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
+use crate::sql::quoted;
 use crate::value::ValueRef;
-use crate::value::params::{BatchItem, OwnedParams, Params, ParamsRef, at};
+use crate::value::params::at;
 use crate::value::time::parse_timestamp;
 
 /// The rows that are read at each end of a table. All rows of a huge one would take longer than a call may.
@@ -27,13 +26,18 @@ const ROWS: u32 = 100_000;
 const REST: Duration = Duration::from_millis(100);
 const REST_FOR_ROW: Duration = Duration::from_micros(250);
 
-fn has_offset(time: &DateTime<FixedOffset>) -> bool {
-    time.offset().local_minus_utc() != 0
-}
-
-#[inline]
-pub(super) fn is_local(value: &ValueRef<'_>) -> bool {
-    matches!(value, ValueRef::Timestamp(time) if has_offset(time))
+/// Refuses a local midnight for a column of days. In UTC it would be no midnight, and east of Greenwich the day before.
+pub(super) fn check_day(value: &ValueRef<'_>, meeting: &Meeting) -> Result<()> {
+    let is_midnight = matches!(value, ValueRef::Timestamp(time) if time.time() == NaiveTime::MIN);
+    if !is_midnight || meeting.declared != "DATE" {
+        return Ok(());
+    }
+    let (table, column) = &meeting.place;
+    let text = format!(
+        "{table}.{column} is declared DATE, and this local midnight would not stay that day, since it is sent in UTC; pass a \
+         date, or midnight in UTC"
+    );
+    Err(Error::new(ErrorKind::Conversion, text))
 }
 
 /// Reports whether a value is an [`Array`](crate::Array) with a local time.
@@ -55,49 +59,6 @@ pub(super) fn check_list(sql: &str, values: &[ValueRef<'_>]) -> Result<()> {
         .map_or(Ok(()), |index| {
             Err(at(index, Error::new(ErrorKind::Conversion, text)))
         })
-}
-
-/// Calls `then` with the values as the server gets them.
-pub(in crate::dqlite::session) fn as_sent<R>(
-    offsets: Offsets,
-    params: ParamsRef<'_>,
-    then: impl FnOnce(ParamsRef<'_>) -> R,
-) -> R {
-    match params {
-        _ if offsets == Offsets::Kept || !params.any(is_local) => then(params),
-        ParamsRef::Positional(values) => {
-            let sent = values.iter().map(|value| offsets.apply(*value));
-            then(ParamsRef::Positional(&Vec::from_iter(sent)))
-        }
-        ParamsRef::Named(named) => {
-            let sent = (named.iter()).map(|(name, value)| (*name, offsets.apply(*value)));
-            then(ParamsRef::Named(&Vec::from_iter(sent)))
-        }
-    }
-}
-
-/// Like [`as_sent`], for the statements of a batch.
-pub(in crate::dqlite::session) fn items_as_sent(
-    offsets: Offsets,
-    items: &[BatchItem],
-) -> Result<Cow<'_, [BatchItem]>> {
-    let mut all = Cow::Borrowed(items);
-    for (index, item) in items.iter().enumerate() {
-        let sent = item.params.with_values(|params| {
-            let differs = offsets == Offsets::Utc && params.any(is_local);
-            Ok(differs.then(|| as_sent(offsets, params, |sent| OwnedParams::from(sent))))
-        })?;
-        if let Some(sent) = sent {
-            all.to_mut()[index].params = sent;
-        }
-    }
-    Ok(all)
-}
-
-impl Known {
-    pub(super) fn is_in_utc(&self, place: &Place) -> bool {
-        (self.in_utc.get(place)).is_some_and(|until| !until.has_passed())
-    }
 }
 
 impl DqliteSession {

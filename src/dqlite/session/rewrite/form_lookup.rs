@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::dqlite::session::rewrite::operands::times::Time;
-use crate::dqlite::session::tables::quoted;
 use crate::error::{Error, ErrorKind};
+use crate::sql::quoted;
 use crate::value::{Value, ValueRef};
 
 /// What a statement does with a value and a column. A later one asks more of the value's form.
