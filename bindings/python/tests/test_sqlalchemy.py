@@ -16,7 +16,7 @@ import sqlalchemy as sa
 from quorate.sqlalchemy.dqlite import DqliteDialect
 from quorate.sqlalchemy.picodata import PicodataDialect
 from sqlalchemy.engine import make_url
-from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, relationship
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, aliased, mapped_column, relationship
 
 
 class Base(DeclarativeBase):
@@ -115,6 +115,34 @@ def test_all_clients_read_the_same_instant(dqlite: str, zone: datetime.timezone 
         later = at + datetime.timedelta(minutes=1)
         assert connection.scalar(sa.select(sa.func.count()).where(event.c.at < later, event.c.id == 1)) == 1
         assert connection.scalar(sa.select(sa.func.max(event.c.at)).where(event.c.id == 1)) == at
+    engine.dispose()
+
+
+def test_a_local_time_is_refused_beside_those_of_an_earlier_release(dqlite: str) -> None:
+    class Base(DeclarativeBase):
+        pass
+
+    class Token(Base):
+        __tablename__ = "token"
+        id = mapped_column(sa.Integer, primary_key=True)
+        expires = mapped_column(sa.DateTime(timezone=True))
+
+    engine, now = engine_of(dqlite), datetime.datetime.fromisoformat("2024-03-01 13:00:00+08:00")
+    Base.metadata.create_all(engine)
+    valid, other = sa.select(Token.id).where(Token.expires > now), aliased(Token)
+    with Session(engine) as session:
+        session.execute(sa.text("INSERT INTO token VALUES (1, '2024-03-01 12:00:00.000000+08:00')"))
+        for statement, *rows in (
+            [valid],
+            [sa.select(other).where(other.expires.in_([now]))],
+            [sa.delete(Token).where(Token.expires < now)],
+            [sa.insert(Token), [{"expires": now}, {"expires": now}]],
+        ):
+            with pytest.raises(sa.exc.DataError, match=r"convert-times URL token\.expires"):
+                session.execute(statement, *rows)
+        session.execute(sa.update(Token).values(expires=now.astimezone(datetime.UTC)))
+        session.add(Token(id=2, expires=now + datetime.timedelta(minutes=1)))
+        assert session.scalars(valid).all() == [2]
     engine.dispose()
 
 

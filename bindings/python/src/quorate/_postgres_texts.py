@@ -19,6 +19,8 @@ Read = Callable[[Any], Any]
 
 # A field of a row, with the comma or the parenthesis behind it.
 _FIELD = re.compile(r'(?:"((?:[^"]|"")*)"|([^,)]*))[,)]')
+# A brace of an array, an element in quotes, or another one.
+_PART = re.compile(r'([{}])|"((?:[^"\\]|\\.)*)"|([^,{}]+)', re.DOTALL)
 # A range of numbers or times: [1,5) or ["2024-01-01 00:00:00",)
 _RANGE = re.compile(r'empty|([\[(])"?([^",]*)"?,"?([^",]*)"?([\])])')
 
@@ -27,6 +29,21 @@ def _row(text: str) -> tuple[str | None, ...]:
     """Parse a row. The server does not say what types its fields have."""
     fields = () if text == "()" else _FIELD.finditer(text, 1)
     return tuple(one[2] or None if one[1] is None else re.sub(r'(["\\])\1', r"\1", one[1]) for one in fields)
+
+
+def _rows(text: str) -> list[Any]:
+    """Parse an array of rows. Its type is a pseudo-type, which the library does not take for an array."""
+    lists: list[list[Any]] = [[]]
+    for brace, quoted, bare in _PART.findall(text[text.index("{") :]):
+        if brace == "{":
+            lists.append([])
+            lists[-2].append(lists[-1])
+        elif brace:
+            lists.pop()
+        else:
+            lists[-1].append(None if bare == "NULL" else _row(bare or re.sub(r"\\(.)", r"\1", quoted)))
+    rows: list[Any] = lists[0][0]
+    return rows
 
 
 def _host(text: str) -> Any:
@@ -61,7 +78,6 @@ _SIMPLE: dict[tuple[int, int], tuple[type, Read]] = {
     (1266, 1270): (datetime.time, read_time),
     (869, 1041): (ipaddress.IPv4Address, _host),
     (650, 651): (ipaddress.IPv4Network, ipaddress.ip_network),
-    (2249, 2287): (tuple, _row),
 }
 
 
@@ -84,4 +100,4 @@ def readers_in(zone: str) -> dict[int, tuple[type, Read | None]]:
     found: dict[int, tuple[type, Read | None]] = {number: (kind, None) for number, (kind, _) in READERS.items()}
     for (number, array), (kind, read) in pairs.items():
         found[number], found[array] = (kind, read), (list, partial(_elements, read))
-    return found
+    return found | {2249: (tuple, _row), 2287: (list, _rows)}

@@ -10,6 +10,7 @@ import datetime
 import decimal
 import re
 from collections.abc import Callable
+from itertools import chain
 from typing import Any
 from weakref import WeakSet
 
@@ -19,7 +20,7 @@ from sqlalchemy.dialects.sqlite import base
 from sqlalchemy.engine import Dialect, default
 
 from quorate import DataError, Error, NotSupportedError, Outcome
-from quorate.sqlalchemy import rebuild
+from quorate.sqlalchemy import local_times, rebuild
 from quorate.sqlalchemy.common import OverQuorate
 from quorate.sqlalchemy.dqlite_times import TimeCompiler
 from quorate.sqlalchemy.literals import inline_parameters
@@ -77,7 +78,8 @@ class _DateTime(base.DATETIME):
                     "a DateTime without a time zone takes no local time with an offset: pass a naive time or UTC, or declare "
                     "DateTime(timezone=True); convert the rows that have an offset with quorate convert-times"
                 )
-            return f"{to_text(value.astimezone(datetime.UTC))}+00:00"
+            text = f"{to_text(value.astimezone(datetime.UTC))}+00:00"
+            return local_times.OfLocalTime(text) if offset else text
 
         return process
 
@@ -252,6 +254,7 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
             rebuild.before_ddl(cursor.connection, context.compiled.statement)
         else:
             rebuild.before_statement(cursor.connection, statement)
+            local_times.check(cursor.connection, context, parameters)
         parent: Any = super()
         try:
             parent.do_execute(cursor, statement, parameters, context)
@@ -262,6 +265,7 @@ class DqliteDialect(OverQuorate, base.SQLiteDialect):
 
     def do_executemany(self, cursor: Any, statement: Any, parameters: Any, context: Any = None) -> None:
         rebuild.before_statement(cursor.connection, statement)
+        local_times.check(cursor.connection, context, chain.from_iterable(parameters))
         parent: Any = super()
         parent.do_executemany(cursor, statement, parameters, context)
 
