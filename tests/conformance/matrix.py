@@ -245,6 +245,9 @@ def run(matrix: Matrix, url: str, runners: dict[str, Runner], all_options: bool)
     must(first, "close")
     counts, failed = Counter[str](), set()
     for shift, (language, runner) in enumerate(runners.items()):
+        # It sends values as psycopg does, which judges it in bindings/python/tests/test_beside_psycopg.py.
+        if (language, database) == ("python", "postgres"):
+            continue
         for turn, option in enumerate(options):
             must(runner, "open", f"{url}?placeholders=question&{option}")
             chosen = every if all_options else every[(shift + turn) % len(options) :: len(options)]

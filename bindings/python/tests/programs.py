@@ -14,12 +14,14 @@ _ports = itertools.count(9000)
 
 # A program that a shell starts in the background ignores SIGINT, and Python leaves it ignored.
 _HANDLED = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+# Python warns of each fork in a process that has other threads, such as those of the library.
+_FORK_WARNING = "ignore:This process:DeprecationWarning"
 
 
 def start(program: str, *arguments: object) -> subprocess.Popen[str]:
     """Start a program, whose text may be indented."""
     text = _HANDLED + textwrap.dedent(program)
-    command = [sys.executable, "-c", text, *map(str, arguments)]
+    command = [sys.executable, "-W", _FORK_WARNING, "-c", text, *map(str, arguments)]
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 

@@ -136,7 +136,7 @@ def prepared(connection: Any) -> Any:
 
 
 def differences(url: str) -> list[tuple[str, Place, str]]:
-    """Print the counts, and return each silent difference: its type of value, its place, and both results."""
+    """Print the counts, and return each silent difference or refusal: its type of value, its place, and both results."""
     counts, found = Counter[tuple[str, str]](), []
     with (
         prepared(psycopg.connect(url.partition("?")[0], autocommit=True)) as theirs,
@@ -153,6 +153,9 @@ def differences(url: str) -> list[tuple[str, Place, str]]:
                         verdict = "equal" if came else "refused by both"
                     elif came is None or wanted is None:
                         verdict = "accepted by us alone" if came else "refused by us alone"
+                        # psycopg would compare the text of that list: docs/python-porting.md.
+                        if not came and not (name == "list of str" and " IN (%s" in place.sql):
+                            found.append((name, place, f"{values}: refused, in psycopg {wanted}"))
                     else:
                         verdict = "silently different"
                         found.append((name, place, f"{values}: {came}, in psycopg {wanted}"))
@@ -162,7 +165,6 @@ def differences(url: str) -> list[tuple[str, Place, str]]:
     print("\n| |", " | ".join(verdicts), "|")
     for group in [*dict.fromkeys(place.group for place in places()), "all"]:
         print(f"| {group} |", " | ".join(f"{counts[group, verdict]:,}" for verdict in verdicts), "|")
-    assert counts["all", "refused by us alone"] == 0
     return found
 
 

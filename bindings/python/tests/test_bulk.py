@@ -115,7 +115,7 @@ def test_an_error_counts_from_the_first_of_many(dqlite: str, table: str, wrong: 
     check_place(dqlite, table, wrong, "statement 2501 of the batch")
 
 
-@pytest.mark.parametrize("wrong", [(1, 2), (2**40,)])
+@pytest.mark.parametrize("wrong", [(1, 2), ()])
 def test_an_error_on_postgresql_counts_from_the_first_of_many(picodata: str, table: str, wrong: tuple[object, ...]) -> None:
     check_place(picodata, table, wrong, "set 2501:")
 

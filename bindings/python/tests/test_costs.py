@@ -55,7 +55,8 @@ STATEMENTS: dict[str, tuple[tuple[object, ...], int, int]] = {
     "UPDATE event SET seen = seen WHERE day = ?": ((START,), 1, 1118),
     "INSERT INTO event (id, at) VALUES (-1, ?) ON CONFLICT DO NOTHING": ((TIME,), 2, 189),
     "SELECT id FROM event WHERE key = ?": ((uuid.UUID(int=20),), 2, 66),
-    "SELECT id FROM event WHERE cents = ?": ((Decimal(20),), 1, 27),
+    # A TEXT column may have the number with up to 30 zeros at its end, and each of those texts is looked up.
+    "SELECT id FROM event WHERE cents = ?": ((Decimal(20),), 1, 159),
     f"SELECT count(*) FROM event WHERE at IN ({', '.join('?' * 200)})": (
         tuple(START + timedelta(seconds=n) for n in range(200)),
         1,

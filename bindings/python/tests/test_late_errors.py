@@ -92,12 +92,10 @@ def test_an_unseen_error_undoes_only_its_nested_block(picodata: str, table: str)
         assert db.execute(f"TABLE {table}").fetchall() == []
 
 
-def test_without_a_log_the_warning_is_printed(picodata: str, tmp_path) -> None:
-    (passfile := tmp_path / "pgpass").write_text("*:*:*:*:secret")
-    passfile.chmod(0o644)
-    program = "import quorate, sys; quorate.Pool(sys.argv[1], passfile=sys.argv[2]).ping()"
-    done = subprocess.run([sys.executable, "-c", program, picodata, passfile], capture_output=True, text=True, check=True)
-    assert "quorate: the password file" in done.stderr
+def test_without_a_log_the_warning_is_printed(picodata: str) -> None:
+    program = "import quorate, sys; quorate.Pool(sys.argv[1], log_slow='1ms').exec('SELECT pg_sleep(0.05)')"
+    done = subprocess.run([sys.executable, "-c", program, picodata], capture_output=True, text=True, check=True)
+    assert "quorate: slow statement" in done.stderr
 
 
 @pytest.mark.timed

@@ -61,11 +61,15 @@ def test_a_wrong_value_among_many_is_located(url: str, place: int) -> None:
 def test_the_error_for_several_values_in_one_parameter_says_what_to_write(url: str) -> None:
     with quorate.connect(url) as connection:
         for value in ((1, 2), {1, 2}):
-            cure = "write a `\\?` for each" if url.startswith("dqlite") else r"pass a list, for an array: `= ANY\(\?\)`"
+            cure = "write a `\\?` for each" if url.startswith("dqlite") else r"`= ANY\(\?\)`"
             with pytest.raises(quorate.ProgrammingError, match=cure):
                 connection.execute("SELECT 1 WHERE 1 IN (?)", (value,))
-        with pytest.raises(quorate.ProgrammingError, match="type Color cannot be sent as a parameter; pass its value"):
-            connection.execute("SELECT ?", (enum.Enum("Color", "red").red,))  # type: ignore[attr-defined]
+
+
+def test_the_error_for_a_member_of_an_enum_says_what_to_pass(dqlite: str) -> None:
+    text = "type Color cannot be sent as a parameter; pass its value"
+    with quorate.connect(dqlite) as connection, pytest.raises(quorate.ProgrammingError, match=text):
+        connection.execute("SELECT ?", (enum.Enum("Color", "red").red,))  # type: ignore[attr-defined]
 
 
 def test_names_on_postgresql_need_an_option(picodata: str) -> None:

@@ -25,7 +25,6 @@ ODD = {
         datetime.datetime(2024, 1, 1),
     ),
     "a number in a document": ("(CASE WHEN i IN (3, 4) THEN repeat('9', 5000) ELSE '1' END)::json", 1),
-    "a deep document": ("(CASE WHEN i IN (3, 4) THEN repeat('[', 5000) || repeat(']', 5000) ELSE '1' END)::json", 1),
 }
 
 

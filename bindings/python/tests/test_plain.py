@@ -74,7 +74,7 @@ def test_a_plain_pool_reads_dates_and_remembers_nothing(dqlite: str) -> None:
         query = "SELECT * FROM t"
         for row in (plain.query_row(query), db.execute(query).fetchone(), plain.send_batch([(query, ())])[0][0]):
             assert [(type(one), one) for one in row] == [(date, MOMENT.date()), (datetime, MOMENT), (datetime, MOMENT)]
-        assert plain.query_row("SELECT ?, ?, ?", usual.query_row(query)) == (str(MOMENT),) * 3
+        assert plain.query_row("SELECT ?, ?, ?", usual.query_row(query)) == (str(MOMENT.date()), str(MOMENT), str(MOMENT))
 
 
 def test_the_module_sqlite3_stores_what_its_original_does(dqlite: str) -> None:

@@ -61,10 +61,10 @@ WALK = {
         within(db.transaction("named"), id) | db.rollback()
         within(db.transaction(), lambda _: db.commit()) | within(db.transaction(), lambda _: db.rollback())
     """,
-    "connect close closed cursor connection setinputsizes setoutputsize": """
+    "broken connect close closed cursor connection setinputsizes setoutputsize": """
         c.connection is db | c.setinputsizes([1]) | c.setoutputsize(1, 2) | c.closed | c.close() | c.close() | c.closed
         x("SELECT 1") | within(db.cursor(), log.append) | log[0].closed | db.closed | db.close() | db.close()
-        db.closed | db.cursor()
+        db.closed | db.broken | db.cursor()
     """,
     "row_factory": """
         db.cursor(row_factory=m.rows.dict_row).execute("SELECT 1 AS a").fetchall() | setattr(db, "row_factory", m.rows.dict_row)

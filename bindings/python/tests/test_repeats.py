@@ -18,6 +18,10 @@ STATEMENTS = (
     "INSERT OR ROLLBACK INTO t VALUES (:n, :v)",
     "REPLACE INTO t (v, n) VALUES (@v, $n)",
     "INSERT INTO t VALUES (:n, :v) ON CONFLICT (n) DO UPDATE SET v = :n",
+    "INSERT INTO t VALUES (?, ?)",
+    "INSERT OR IGNORE INTO t VALUES (?, ?)",
+    "REPLACE INTO t (v, n) VALUES (?, ?)",
+    "INSERT INTO t VALUES (?1, ?2) ON CONFLICT (n) DO UPDATE SET v = ?1",
 )
 
 
@@ -53,7 +57,7 @@ def story(module, seed):
             row = chance.choice([(n, value)] * 400 + [(n - 1, 0), (n, 2**63), (n, "\ud800")])
             ordered = row[::-1] if "REPLACE" in sql else row
             seen.append(n)
-            yield chance.choice([dict(zip("nv", row)), ordered, list(ordered)])
+            yield chance.choice([ordered, list(ordered)]) if "?" in sql else dict(zip("nv", row))
 
     with closing(module.connect(":memory:")) as db:
         db.execute("CREATE TABLE t (n NOT NULL UNIQUE, v)")
@@ -67,7 +71,6 @@ def story(module, seed):
         return seen, db.execute("SELECT rowid, * FROM t").fetchall()
 
 
-@pytest.mark.filterwarnings("ignore:binding .* is a named parameter")
 @pytest.mark.parametrize("seed", range(12))
 def test_rows_of_an_iterator(seed):
     assert story(quorate.sqlite3, seed) == story(sqlite3, seed)

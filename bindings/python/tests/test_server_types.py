@@ -103,18 +103,18 @@ def test_a_column_that_begins_with_null_has_its_declared_type(picodata: str, kin
 
 # Values, and the type of an array of them. The last of each pair is what the array is read as.
 ARRAYS: list[tuple[str, list[Any], list[Any]]] = [
-    ("uuid", [uuid.UUID(int=5), None], ["00000000-0000-0000-0000-000000000005", None]),
-    ("date", [datetime.date(2024, 1, 2)], ["2024-01-02"]),
-    ("time", [datetime.time(1, 2, 3)], ["01:02:03"]),
-    ("interval", [datetime.timedelta(1, 2)], ["1 day 00:00:02"]),
-    ("timestamptz", [datetime.datetime(2024, 1, 2, 3)], ["2024-01-02T03:00:00+00:00"]),
-    ("timestamptz", [datetime.datetime(2024, 1, 2, 8, 30, tzinfo=EAST)], ["2024-01-02T03:00:00+00:00"]),
-    ("timestamp", [datetime.datetime(2024, 1, 2, 8, 30, tzinfo=EAST)], ["2024-01-02T08:30:00"]),
-    ("bytea", [b"\0\xff"], ["\\x00ff"]),
-    ("bytea", [bytearray(b"\0\xff"), memoryview(b"a")], ["\\x00ff", "\\x61"]),
+    ("uuid", [uuid.UUID(int=5), None], [uuid.UUID(int=5), None]),
+    ("date", [datetime.date(2024, 1, 2)], [datetime.date(2024, 1, 2)]),
+    ("time", [datetime.time(1, 2, 3)], [datetime.time(1, 2, 3)]),
+    ("interval", [datetime.timedelta(1, 2)], [datetime.timedelta(1, 2)]),
+    ("timestamptz", [datetime.datetime(2024, 1, 2, 9)], [datetime.datetime(2024, 1, 2, tzinfo=datetime.UTC)]),
+    ("timestamptz", [datetime.datetime(2024, 1, 2, 5, 30, tzinfo=EAST)], [datetime.datetime(2024, 1, 2, tzinfo=datetime.UTC)]),
+    ("timestamp", [datetime.datetime(2024, 1, 2, 8, 30, tzinfo=EAST)], [datetime.datetime(2024, 1, 2, 12)]),
+    ("bytea", [b"\0\xff"], [b"\0\xff"]),
+    ("bytea", [bytearray(b"\0\xff"), memoryview(b"a")], [b"\0\xff", b"a"]),
     ("float8", [Decimal("1.5"), 2.5], [1.5, 2.5]),
     ("text", [Decimal("1.50"), "a"], ["1.50", "a"]),
-    ("date", [[datetime.date(2024, 1, 2)], [datetime.date(2024, 1, 3)]], [["2024-01-02"], ["2024-01-03"]]),
+    ("date", [[datetime.date(2024, 1, 2)], [None]], [[datetime.date(2024, 1, 2)], [None]]),
 ]
 
 
@@ -133,19 +133,17 @@ def test_missing_values_of_pandas_are_null_in_arrays(picodata: str) -> None:
     arrays = [
         ("int", pandas.array([1, None], "Int64").tolist(), [1, None]),
         ("text", [[pandas.NA], ["a"]], [[None], ["a"]]),
-        ("timestamp", moments.tolist(), ["2024-01-02T00:00:00", None]),
-        ("interval", [pandas.NaT, pandas.Timedelta("1s")], [None, "00:00:01"]),
+        ("timestamp", moments.tolist(), [datetime.datetime(2024, 1, 2), None]),
+        ("interval", [pandas.NaT, pandas.Timedelta("1s")], [None, datetime.timedelta(seconds=1)]),
     ]
     with quorate.connect(picodata) as connection:
         for kind, sent, found in arrays:
             assert connection.execute(f"SELECT ?::{kind}[]", (sent,)).fetchone() == (found,), kind
 
 
-def test_the_error_for_nan_in_an_array_names_the_text_for_it(picodata: str) -> None:
+def test_nan_in_an_array_is_sent(picodata: str) -> None:
     with quorate.connect(picodata) as connection:
-        with pytest.raises(quorate.DataError, match="in an array, write NaN as the text 'NaN'"):
-            connection.execute("SELECT ?::float8[]", ([1.5, float("nan")],))
-        assert connection.execute("SELECT ?::float8[]::text", ([1.5, "NaN"],)).fetchone() == ("{1.5,NaN}",)
+        assert connection.execute("SELECT ?::float8[]::text", ([1.5, float("nan")],)).fetchone() == ("{1.5,NaN}",)
 
 
 def test_arrays_of_decimals_keep_their_digits(picodata: str) -> None:

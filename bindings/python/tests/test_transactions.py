@@ -172,9 +172,9 @@ def test_rowcount_is_that_of_the_changed_rows_that_are_returned(picodata: str, f
             cursor.close()
             assert cursor.rowcount == count
             cursor = connection.cursor()
-        assert cursor.execute(f"SELECT id FROM {filled}").rowcount == -1
+        assert cursor.execute(f"SELECT id FROM {filled}").rowcount == 0
         cursor.execute(f"INSERT INTO {filled} VALUES (1)")
-        assert cursor.execute(f"SELECT id FROM {filled}").rowcount == -1
+        assert cursor.execute(f"SELECT id FROM {filled}").rowcount == 1
 
 
 # Statements for dqlite, and whether they write rows: as with Python's sqlite3, those that do begin a transaction.
