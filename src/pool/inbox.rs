@@ -67,6 +67,8 @@ struct State {
     size: usize,
     listening: Listening,
     accepts_listen: bool,
+    /// Whether the program has checked the connection out, perhaps for a pool of its own, which refuses LISTEN.
+    is_held: bool,
     /// Whether the program has ever asked for a notification.
     was_read: bool,
     notice: Option<Arc<NoticeFn>>,
@@ -75,7 +77,13 @@ struct State {
 impl Inbox {
     /// Sets whether the program can read notifications, and returns the earlier setting.
     pub(crate) fn set_accepts_listen(&self, accepts: bool) -> bool {
-        std::mem::replace(&mut self.0.lock().accepts_listen, accepts)
+        let mut state = self.0.lock();
+        state.is_held |= accepts;
+        std::mem::replace(&mut state.accepts_listen, accepts)
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.0.lock().is_held
     }
 
     pub(crate) fn accepts_listen(&self) -> bool {

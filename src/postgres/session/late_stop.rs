@@ -19,17 +19,19 @@ use crate::postgres::session::state::LateStop;
 use crate::thread;
 
 impl PostgresSession {
+    /// Reports whether the program would miss the session, and one request can end all that runs in it.
+    pub(super) fn is_worth_keeping(&self) -> bool {
+        let inbox = self.channel.unasked.inbox.upgrade();
+        inbox.is_some_and(|inbox| inbox.is_held())
+            && self.leftovers.is_possible()
+            && !self.channel.is_broken
+            && self.channel.outstanding() <= 1
+    }
+
     /// Leaves the rest of a cancellation to the next call, or else gives the session up. `has_arrived` says whether the server has
     /// passed the request on.
     pub(super) fn stop_later(&mut self, has_arrived: bool) {
-        let inbox = self.channel.unasked.inbox.upgrade();
-        let is_held = inbox.is_some_and(|inbox| inbox.accepts_listen());
-        // One request ends one statement.
-        let is_worth_it = is_held
-            && self.leftovers.is_possible()
-            && !self.channel.is_broken
-            && self.channel.outstanding() <= 1;
-        let Some(key) = self.greeting.key.filter(|_| is_worth_it) else {
+        let Some(key) = self.greeting.key.filter(|_| self.is_worth_keeping()) else {
             return self.give_up();
         };
         let stop = Arc::new(Mutex::new(LateStop {

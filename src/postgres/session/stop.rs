@@ -104,12 +104,7 @@ impl PostgresSession {
     pub(super) fn stop(&mut self, response: Option<&mut Response>) -> Outcome {
         let call = Call::until(Deadline::after(STOP_TIMEOUT));
         if let Err(error) = self.cancel(&call) {
-            // Of a request that was written in part, nothing tells when it has arrived.
-            let is_known = error.outcome() != Outcome::Unknown || self.cancel_request.is_some();
-            match error.ends_call() && is_known {
-                true => self.stop_later(false),
-                false => self.give_up(),
-            }
+            self.stop_later_or_give_up(&error);
             return Outcome::Unknown;
         }
         let ended = response.map(|response| response.finish(&mut self.channel, &call));
@@ -125,6 +120,16 @@ impl PostgresSession {
             Err(_) => self.give_up(),
         }
         outcome
+    }
+
+    /// Deals with a request to cancel that has failed, and may still arrive.
+    pub(super) fn stop_later_or_give_up(&mut self, error: &Error) {
+        // Of a request that was written in part, nothing tells when it has arrived.
+        let is_known = error.outcome() != Outcome::Unknown || self.cancel_request.is_some();
+        match error.ends_call() && is_known {
+            true => self.stop_later(false),
+            false => self.give_up(),
+        }
     }
 
     /// Asks the server to cancel the running statement, and waits until it has passed the request on. After an error with

@@ -74,7 +74,10 @@ impl PostgresSession {
             if failure.is_answer() {
                 return failure.error;
             }
-            self.give_up_after(&failure.error);
+            match failure.cause == Cause::CallEnded && self.is_worth_keeping() {
+                true => self.abandon(&failure),
+                false => self.give_up_after(&failure.error),
+            }
             failure.error.with_outcome(Outcome::Unknown)
         })
     }
@@ -90,7 +93,7 @@ impl PostgresSession {
             && error.outcome() == Outcome::Unknown
         {
             // The request may still arrive, and would cancel the next statement.
-            self.give_up();
+            self.stop_later_or_give_up(&error);
             return Ok(());
         }
         match response.finish(&mut self.channel, call) {
