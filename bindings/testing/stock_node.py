@@ -13,6 +13,7 @@ import argparse
 import ctypes
 import os
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -46,8 +47,17 @@ def use_loader_beside(library: str) -> None:
             os.execv(loader, [str(loader), "--library-path", str(folder), sys.executable, *sys.argv])
 
 
+def system_file(name: str) -> str:
+    """Return the path that the system's loader has for a library."""
+    listed = subprocess.check_output(["/sbin/ldconfig", "-p"], text=True)
+    return next(line.rpartition(" => ")[2] for line in listed.splitlines() if line.split()[0] == name)
+
+
 class Server:
     def __init__(self, file: str) -> None:
+        if "/" not in file:
+            # A Python that brings its own SQLite would have the system's library load that one.
+            ctypes.CDLL(system_file("libsqlite3.so.0"))
         self.library, self.handle = ctypes.CDLL(file), ctypes.c_void_p()
         self.prefix = "cowsql" if hasattr(self.library, "cowsql_node_create") else "dqlite"
 
