@@ -301,7 +301,8 @@ fn a_row_of_sixty_megabytes_is_read_and_its_buffer_given_back() {
 #[test]
 fn a_large_value_that_was_stored_is_read() {
     let _shared = MEMORY.read();
-    let db = TestDatabase::new("CREATE TABLE file (content)");
+    let db = TestDatabase::new("");
+    db.exec("CREATE TABLE file (content)", ()).unwrap();
     let content = vec![7_u8; 70 << 20];
     db.exec("INSERT INTO file VALUES (?)", (&content,)).unwrap();
     let (read,): (Vec<u8>,) = db.query_row("SELECT content FROM file", ()).unwrap();

@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
@@ -172,7 +173,9 @@ def test_a_revoked_certificate_loses_its_connections_and_no_other_does(site, nam
 
     with site.connect(name, "shop") as leaked, site.connect("write", "shop") as other:
         cli("certificates", site.tls.folder, "--revoke", site.tls.folder / f"{name}.crt")
-        until("the end of the connection", lambda: is_closed(leaked))
+        # Python's ssl leaves a reset in OpenSSL's errors of the thread, and would raise it again for the other socket.
+        with ThreadPoolExecutor(1) as thread:
+            thread.submit(until, "the end of the connection", lambda: is_closed(leaked)).result()
         other.exec("DELETE FROM t")
     assert "revoked" in cli("sql", site.url(name) + "&timeout=3s", "SELECT 1", status=1).lower()
     cli("sql", site.url("backup"), "SELECT 1")

@@ -160,6 +160,8 @@ fn a_cluster_without_a_majority_is_recovered_by_force() {
     }
     // Neither can lead without the other, so both must run before either is ready.
     apps.start_together(&[1, 2]);
+    // A pool never moves to a recovered cluster by itself.
+    let pool = Pool::with_config(apps.config()).unwrap();
     insert(&pool, 20);
     let count: (i64,) = pool.query_row("SELECT count(*) FROM t", ()).unwrap();
     assert_eq!(count.0, 21);

@@ -91,7 +91,7 @@ func value(attributes []attribute.KeyValue, key attribute.Key) attribute.Value {
 }
 
 func server(attributes []attribute.KeyValue) string {
-	return net.JoinHostPort(value(attributes, semconv.ServerAddressKey).Emit(), value(attributes, semconv.ServerPortKey).Emit())
+	return net.JoinHostPort(value(attributes, semconv.ServerAddressKey).String(), value(attributes, semconv.ServerPortKey).String())
 }
 
 func TestAWriteThroughAFailover(t *testing.T) {
@@ -150,7 +150,7 @@ func attributes(t *testing.T, url string) {
 		attribute.String("quorate.outcome", "rejected"),
 	} {
 		if got := value(span.Attributes, wanted.Key); got != wanted.Value {
-			t.Errorf("%s is %q, not %q", wanted.Key, got.Emit(), wanted.Value.Emit())
+			t.Errorf("%s is %q, not %q", wanted.Key, got.String(), wanted.Value.String())
 		}
 	}
 	if !strings.Contains(url, server(span.Attributes)) || span.SpanKind != trace.SpanKindClient || span.Status.Code != codes.Error ||

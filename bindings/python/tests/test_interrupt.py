@@ -254,8 +254,8 @@ def test_a_cancellation_between_two_rows_counts(dqlite: str) -> None:
 
 @pytest.mark.timed
 def test_rows_are_cancelled_after_an_error_in_one_of_them(picodata: str) -> None:
-    # Python's parser does not read a document that is this deep.
-    document = "(CASE n WHEN 50 THEN repeat('[', 5000) || repeat(']', 5000) ELSE '1' END)::json"
+    # Python's parser does not read a number that is this long.
+    document = "(CASE n WHEN 50 THEN repeat('9', 5000) ELSE '1' END)::json"
     with quorate.connect(picodata, timeout=10) as connection:
         cursor = streaming(connection)
         cursor.execute(f"SELECT {document} FROM (SELECT generate_series(1, 1000000000) AS n) AS many")

@@ -95,7 +95,7 @@ def test_an_unseen_error_undoes_only_its_nested_block(picodata: str, table: str)
 def test_without_a_log_the_warning_is_printed(picodata: str) -> None:
     program = "import quorate, sys; quorate.Pool(sys.argv[1], log_slow='1ms').exec('SELECT pg_sleep(0.05)')"
     done = subprocess.run([sys.executable, "-c", program, picodata], capture_output=True, text=True, check=True)
-    assert "quorate: slow statement" in done.stderr
+    assert done.stderr.startswith("slow statement")
 
 
 @pytest.mark.timed

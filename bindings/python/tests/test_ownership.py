@@ -154,18 +154,17 @@ def test_a_transaction_survives_an_unreferenced_cursor(url: str, table: str) -> 
 
 
 def test_a_sub_interpreter_is_refused_without_an_effect_on_the_main_one(dqlite: str) -> None:
-    pytest.importorskip("_xxsubinterpreters")
     program = """
         import sys, quorate
-        import _xxsubinterpreters as interpreters
+        from concurrent import interpreters
         other = interpreters.create()
-        interpreters.run_string(other, '''
+        other.exec('''
         try:
             import quorate
         except ImportError as error:
             print(error, flush=True)
         ''')
-        interpreters.destroy(other)
+        other.close()
         with quorate.connect(sys.argv[1]) as connection:
             print(connection.execute("SELECT 7").fetchall())
     """
