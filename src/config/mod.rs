@@ -164,6 +164,14 @@ impl OnConnect {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|statement| &**statement)
     }
+
+    /// Reports whether they ask for the habits of go-dqlite, as its replacement does.
+    pub(crate) fn is_as_dqlite(&self) -> bool {
+        let pragmas = self.iter().filter_map(sql::pragma);
+        let last = pragmas.filter(|one| one.name == "quorate_as_dqlite").last();
+        last.and_then(|one| one.argument)
+            .is_some_and(|value| sql::is_on(&value))
+    }
 }
 
 impl fmt::Debug for OnConnect {

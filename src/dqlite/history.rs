@@ -2,6 +2,7 @@
 //!
 //! A pool belongs to the cluster that its first lookup finds. The pool of a node with a replica belongs to that node's. A leader of
 //! another history gets no statement, however long the pool's own cluster is gone: that leader lacks the pool's writes.
+//! Only a pool of the replacement for go-dqlite follows it, as the original does after a recovery.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +30,8 @@ type Ask<'a> = &'a dyn Fn(&str) -> Result<Option<Identity>>;
 pub(super) struct Allegiance {
     /// The address of the node that belongs to the pool.
     own_node: Option<String>,
+    /// Whether it moves to the cluster that leads at its addresses.
+    follows: bool,
     state: Mutex<State>,
 }
 
@@ -40,9 +43,10 @@ enum State {
 }
 
 impl Allegiance {
-    pub(super) fn new(own_node: Option<String>) -> Allegiance {
+    pub(super) fn new(own_node: Option<String>, follows: bool) -> Allegiance {
         Allegiance {
             own_node,
+            follows,
             state: Mutex::new(State::Open(BTreeMap::new())),
         }
     }
@@ -51,11 +55,11 @@ impl Allegiance {
         matches!(*self.state.lock(), State::Settled(_))
     }
 
-    /// Returns a term of the pool's cluster, if one is known.
+    /// Returns a term of the cluster with which the pool stays, if one is known.
     pub(super) fn term(&self) -> Option<u64> {
         match *self.state.lock() {
             State::Open(_) => None,
-            State::Settled(term) => term,
+            State::Settled(term) => term.filter(|_| !self.follows),
         }
     }
 
@@ -88,7 +92,9 @@ impl Allegiance {
         }
         match state {
             State::Open(terms) => _ = terms.insert(leader.to_owned(), term),
-            State::Settled(Some(own)) if are_foreign(*own, term) => return Err(leads_another()),
+            State::Settled(Some(own)) if !self.follows && are_foreign(*own, term) => {
+                return Err(leads_another());
+            }
             State::Settled(own) => *own = Some(term),
         }
         Ok(())

@@ -106,6 +106,7 @@ impl Prober {
             members: Arc::default(),
             allegiance: Arc::new(Allegiance::new(
                 (config.replica.as_ref()).map(|own| own.address().to_owned()),
+                config.pool.on_connect.is_as_dqlite(),
             )),
         })
     }

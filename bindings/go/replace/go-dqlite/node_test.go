@@ -115,6 +115,29 @@ func TestTheLifeOfANodeThatOthersCannotDial(t *testing.T) {
 	}
 }
 
+func TestAnOpenDatabaseGoesOnAfterARecovery(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	dir, addresses := t.TempDir(), newAddresses()
+	address := addresses[0]
+	node, lost := startIn(t, dir, 1, address, address), startIn(t, t.TempDir(), 2, addresses[1], addresses[1])
+	db := open(t, address)
+	execute(t, db, "CREATE TABLE t (n); INSERT INTO t VALUES (1)")
+	leader, err := client.New(ctx, address)
+	must(t, err)
+	defer leader.Close()
+	must(t, leader.Add(ctx, client.NodeInfo{ID: 2, Address: addresses[1], Role: client.Voter}))
+	must(t, node.Close())
+	must(t, lost.Close())
+	must(t, dqlite.ReconfigureMembershipExt(dir, []dqlite.NodeInfo{{ID: 1, Address: address}}))
+	startIn(t, dir, 1, address, address)
+	_, err = db.ExecContext(ctx, "INSERT INTO t VALUES (2)")
+	must(t, err)
+	if rows := count(t, db); rows != 2 {
+		t.Fatal(rows)
+	}
+}
+
 func TestALostTransactionOfADatabaseIsNotContinuedElsewhere(t *testing.T) {
 	dir, address := t.TempDir(), newAddresses()[0]
 	node := startIn(t, dir, 1, address, address)

@@ -141,6 +141,7 @@ func (d *Driver) core() (*core.Driver, error) {
 		options = append(options, core.WithOption(option[0], option[1]))
 	}
 	// Migrations of LXD and Incus rely on the ON DELETE actions of DROP TABLE, and a sql.DB of one connection on last_insert_rowid().
+	// An open database also goes on with a cluster that was recovered.
 	options = append(options, core.WithOption("on_connect", "PRAGMA quorate_as_dqlite = on"))
 	options = append(options, d.environment...)
 	for name, value := range d.durations {
