@@ -316,3 +316,9 @@ def test_a_text_is_prepared_only_if_it_is_the_first_of_its_kind_or_comes_again(b
     for count in (0, 2):
         with pytest.raises(quorate.ProgrammingError, match="parameter"):
             db.execute(f"SELECT 10 / 2{count}, %s", [1] * count)
+
+
+def test_tables_are_created_with_exactly_once(picodata: str, table: str) -> None:
+    with quorate.connect(picodata, autocommit=True, exactly_once=True) as db:
+        assert db.execute(f"CREATE TABLE {table} (n int)").rowcount == -1
+        assert db.execute(f"CREATE TABLE {table}_copy AS SELECT 1").rowcount == 1

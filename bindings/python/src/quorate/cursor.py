@@ -15,7 +15,7 @@ from quorate._closing import Closing
 from quorate._description import CursorBase, types_of
 from quorate._description import Description as Description
 from quorate._documents import parsing
-from quorate._errors import Error, InterfaceError, ProgrammingError, conceal, invoke
+from quorate._errors import Error, InterfaceError, NotSupportedError, ProgrammingError, conceal, invoke
 from quorate._library import library, shown
 from quorate._local import read_locally
 from quorate._many import BATCH as BATCH
@@ -271,7 +271,11 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         if not self._session.pool._is_postgres:
             return False
         tag = c.CommandTag()
-        invoke(library.quorate_connection_command_tag, self._session._handle, byref(tag))
+        try:
+            invoke(library.quorate_connection_command_tag, self._session._handle, byref(tag))
+        except NotSupportedError:
+            # With `exactly_once` there is no tag, so such a statement without rows has no count.
+            return False
         return bool(tag.text.startswith(b"SELECT "))
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:

@@ -154,6 +154,9 @@ def test_scalar_functions(both, random, is_damaged):
 
 
 def test_every_zone(both, random):
+    # The node reads the system's zones. Those that a Python brings may differ before 1970.
+    zoneinfo.reset_tzpath(["/usr/share/zoneinfo"])
+    zoneinfo.ZoneInfo.clear_cache()
     for zone in sorted(zoneinfo.available_timezones() - {"Factory", "localtime"}):
         stored = f"{random.randint(1890, 2060)}-{random.randint(1, 12):02}-15 12:00:00"
         ours, theirs = both("SELECT django_datetime_trunc('second', ?, ?, 'UTC')", (stored, zone))
