@@ -207,6 +207,10 @@ impl Connection {
     /// Tells a connection that another pool than the driver's passes it to its next user. Users of such pools expect
     /// their settings to stay, so the session is reset only with `session_reset=always`. Never blocks.
     pub(crate) fn change_user(&mut self) {
+        // Its server may be silent, and the next user can have another connection.
+        if !self.session.pool.is_forked() && self.session.peek().is_some_and(Session::is_stopping) {
+            self.session.discard();
+        }
         let pool = &self.session.pool;
         if pool.config.pool.session_reset != SessionReset::Always
             || pool.is_forked()

@@ -289,6 +289,11 @@ pub(crate) trait Session: Results {
         self.is_broken()
     }
 
+    /// Reports whether the next call would first wait for the end of a statement that was cancelled.
+    fn is_stopping(&self) -> bool {
+        false
+    }
+
     /// Reports whether [`reset`](Session::reset) has anything to undo, also what a function may have left.
     #[cfg(feature = "r2d2")]
     fn needs_reset(&self) -> bool;

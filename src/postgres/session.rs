@@ -470,6 +470,10 @@ impl Session for PostgresSession {
         self.channel.is_broken || self.was_closed()
     }
 
+    fn is_stopping(&self) -> bool {
+        self.late_stop.is_some()
+    }
+
     #[cfg(feature = "r2d2")]
     fn needs_reset(&self) -> bool {
         self.is_reset_due()

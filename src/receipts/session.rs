@@ -270,6 +270,10 @@ impl Session for ReceiptSession {
         self.is_broken() || self.inner().is_ok_and(Session::has_ended)
     }
 
+    fn is_stopping(&self) -> bool {
+        self.inner.as_deref().is_some_and(Session::is_stopping)
+    }
+
     #[cfg(feature = "r2d2")]
     fn needs_reset(&self) -> bool {
         self.inner.as_deref().is_none_or(Session::needs_reset)
