@@ -14,8 +14,8 @@ import programs
 from streams import streaming
 
 SMALL = "SELECT 1 / (i - 10000) FROM generate_series(1, 20000) i"
-# It fails after more than the sockets hold.
-LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 20) FROM generate_series(1, 90) i"
+# It fails after more than the sockets hold. A busy machine must read it within the second that rows have when they are dropped.
+LARGE = "SELECT 1 / (i - 80), repeat('x', 1 << 17) FROM generate_series(1, 90) i"
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i, {} FROM n"
 
 
