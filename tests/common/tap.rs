@@ -47,7 +47,7 @@ impl Tap {
         }
     }
 
-    /// Returns how often requests have arrived since the last call. Small ones that are sent together count once.
+    /// Returns how often requests for a database have arrived since the last call. Small ones that are sent together count once.
     pub fn take_sendings(&self) -> usize {
         self.sendings.swap(0, Ordering::SeqCst)
     }
@@ -90,8 +90,10 @@ impl Tap {
         let mut version = [0; 8];
         client.read_exact(&mut version)?;
         server.write_all(&version)?;
+        // The pool's thread reads the list of nodes at any time, over a connection that opens no database.
+        let mut has_opened = false;
         loop {
-            if client.buffer().is_empty() && !client.fill_buf()?.is_empty() {
+            if client.buffer().is_empty() && !client.fill_buf()?.is_empty() && has_opened {
                 self.sendings.fetch_add(1, Ordering::SeqCst);
             }
             let mut message = vec![0; 8];
@@ -100,6 +102,7 @@ impl Tap {
             message.resize(8 + words as usize * 8, 0);
             client.read_exact(&mut message[8..])?;
             let kind = message[4];
+            has_opened |= kind == OPEN;
             if kind == OPEN && self.hides_native {
                 message[6..8].fill(0);
             }
