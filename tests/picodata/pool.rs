@@ -904,10 +904,12 @@ fn a_call_waits_for_a_busy_instance_but_not_for_an_ejected_one() {
         let limited = pool.within(time);
         limited.query_row::<(i64,)>("SELECT 1", ())
     };
-    let hanging = wait_for("it is left out", SOON, || {
+    // On a busy machine, a login at the other instance can take too long as well.
+    wait_for("it alone is left out", SOON, || {
         drop(ask(Duration::from_millis(100)));
-        let all = pool.endpoint_stats();
-        all.into_iter().find(|one| one.left_out)
+        let left_out = pool.endpoint_stats().into_iter().filter(|one| one.left_out);
+        let left_out: Vec<_> = left_out.map(|one| one.address.to_string()).collect();
+        (left_out == [cluster.address(1)]).then_some(())
     });
     let held = pool.acquire().unwrap();
     std::thread::scope(|scope| {
@@ -922,7 +924,7 @@ fn a_call_waits_for_a_busy_instance_but_not_for_an_ejected_one() {
     let mut doubts = told.iter().filter(|one| one.contains("reading the"));
     assert!(doubts.clone().next().is_some(), "{told:?}");
     assert!(
-        doubts.all(|one| one.matches(&*hanging.address).count() == 1),
+        doubts.all(|one| one.matches(":4327").count() == 1),
         "{told:?}"
     );
 }
