@@ -71,7 +71,11 @@ fn until_answered<R>(
     let (mut backoff, mut limit) = (retry_backoff(), FIRST_ATTEMPT);
     let mut reason = None;
     loop {
-        call.check()?;
+        if let Err(end) = call.check() {
+            return Err(reason
+                .filter(|_| end.kind() == ErrorKind::Timeout)
+                .unwrap_or(end));
+        }
         let attempt = call.at_most(Deadline::after(limit));
         let error = match recovering.attempt(&Text::none(), &attempt, &mut read) {
             Err(error)
