@@ -8,7 +8,8 @@
 //!   On the engine, it has used that up in the node's queue. Other servers refuse it at once, and the writes of one pool
 //!   take turns (`pool/writers`).
 //! - A statement that Picodata refuses to forward (`forward=off`) goes to the other masters in turn, and one that an
-//!   instance cannot run because of its tier goes to the other tiers.
+//!   instance cannot run because of its tier goes to the other tiers. One that the pool holds back (`picodata/gate`) goes to its
+//!   master, or waits without a connection, which others may need.
 //! - In a transaction no statement is retried, except the first one (`transaction_state`), and on dqlite a write that
 //!   meets the lock before anything was read: the data that the
 //!   transaction has read may be out of date. [`Pool::transaction`](crate::Pool::transaction) retries the whole
@@ -387,7 +388,8 @@ impl RecoveringSession {
         if let Some(instances) = self.pool.backend.instances() {
             retries.refused_by.push(endpoint);
             if let Some(others) = instances.alternatives(&error, &retries.refused_by) {
-                return self.move_to_one_of(&others, error, call);
+                let patience = instances.patience(&error, call);
+                return self.take_detour(&others, (error, patience), call, retries);
             }
             retries.refused_by.pop();
         }
@@ -444,19 +446,40 @@ impl RecoveringSession {
         }
     }
 
-    /// Gets a session with one of the instances that may run a refused statement, or returns `error` if none gives one. A
-    /// session with Picodata has no state that would be lost.
-    fn move_to_one_of(&mut self, others: &[Arc<str>], error: Error, call: &Call<'_>) -> Result<()> {
-        for address in others {
+    /// Gets a session with one of the instances that may run a refused statement. If none gives one, pauses for another attempt
+    /// until the end of `patience`, or returns `error`. A session with Picodata has no state that would be lost.
+    fn take_detour(
+        &mut self,
+        others: &[Arc<str>],
+        (error, patience): (Error, Option<Deadline>),
+        call: &Call<'_>,
+        retries: &mut Retries<'_>,
+    ) -> Result<()> {
+        let patience = patience.map(|end| *retries.patience.get_or_insert(end));
+        for address in others.iter().take_while(|_| call.check().is_ok()) {
             // Callers that each keep a connection while they wait for another could wait for each other.
             self.lease = None;
             self.lease = self.pool.lease_again(address, call);
-            match &self.lease {
-                Some(lease) if lease.endpoint() == address => return Ok(()),
-                _ => call.check()?,
+            if (self.lease.as_ref()).is_some_and(|lease| lease.endpoint() == address) {
+                return Ok(());
             }
         }
-        Err(error.and("no instance that this pool can reach can run the statement"))
+        let Some(patience) = patience else {
+            return match call.check() {
+                Err(end) if end.kind() != ErrorKind::Timeout => Err(end),
+                _ if error.kind() == ErrorKind::Busy => Err(error),
+                _ => Err(error.and("no instance that this pool can reach can run the statement")),
+            };
+        };
+        self.lease = None;
+        retries.refused_by.clear();
+        let backoff = retries.backoff.get_or_insert_with(retry_backoff);
+        backoff
+            .pause(&call.at_most(patience))
+            .map_err(|end| match end.kind() {
+                ErrorKind::Timeout => error,
+                _ => end,
+            })
     }
 
     /// Closes the session, if there is one, and records whether its settings are lost.
@@ -557,8 +580,9 @@ pub(super) struct Retries<'a> {
     has_suspect_text: bool,
     /// Whether a connection has ended after the statement was sent, and a receipt has shown that it was not applied.
     was_lost: bool,
-    /// The instances that have refused the statement because it is for another master or tier.
+    /// The instances that cannot run the statement now, and until when it waits for one that can.
     refused_by: Vec<Arc<str>>,
+    patience: Option<Deadline>,
     /// How long the statement has waited for the lock before.
     waited: Duration,
 }

@@ -286,6 +286,17 @@ impl Stream {
         }
     }
 
+    /// Records that a request which is sent may write.
+    #[inline]
+    pub(crate) fn note_write(&mut self) {
+        self.note(Traffic::note_write);
+    }
+
+    /// Reports whether a request of the current call may write, or that is not recorded.
+    pub(crate) fn may_write(&self) -> bool {
+        self.socket.traffic().is_none_or(Traffic::may_write)
+    }
+
     /// Reports whether the current call may be why its server is offline, or why the connection `has_ended`. It would bring down
     /// the next server too, so nobody is to repeat it.
     pub(crate) fn may_be_cause(&self, has_ended: bool) -> bool {

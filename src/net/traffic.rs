@@ -113,6 +113,8 @@ pub(crate) struct Traffic {
     unanswered_since: AtomicMoment,
     /// The highest [`Weight`] among the requests of the current call.
     weight: AtomicU8,
+    /// Whether one of them may write.
+    may_write: AtomicBool,
     is_spared: AtomicBool,
     /// Why the lookout has ended the connection.
     verdict: OnceLock<String>,
@@ -129,6 +131,7 @@ impl Traffic {
             is_waiting: AtomicBool::new(false),
             unanswered_since: AtomicMoment::new(Moment::NEVER),
             weight: AtomicU8::new(Weight::Light as u8),
+            may_write: AtomicBool::new(false),
             is_spared: AtomicBool::new(false),
             verdict: OnceLock::new(),
         }
@@ -176,12 +179,30 @@ impl Traffic {
     #[inline]
     pub(super) fn clear_weight(&self) {
         self.weight.store(Weight::Light as u8, Ordering::Relaxed);
+        self.may_write.store(false, Ordering::Relaxed);
         self.is_spared.store(false, Ordering::Relaxed);
     }
 
     #[inline]
     pub(super) fn add_weight(&self, weight: Weight) {
         self.weight.fetch_max(weight as u8, Ordering::Relaxed);
+    }
+
+    #[inline]
+    pub(super) fn note_write(&self) {
+        self.may_write.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn may_write(&self) -> bool {
+        self.may_write.load(Ordering::Relaxed)
+    }
+
+    /// Reports whether a call has been waiting for `time`, and can be repeated.
+    pub(crate) fn has_only_queried_for(&self, time: Duration) -> bool {
+        self.silence().is_some()
+            && Moment::recent().since(self.unanswered_since.get()) >= time
+            && !self.may_write()
+            && !self.is_heavy()
     }
 
     /// Reports whether a request of at least this weight is unanswered.

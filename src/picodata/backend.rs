@@ -7,20 +7,21 @@
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::config::Config;
 use crate::config::postgres::Scheme;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::lock::Mutex;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::single_flight::{SingleFlight, Turn};
 use crate::picodata::discovery::{release, unknown_roles};
+use crate::picodata::gate::{CHECK_TIME, Detour, SERVER_TIMEOUT};
 use crate::picodata::loss::{StepLimit, await_loss};
 use crate::picodata::masters::MasterSessions;
 use crate::picodata::members::Members;
-use crate::picodata::nearest::{NO_MASTER_YET, nearest};
+use crate::picodata::nearest::{NO_MASTER, nearest};
 use crate::picodata::refusals::may_be_restarting;
 use crate::picodata::scan::TablePages;
 use crate::picodata::sharding::Sharding;
@@ -32,14 +33,19 @@ use crate::pool::lookout::Silence;
 use crate::pool::pages::Pages;
 use crate::postgres::backend::PostgresBackend;
 use crate::postgres::options::PrepareObserver;
-use crate::postgres::picodata::outcome::{is_misdirected, lacks_router};
+use crate::postgres::picodata::gate::{Gate, Passes};
+use crate::postgres::picodata::outcome::{is_change_of_master, is_misdirected, lacks_router};
 use crate::postgres::picodata::own_writes::Masters;
+use crate::postgres::picodata::refused::SWITCHOVER;
 use crate::postgres::picodata::tiers::{for_another_tier, is_for_another_tier};
 use crate::postgres::server::Server;
 use crate::sql::{Text, Texts};
 use crate::value::params::ParamsRef;
 
 const NONE_ONLINE: &str = "no instance with the requested role and tier is online";
+const HINDERED: &str = "a replicaset is offline or does not respond, or buckets are moving";
+/// What a statement that is held back leaves of its time for its last attempt, or else a tenth.
+const LAST_ATTEMPT: Duration = Duration::from_millis(500);
 
 /// Finds the instances of the cluster, and the one that is nearest to a row.
 pub(crate) struct PicodataBackend {
@@ -55,6 +61,7 @@ pub(crate) struct PicodataBackend {
     scheme: Scheme,
     topology: bool,
     waits_for_cluster: bool,
+    waits_for_switchover: bool,
     discovering: SingleFlight,
     step_limit: StepLimit,
     /// The tiers whose blocks an instance cannot run, each with that instance's [place](PicodataBackend::place_of).
@@ -104,6 +111,7 @@ impl PicodataBackend {
             scheme: own.scheme,
             topology: own.topology,
             waits_for_cluster: own.wait_for_cluster,
+            waits_for_switchover: own.wait_for_switchover,
             discovering: SingleFlight::default(),
             step_limit: StepLimit::default(),
             misfits: Mutex::default(),
@@ -189,10 +197,10 @@ impl PicodataBackend {
 
 impl Backend for PicodataBackend {
     fn route(&self, target: &Target<'_>, call: &Call<'_>) -> Result<Option<Route>> {
-        let lost = Cell::new(None);
+        let is_lost = Cell::new(false);
         let choose = || {
             self.cluster.choose(target, |snapshot| {
-                nearest(&self.sharding, target, snapshot, &lost)
+                nearest(&self.sharding, target, snapshot, &is_lost)
             })
         };
         let mut chosen = choose();
@@ -201,9 +209,9 @@ impl Backend for PicodataBackend {
             self.discover_for_call(call)?;
             chosen = choose();
         }
-        if let Some(reason) = lost.get() {
+        if is_lost.get() {
             (target.refresh)();
-            return Err(Error::new(ErrorKind::Connect, reason));
+            return Err(Error::new(ErrorKind::Connect, NO_MASTER));
         }
         match chosen {
             Some(endpoint) => Ok(Some(Route::to(endpoint))),
@@ -231,18 +239,26 @@ impl Backend for PicodataBackend {
         let mut session = self.members.connect(endpoint, attempt, call)?;
         let uuid = session.remote().instance.clone();
         session.dismissal = uuid.map(|uuid| self.members.dismissal_of(uuid));
+        if self.topology && session.options.server == Server::Picodata {
+            session.passes = Some(Passes::new(Arc::clone(&self.watch.gate) as Arc<dyn Gate>));
+        }
         Ok(Box::new(session))
     }
 
     fn report(&self, endpoint: &str, error: &Error) -> bool {
         if error.kind() == ErrorKind::Timeout && self.topology {
             self.watch.suspect(endpoint);
+            self.watch.gate.note_hang();
+        }
+        if matches!(error.kind(), ErrorKind::Connect | ErrorKind::Disconnected) && self.topology {
+            self.watch.note_failure(endpoint, error);
         }
         let speaks_against_it = matches!(
             error.kind(),
             ErrorKind::Connect | ErrorKind::Disconnected | ErrorKind::Protocol | ErrorKind::Timeout
         );
-        speaks_against_it && self.topology
+        (speaks_against_it || Detour::of(error).is_some_and(|detour| detour.is_news))
+            && self.topology
     }
 
     fn await_loss(&self, silence: &Silence<'_>) -> Option<String> {
@@ -296,15 +312,26 @@ impl Instances for PicodataBackend {
                 .iter()
                 .any(|cause| may_be_restarting(&cause.error))
                 || error.message() == NONE_ONLINE && self.cluster.awaits_master()
-                || error.message() == NO_MASTER_YET)
+                || error.message() == NO_MASTER)
             && self.is_picodata()
     }
 
     fn alternatives(&self, error: &Error, refused_by: &[Arc<str>]) -> Option<Vec<Arc<str>>> {
+        let untried = |mut all: Vec<Arc<str>>| {
+            all.retain(|one| !refused_by.contains(one));
+            all
+        };
+        if let Some(detour) = Detour::of(error) {
+            return Some(untried(detour.to.clone()));
+        }
+        if error.outcome() == Outcome::Rejected {
+            let masters = self.watch.gate.masters_for(error);
+            if masters.iter().any(|one| Some(one) != refused_by.last()) {
+                return Some(untried(masters));
+            }
+        }
         if is_misdirected(error) {
-            let mut masters = self.cluster.possible_masters();
-            masters.retain(|one| !refused_by.contains(one));
-            return Some(masters);
+            return Some(untried(self.cluster.possible_masters()));
         }
         let is_about_tier = is_for_another_tier(error);
         if !is_about_tier && !lacks_router(error) {
@@ -320,6 +347,23 @@ impl Instances for PicodataBackend {
         fastrand::shuffle(&mut others);
         others.sort_by_key(|one| self.cluster.is_left_out(one));
         Some(others)
+    }
+
+    fn patience(&self, error: &Error, call: &Call<'_>) -> Option<Deadline> {
+        let waits = self.waits_for_cluster || self.waits_for_switchover;
+        let Some(detour) = Detour::of(error) else {
+            let limit = if self.waits_for_cluster {
+                SERVER_TIMEOUT
+            } else {
+                SWITCHOVER
+            };
+            let until = call.deadline.half().min(Deadline::after(limit));
+            return (waits && is_change_of_master(error)).then_some(until);
+        };
+        let left = call.deadline.remaining().unwrap_or(Duration::MAX);
+        let limit = if waits { SERVER_TIMEOUT } else { CHECK_TIME };
+        let time = limit.min(left - LAST_ATTEMPT.min(left / 10));
+        (waits || detour.is_brief).then(|| Deadline::after(time))
     }
 
     fn redirect_block(&self, tier: &Arc<str>, endpoint: &str) -> Option<Error> {
@@ -396,6 +440,11 @@ impl Instances for PicodataBackend {
         call: &Call<'_>,
     ) -> Result<Gathered<Vec<MasterRows>>> {
         let parts = self.sharding.divide((sql, plan), refresh, session, call)?;
+        if let Some((tier, texts)) = self.sharding.tier_of(sql).zip(session.picodata_texts())
+            && !texts.has_pass(&tier, call)?
+        {
+            return Ok(Err(HINDERED));
+        }
         let instances = self.cluster.snapshot();
         let mut online = instances.iter().filter(|one| one.is_online());
         // With `forward=off` no statement leaves its instance, and the option of a statement would override that.

@@ -32,6 +32,7 @@ const PING_TIME: Duration = Duration::from_millis(500);
 
 const UNREACHABLE: &str = "the instance does not respond, and its machine cannot be reached";
 const OFFLINE: &str = "the instance does not respond, and the cluster no longer lists it as online";
+const FORWARDED: &str = "the query may be waiting for a master that has gone down";
 
 /// How long the last answer about the limit of steps spares a login for the next.
 const LIMIT_LASTS: Duration = Duration::from_secs(10);
@@ -72,7 +73,12 @@ pub(super) fn await_loss(
     let lasts = || {
         let is_other = |visit: &Visit| is_other(visit, silence);
         let ask_open = || watch.ask_if_open(is_other, |visit| limit.ask(visit, silence));
-        silence.weigh(|| ask_open().or_else(|| limit.known()).or_else(ask));
+        let is_weighed = silence.weigh(|| ask_open().or_else(|| limit.known()).or_else(ask));
+        watch.gate.note_hang();
+        if let Some(time) = watch.gate.refused_for().filter(|_| is_weighed) {
+            // They would not turn to its successor, and their connections are needed for the other replicasets.
+            silence.cut_queries(time, FORWARDED);
+        }
         silence.lasts(PAUSE)
     };
     while lasts() {

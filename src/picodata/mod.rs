@@ -7,6 +7,7 @@
 //! | `discovery`, `status` | the queries for the topology, and for the state of one instance |
 //! | `members` | tells the cluster's instances from other servers, and finds addresses that lead to them |
 //! | `rights` | remembers which tables the user may not read |
+//! | `gate` | holds a statement back while a replicaset is offline, a master is lost or buckets move |
 //! | `masters` | waits until the masters have what the pool has written to global tables |
 //! | `nearest` | chooses the instance for the rows of a call |
 //! | `refusals` | tells which errors of connecting may pass |
@@ -16,6 +17,7 @@
 
 pub(crate) mod backend;
 pub(crate) mod discovery;
+mod gate;
 mod loss;
 mod masters;
 mod members;

@@ -9,19 +9,16 @@ use crate::sql::{Dialect, inserts_one_row, is_ddl};
 use crate::topology::{Instance, Snapshot};
 use crate::value::params::{BatchItem, Params};
 
-/// The cluster would keep such a call waiting until its deadline.
-const NO_MASTER: &str =
-    "the replicaset that the row belongs to has no master that is online; nothing was sent";
-/// The same if a replica can take over, which the call waits for.
-pub(super) const NO_MASTER_YET: &str =
+/// The call waits for that master.
+pub(super) const NO_MASTER: &str =
     "the replicaset that the row belongs to has no master that is online yet; nothing was sent";
 
-/// Returns the instance that is nearest to what a call is for. Sets `lost` to the reason if no instance could run the call.
+/// Returns the instance that is nearest to what a call is for. Sets `is_lost` if no instance could run the call.
 pub(super) fn nearest<'s>(
     sharding: &Sharding,
     target: &Target<'_>,
     snapshot: &'s Snapshot,
-    lost: &Cell<Option<&'static str>>,
+    is_lost: &Cell<bool>,
 ) -> Option<&'s Arc<Instance>> {
     match target.hint {
         RoutingHint::Any => None,
@@ -31,13 +28,10 @@ pub(super) fn nearest<'s>(
             let owner = sharding.of_statement(sql, params, target.refresh)?;
             let master = online_master(&owner.replicaset, snapshot);
             if master.is_none()
-                && has_no_master(&owner.replicaset, snapshot)
+                && awaits_promotion(&owner.replicaset, snapshot)
                 && inserts_one_row(sql, Dialect::Postgres)
             {
-                lost.set(Some(match has_member(&owner.replicaset, snapshot) {
-                    true => NO_MASTER_YET,
-                    false => NO_MASTER,
-                }));
+                is_lost.set(true);
             }
             master.filter(|_| owner.is_settled)
         }
@@ -73,13 +67,9 @@ fn online_master<'s>(replicaset: &str, snapshot: &'s Snapshot) -> Option<&'s Arc
     master.filter(|master| master.is_online())
 }
 
-/// Reports whether the replicaset is known to have no instance that accepts writes. A user who may not read the
-/// replicasets knows only some of the masters.
-fn has_no_master(replicaset: &str, snapshot: &Snapshot) -> bool {
-    snapshot.master(replicaset).is_some() || !has_member(replicaset, snapshot)
-}
-
-fn has_member(replicaset: &str, snapshot: &Snapshot) -> bool {
+/// Reports whether a replicaset whose master is not online has a replica to take over. Without one, the `gate` decides.
+fn awaits_promotion(replicaset: &str, snapshot: &Snapshot) -> bool {
     let mut cluster = snapshot.instances().iter();
-    cluster.any(|one| *one.replicaset == *replicaset && one.is_online())
+    snapshot.master(replicaset).is_some()
+        && cluster.any(|one| *one.replicaset == *replicaset && one.is_online())
 }

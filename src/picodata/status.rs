@@ -6,6 +6,7 @@ use crate::error::Result;
 use crate::net::call::Call;
 use crate::picodata::discovery::{optional, release, text};
 use crate::pool::driver::{Session, read_rows};
+use crate::postgres::session::PostgresSession;
 use crate::topology::Instance;
 
 const STATUS: &str = "SELECT pico_instance_health_status(pico_instance_uuid())";
@@ -44,6 +45,18 @@ impl Status {
             }))?;
         }
         Ok(status)
+    }
+
+    /// Returns the buckets of an instance that is known to tell them.
+    pub(super) fn stored_at(
+        session: &mut PostgresSession,
+        call: &Call<'_>,
+    ) -> Result<Option<Stored>> {
+        let told = session.ask_optional(STATUS, call)?;
+        Ok(told
+            .ok()
+            .flatten()
+            .and_then(|json| Status::parse(&json).stored))
     }
 
     pub(crate) fn parse(json: &str) -> Status {

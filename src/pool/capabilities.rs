@@ -23,9 +23,12 @@ pub(crate) trait Instances {
     /// again. Never blocks.
     fn may_return(&self, error: &Error) -> bool;
 
-    /// Returns the instances that may run a statement which those in `refused_by` have refused only because it is for another
+    /// Returns the instances that may run a statement which those in `refused_by` cannot run now, as when it is for another
     /// master or tier. Returns `None` if the error is of another kind. Never blocks.
     fn alternatives(&self, error: &Error, refused_by: &[Arc<str>]) -> Option<Vec<Arc<str>>>;
+
+    /// Returns until when such a statement is tried again after a pause, if no instance has run it. Never blocks.
+    fn patience(&self, error: &Error, call: &Call<'_>) -> Option<Deadline>;
 
     /// Records that `endpoint` cannot run the blocks of a tier. Returns the error that sends a block on to another instance, or
     /// `None` if calls go to none that may. Never blocks.
@@ -143,6 +146,9 @@ pub(crate) trait PicodataTexts {
 
     /// Reports whether the instance computes the right bucket for a row that a block inserts into a table of this tier.
     fn hashes_for(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool>;
+
+    /// Reports whether any INSERT can be sent to a tier: no replicaset is offline or lost, and no bucket moves.
+    fn has_pass(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool>;
 
     /// Waits until the instance has applied all that raft had committed when this call began.
     fn barrier(&mut self, call: &Call<'_>) -> Result<()>;

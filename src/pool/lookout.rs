@@ -143,6 +143,13 @@ impl Silence<'_> {
         !heavy.is_empty()
     }
 
+    /// Cuts the connections that have been waiting for `time` or longer, with nothing but queries that are not heavy.
+    pub(crate) fn cut_queries(&self, time: Duration, verdict: &str) {
+        let all = self.connections().into_iter();
+        all.filter(|one| one.has_only_queried_for(time))
+            .for_each(|one| one.cut(verdict));
+    }
+
     /// Returns the server's processes that calls wait for, as far as they are known.
     pub(crate) fn processes(&self) -> Vec<i32> {
         let waiting = self

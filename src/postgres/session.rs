@@ -27,7 +27,7 @@ mod once;
 mod pipeline;
 mod prepare;
 mod reset;
-pub(super) mod run;
+pub(crate) mod run;
 mod seen;
 mod sets;
 mod shared_sync;
@@ -68,6 +68,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::login::startup::Greeting;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
+use crate::postgres::picodata::gate::Passes;
 use crate::postgres::picodata::guard;
 use crate::postgres::picodata::own_writes::Applied;
 use crate::postgres::picodata::resumption::Resumption;
@@ -117,6 +118,8 @@ pub(crate) struct PostgresSession {
     pub(super) applied: Applied,
     /// The tier of an instance of Picodata, once it is known.
     pub(crate) tier: Option<Arc<str>>,
+    /// Set if the session serves the calls of a pool that follows the topology of that instance.
+    pub(crate) passes: Option<Passes>,
     /// Set once that instance gets no more calls from the pool.
     pub(crate) dismissal: Option<Arc<AtomicBool>>,
     /// How long it took to connect and to log in.
@@ -125,8 +128,6 @@ pub(crate) struct PostgresSession {
     used: Moment,
     /// The statement that was sent ahead of the call that runs it, and its response, which that call reads.
     pub(super) submitted: Option<(Arc<Prepared>, Response)>,
-    /// When that was sent.
-    sent_ahead: Moment,
     copy: Option<Box<copy::RunningCopy>>,
     /// A request that the server had not passed on in time, until the session is given up.
     cancel_request: Option<CancelRequest>,
@@ -149,6 +150,7 @@ impl PostgresSession {
             recoveries: Recoveries::default(),
             applied: Applied::new(&options.own_writes),
             tier: None,
+            passes: None,
             dismissal: None,
             login_time: Duration::ZERO,
             names: Names::default(),
@@ -165,7 +167,6 @@ impl PostgresSession {
             dialect: Dialect::Postgres,
             leftovers: Leftovers::NONE,
             submitted: None,
-            sent_ahead: Moment::LONG_AGO,
             copy: None,
             cancel_request: None,
             late_stop: None,
@@ -567,6 +568,9 @@ impl Session for PostgresSession {
             Some(_) => self.resumed_step(call)?,
             None => self.next_answer(call)?,
         };
+        if self.batch.is_empty() || taken.is_err() {
+            self.end_trial(taken.is_ok());
+        }
         self.written = match taken {
             Ok(BatchStep::Done(result)) => result,
             _ => ExecResult::default(),

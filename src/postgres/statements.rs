@@ -7,7 +7,6 @@ use std::sync::{Arc, OnceLock};
 use postgres_types::Type;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::net::traffic::Weight;
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::channel::Requests;
@@ -16,7 +15,7 @@ use crate::postgres::message::{self, Described, Template};
 use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
-use crate::postgres::picodata::weight::Runs;
+use crate::postgres::picodata::gate::Spread;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
@@ -61,8 +60,7 @@ pub(crate) struct Prepared {
     names: Option<ParameterList>,
     /// Whether the batch that ran it last was answered quickly.
     pub(crate) is_quick: AtomicBool,
-    /// The runs of its text, if they decide its [weight](crate::postgres::picodata::weight).
-    pub(crate) timed: Option<Runs>,
+    pub(crate) spread: Spread,
     /// See `session/trust`.
     pub(crate) trust: AtomicU64,
     pub(crate) naming: u64,
@@ -257,7 +255,7 @@ impl Prepared {
             integer_columns: OnceLock::new(),
             names: asked.names,
             is_quick: AtomicBool::new(false),
-            timed: Runs::of(asked.sql, &asked.kind, &options.texts),
+            spread: Spread::default(),
             trust: AtomicU64::new(0),
             naming: 0,
             level: 0,
@@ -266,18 +264,6 @@ impl Prepared {
             names_present: false,
             time_style: None,
         })
-    }
-
-    /// Returns its kind, with the weight that its runs have shown.
-    #[inline]
-    pub(crate) fn kind_by_runs(&self) -> Kind {
-        match self.timed.as_ref().is_some_and(Runs::are_quick) {
-            true => Kind {
-                weight: Weight::Light,
-                ..self.kind
-            },
-            false => self.kind,
-        }
     }
 
     /// Writes the request that runs the statement with these parameters. Returns the pending response.

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::ops::Deref;
-use std::sync::atomic::AtomicU8;
 use std::sync::{Arc, OnceLock};
 
 use lru::LruCache;
@@ -118,8 +117,6 @@ pub(crate) struct Scanned {
     flows: OnceLock<Vec<Flow>>,
     native: OnceLock<Option<Box<str>>>,
     names: OnceLock<Names>,
-    /// How many of its last runs in a row were answered quickly, up to a limit. Only sessions with Picodata count them.
-    pub(crate) quick_runs: AtomicU8,
 }
 
 impl Scanned {
@@ -132,7 +129,6 @@ impl Scanned {
             flows: OnceLock::new(),
             native: OnceLock::new(),
             names: OnceLock::new(),
-            quick_runs: AtomicU8::new(0),
         }
     }
 

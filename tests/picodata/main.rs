@@ -5,6 +5,7 @@ mod balancers;
 mod batches;
 mod doubles;
 mod faults;
+mod gate;
 mod guard;
 mod helpers;
 mod linearizable;

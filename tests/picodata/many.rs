@@ -394,9 +394,16 @@ fn a_write_to_one_bucket_waits_for_a_change_of_its_master() {
     assert_eq!(pool.acquire().unwrap().exec_many(by_key, rows).unwrap(), 3);
     let name = pool.query_row::<(String,)>("SELECT name FROM item WHERE id = 1", ());
     assert_eq!(name.unwrap().0, "name 1!!");
-    // Another replicaset may have written its part.
+    let wide = "UPDATE item SET name = 'a' WHERE id > $1";
     refuse(1);
-    let error = (pool.exec("UPDATE item SET name = 'a' WHERE id > $1", [1])).unwrap_err();
+    assert_eq!(pool.execute(wide, [1]).unwrap(), 2);
+    // Another replicaset may have written its part.
+    cluster.join();
+    wait_for("the other replicaset", Duration::from_secs(20), || {
+        (pool.stats().usable_instances == 2).then_some(())
+    });
+    refuse(1);
+    let error = (0..2).find_map(|_| pool.exec(wide, [1]).err()).unwrap();
     assert_eq!(
         (error.kind(), error.outcome()),
         (ErrorKind::Busy, Outcome::Unknown)

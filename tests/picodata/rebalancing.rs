@@ -59,7 +59,7 @@ fn a_join_is_waited_for_in_each_of_its_steps() {
         waits_because(&pool, "");
         cluster.freeze_bucket_maps(2, false);
         pool.within(SOON).wait_balanced().unwrap();
-        assert_eq!(warnings("pause the writes"), 1);
+        assert_eq!(warnings("are moving"), 1);
     }
 }
 

@@ -29,7 +29,9 @@ fn runs(cluster: &PicodataCluster, text: &str) -> Vec<usize> {
     indexes
         .map(|index| {
             let runs = cluster.counters(index).runs;
-            let runs = runs.iter().filter(|(one, _)| one.contains(text));
+            let runs = runs
+                .iter()
+                .filter(|(one, _)| one.contains(text) && !one.starts_with("EXPLAIN"));
             runs.map(|(_, count)| count).sum()
         })
         .collect()
@@ -418,45 +420,9 @@ fn a_bucket_map_is_used_after_it_was_unchanged_for_long_enough() {
     pool.wait_balanced().unwrap();
 }
 
-#[test]
-fn a_row_whose_replicaset_has_no_master_is_refused_at_once() {
-    let cluster = v26(3);
-    let pool = open(&cluster, "topology_interval=100ms");
-    pool.exec(TABLE, ()).unwrap();
-    wait_for_masters(&cluster, &pool, &mut (0..));
-    let key = pool.sharding_key("item").unwrap();
-    let of = |wanted: usize| {
-        let is_of = |id: &i64| cluster.master_of("default", bucket(&key, *id)) == wanted;
-        (10_000..).filter(is_of).take(600).collect::<Vec<_>>()
-    };
-    let (mut lost, kept) = (of(2).into_iter(), of(1));
-    cluster.kill(2);
-    cluster.offline(2);
-    wait_for("the instance to be known to be offline", SOON, || {
-        (pool.stats().usable_instances == 2).then_some(())
-    });
-    wait_for("the map to be followed again", SOON, || {
-        let id = lost.next().expect("a row of it");
-        pool.exec(INSERT, (id, "x")).err()
-    });
-    for _ in 0..3 {
-        let id = lost.next().expect("a row of it");
-        let error = pool.exec(INSERT, (id, "x")).unwrap_err();
-        assert_eq!(
-            (error.kind(), error.outcome()),
-            (ErrorKind::Connect, Outcome::NotSent),
-            "{error}"
-        );
-        assert!(error.is_retryable() && error.message().contains("no master"));
-    }
-    for id in &kept[..3] {
-        pool.exec(INSERT, (*id, "x")).unwrap();
-    }
-}
-
 /// While an instance is offline, the others cannot tell where its buckets are, and return no map at all.
 #[test]
-fn a_lost_row_is_refused_at_once_although_the_buckets_cannot_be_read() {
+fn a_lost_row_is_not_sent_although_the_buckets_cannot_be_read() {
     let cluster = v26(3);
     let pool = open(&cluster, "topology_interval=100ms");
     pool.exec(TABLE, ()).unwrap();
@@ -479,11 +445,11 @@ fn a_lost_row_is_refused_at_once_although_the_buckets_cannot_be_read() {
         (pool.stats().usable_instances == 2).then_some(())
     });
     read_map_again(&cluster, &key);
+    let briefly = pool.within(Duration::from_millis(50));
     for id in &lost {
-        let error = pool.exec(INSERT, (*id, "x")).unwrap_err();
-        assert_eq!(
-            (error.kind(), error.outcome()),
-            (ErrorKind::Connect, Outcome::NotSent),
+        let error = briefly.exec(INSERT, (*id, "x")).unwrap_err();
+        assert!(
+            error.is_retryable() && error.outcome() == Outcome::NotSent,
             "{error}"
         );
     }

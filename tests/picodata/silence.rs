@@ -72,7 +72,7 @@ fn a_call_stops_waiting_for_an_instance_that_is_lost_but_not_for_a_busy_one() {
 fn a_query_that_may_be_why_its_instance_is_offline_is_neither_cut_nor_repeated() {
     const COUNT: &str = "SELECT count(*) FROM item";
     let run = |place: &str, dies: bool| {
-        let cluster = newest(3).start();
+        let cluster = newest(3).replication_factor(3).start();
         let (mut sql, mut options) = (COUNT.to_owned(), "timeout=0".to_owned());
         match place {
             "statement" => sql += " OPTION (sql_vdbe_opcode_max = 0)",
@@ -132,7 +132,7 @@ fn a_query_that_may_be_why_its_instance_is_offline_is_neither_cut_nor_repeated()
 #[test]
 fn a_write_that_has_been_quick_is_not_cut_off() {
     const UPDATE: &str = "UPDATE item SET n = 0 WHERE id < $1";
-    let cluster = newest(3).start();
+    let cluster = newest(3).replication_factor(3).start();
     cluster.set_opcode_max(0);
     let (pool, warnings) = open(&url(USER, &cluster.address(0), "timeout=0"));
     pool.exec(ITEM, ()).unwrap();
@@ -158,7 +158,7 @@ fn a_write_that_has_been_quick_is_not_cut_off() {
 #[test]
 fn a_query_is_repeated_unless_it_may_be_heavy() {
     let run = |place: &str, runs: usize, dies: bool| {
-        let cluster = newest(3).start();
+        let cluster = newest(3).replication_factor(3).start();
         let (mut sql, mut options) = ("SELECT count(*) FROM item".to_owned(), "timeout=0");
         match place {
             "statement" => sql += " OPTION (sql_vdbe_opcode_max = 0)",
@@ -181,7 +181,7 @@ fn a_query_is_repeated_unless_it_may_be_heavy() {
         if !dies {
             cluster.offline(2);
         }
-        let may_be_heavy = place == "statement" || place != "nowhere" && runs == 0;
+        let may_be_heavy = place != "nowhere";
         if dies || may_be_heavy {
             // The time in which the pool would give the instance up, or for which a supervisor lets it compute.
             thread::sleep(Duration::from_secs(if dies { 2 } else { 5 }));

@@ -214,7 +214,7 @@ fn the_topology_is_read_only_from_the_service_url() {
 #[test]
 fn timed_calls_keep_their_deadlines_while_a_dead_leader_is_named() {
     const TIMEOUT: Duration = Duration::from_millis(300);
-    let cluster = PicodataCluster::start(3);
+    let cluster = PicodataCluster::builder().replication_factor(3).start();
     let pool = open(&cluster, "&timeout=300ms");
     pool.within(SOON)
         .exec(
@@ -246,6 +246,7 @@ fn timed_calls_keep_their_deadlines_while_a_dead_leader_is_named() {
                                 | ErrorKind::PoolTimeout
                                 | ErrorKind::Connect
                                 | ErrorKind::Disconnected
+                                | ErrorKind::Busy
                         ),
                         "{error}"
                     );

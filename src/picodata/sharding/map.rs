@@ -77,6 +77,17 @@ impl BucketMap {
         (bucket_id <= range.last).then_some(&range.replicaset)
     }
 
+    /// Returns how many higher buckets the replicaset of a bucket has.
+    pub(crate) fn count_above(&self, bucket_id: u64) -> u64 {
+        let owner = self.replicaset(bucket_id);
+        let own = self
+            .ranges
+            .iter()
+            .filter(|range| Some(&range.replicaset) == owner);
+        own.map(|range| range.last.saturating_sub(bucket_id.max(range.first - 1)))
+            .sum()
+    }
+
     /// Returns the number of buckets of each replicaset. A replicaset may be named more than once.
     pub(crate) fn shares(&self) -> impl Iterator<Item = (&str, u64)> {
         let ranges = self.ranges.iter();
@@ -119,6 +130,15 @@ mod tests {
             assert_eq!(map.replicaset(bucket).map(|r| &**r), replicaset, "{bucket}");
         }
         assert_eq!(map.bucket_count(), Some(3000));
+    }
+
+    #[test]
+    fn the_higher_buckets_of_a_replicaset_are_counted_across_its_ranges() {
+        let map = map(&[(1, 10, "a"), (11, 20, "b"), (21, 25, "a")]).unwrap();
+        assert_eq!(
+            [1, 10, 11, 21, 25].map(|bucket| map.count_above(bucket)),
+            [14, 5, 9, 4, 0]
+        );
     }
 
     #[test]

@@ -64,8 +64,8 @@ use crate::topology::Snapshot;
 use crate::value::params::ParamsRef;
 
 pub(crate) use crate::picodata::sharding::map::BucketMap;
-pub(super) use crate::picodata::sharding::plan::Plan;
-pub(super) use crate::picodata::sharding::settling::Survey;
+pub(super) use crate::picodata::sharding::plan::{Plan, Share, is_tolerated};
+pub(super) use crate::picodata::sharding::settling::{Survey, UNEVEN};
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::picodata::sharding::statements::StatementKey;
 pub(crate) use crate::picodata::sharding::statements::StatementKeys;
@@ -204,6 +204,11 @@ impl Sharding {
                     buckets.as_ref()?.count
                 })?;
         buckets?.owner(bucket, self.delay, refresh)
+    }
+
+    /// Returns the tier of a statement whose key the server has named.
+    pub(crate) fn tier_of(&self, sql: &str) -> Option<Arc<str>> {
+        self.keys.as_ref()?.described(sql)?.key.tier.clone()
     }
 
     /// Returns the replicaset that has a bucket, if that is known and the buckets are settled.

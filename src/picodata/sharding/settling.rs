@@ -18,15 +18,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::picodata::sharding::map::BucketMap;
-use crate::picodata::sharding::plan::{Replicaset, Replicasets};
+use crate::picodata::sharding::plan::{Replicasets, Share, is_tolerated};
 use crate::picodata::status::Stored;
 use crate::topology::Instance;
 
 /// The factor by which a map has to stay the same for longer if its buckets are not distributed as expected, and that proves
 /// nothing. vshard's rebalancer looks for work every ten seconds.
-const UNEVEN: u32 = 4;
-/// The deviation from its share that the rebalancer tolerates in a replicaset (vshard's `rebalancer_disbalance_threshold`).
-const TOLERANCE: f64 = 0.01;
+pub(in crate::picodata) const UNEVEN: u32 = 4;
 /// The least time between the two surveys of a proof, unless `sharding_delay` is shorter.
 const APART: Duration = Duration::from_secs(1);
 
@@ -225,13 +223,12 @@ fn stored_by<'s>(
 
 /// Reports whether the rebalancer leaves these shares alone. A weight that is not known counts as the default, 1.
 fn follows_weights(shares: &HashMap<&str, u64>, replicasets: &Replicasets) -> bool {
-    let weight = |one: &Replicaset| f64::from(one.stays) * one.weight.unwrap_or(1.0);
+    let weight = |one: &Share| f64::from(one.stays) * one.weight.unwrap_or(1.0);
     let weights: f64 = replicasets.values().map(weight).sum();
     let buckets = shares.values().sum::<u64>() as f64;
-    let is_met = |(uuid, one): (&Arc<str>, &Replicaset)| {
-        let (due, share) = (buckets * weight(one) / weights, shares.get(&**uuid));
-        let share = share.copied().unwrap_or(0) as f64;
-        (due.floor() * (1.0 - TOLERANCE)..=due.ceil() * (1.0 + TOLERANCE)).contains(&share)
+    let is_met = |(uuid, one): (&Arc<str>, &Share)| {
+        let share = shares.get(&**uuid).copied().unwrap_or(0);
+        is_tolerated(share, buckets * weight(one) / weights)
     };
     buckets > 0.0
         && shares.keys().all(|uuid| replicasets.contains_key(*uuid))

@@ -216,8 +216,7 @@ impl Watch {
         self.waiting.lock().tiers = plan.tiers().cloned().collect();
         for (tier, reason) in self.sharding.conclude(tiers, survey, &plan) {
             self.logger.warn(format_args!(
-                "the buckets of the tier {tier:?} are moving: {reason}. Picodata may store a row that is written meanwhile where \
-                 no lookup by its key finds it; pause the writes to sharded tables until wait_balanced returns"
+                "the buckets of the tier {tier:?} are moving: {reason}. Statements on their rows wait meanwhile"
             ));
         }
         Ok(())

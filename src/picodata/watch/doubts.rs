@@ -27,8 +27,9 @@ impl Watch {
         call: &Call<'_>,
     ) -> Reading {
         let newest = memory.applied;
-        let is_good =
-            |one: &Reading| one.has_leader && (one.applied.is_none() || one.applied >= newest);
+        let is_good = |one: &Reading| {
+            one.has_leader && (one.status.applied.is_none() || one.status.applied >= newest)
+        };
         let is_due = memory.next_search.is_none_or(|next| next.has_passed());
         if !is_due || is_good(&best) && self.suspects.lock().is_empty() {
             return best;
@@ -41,7 +42,9 @@ impl Watch {
             let visit = (self.take(address)).map_or_else(|| self.visit(address, call), Ok);
             match visit.and_then(|visit| self.read_from(visit, memory, call)) {
                 Ok(Ok(mut other)) => {
-                    if (other.has_leader, other.applied) > (best.has_leader, best.applied) {
+                    if (other.has_leader, other.status.applied)
+                        > (best.has_leader, best.status.applied)
+                    {
                         std::mem::swap(&mut other, &mut best);
                     }
                     if !other.has_leader {

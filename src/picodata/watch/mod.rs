@@ -5,10 +5,12 @@
 //! | --- | --- |
 //! | `sources` | finds an instance that tells the topology |
 //! | `doubts` | looks for a better one if that may be cut off, and finds the instances that are |
+//! | `replicasets` | tells the gate the replicasets, their masters' signs of life, and their buckets |
 //! | `buckets` | finds the tiers without buckets, and compares the maps of the others |
 
 mod buckets;
 mod doubts;
+mod replicasets;
 mod sources;
 
 use std::collections::{HashMap, HashSet};
@@ -22,14 +24,17 @@ use crate::lock::Mutex;
 use crate::logging::{Event, Logger};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
+use crate::picodata::gate::ClusterGate;
 use crate::picodata::masters::MasterSessions;
 use crate::picodata::members::{Members, Visit};
 use crate::picodata::rights::Rights;
 use crate::picodata::sharding::Sharding;
+use crate::picodata::status::{Status, Stored};
 use crate::picodata::watch::buckets::Waiting;
 use crate::pool::cluster::Cluster;
 use crate::pool::driver::Attempt;
 use crate::postgres::login::{Destination, Login};
+use crate::postgres::server::Server;
 use crate::postgres::session::PostgresSession;
 use crate::system;
 use crate::topology::{Filter, Instance, Snapshot};
@@ -48,6 +53,7 @@ pub(super) struct Watch {
     members: Arc<Members>,
     sharding: Arc<Sharding>,
     masters: Arc<MasterSessions>,
+    pub(super) gate: Arc<ClusterGate>,
     filter: Filter,
     scheme: Scheme,
     logger: Logger,
@@ -77,6 +83,10 @@ struct Memory {
     origin: Option<Arc<str>>,
     /// The index of raft's log in that view, if the server tells it.
     applied: Option<u64>,
+    /// That of the last plan.
+    planned: Option<u64>,
+    /// The uuid of the source, and its buckets.
+    stored: Option<(Arc<str>, Stored)>,
     /// Until when no better source is looked for.
     next_search: Option<Deadline>,
     /// The uuids of the instances that know no raft leader, although the cluster has one.
@@ -91,8 +101,7 @@ struct Reading {
     visit: Visit,
     instances: Vec<Instance>,
     has_leader: bool,
-    /// The index of raft's log that the instance has applied, if it tells that.
-    applied: Option<u64>,
+    status: Status,
     /// How long the login took, if the session is new.
     login_time: Option<Duration>,
 }
@@ -135,6 +144,10 @@ impl Watch {
             members: Arc::clone(members),
             sharding: Arc::clone(sharding),
             masters: Arc::clone(masters),
+            gate: Arc::new(ClusterGate::new(
+                Arc::clone(cluster),
+                config.postgres.sharding_delay,
+            )),
             filter: config.postgres.filter.clone(),
             scheme: config.postgres.scheme,
             logger: config.logger.clone(),
@@ -219,8 +232,8 @@ impl Watch {
         }
         let reading = self.best_reading(reading, memory, call);
         memory.source = Some(Arc::clone(&reading.visit.address));
-        memory.applied = reading.applied;
-        self.members.note_applied(reading.applied);
+        memory.applied = reading.status.applied;
+        self.members.note_applied(reading.status.applied);
         self.members.learn(&reading.instances);
         if reading.has_leader {
             self.find_cut_off(memory, call);
@@ -228,7 +241,12 @@ impl Watch {
             memory.cut_off.clear();
         }
         let (source, has_leader) = (Arc::clone(&reading.visit.address), reading.has_leader);
+        let own = reading.visit.uuid.clone();
+        let is_picodata = reading.visit.session.options.server == Server::Picodata;
         self.keep(reading.visit);
+        if is_picodata {
+            self.read_plan((&source, own), reading.status, memory, call);
+        }
         if self.members.is_stranded() {
             let limited = call
                 .first_half()
@@ -240,6 +258,8 @@ impl Watch {
         let has_changed = self.apply(memory);
         // Callers wait for the first reading.
         if !is_first {
+            self.check_suspects(call);
+            self.count_buckets(call);
             self.members
                 .try_new_password(&source, &call.at_most(Deadline::after(self.patience())));
             self.members.explore(self.patience(), call);

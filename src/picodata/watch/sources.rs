@@ -178,7 +178,7 @@ impl Watch {
             visit,
             instances,
             has_leader: leader.raft_id.is_some(),
-            applied: status.applied,
+            status,
             login_time: None,
         }))
     }

@@ -6,6 +6,7 @@
 //! | `guard` | what a text means there, and the option `crash_guard`; `hazards`: what that refuses |
 //! | `outcome` | the proofs that a statement was not applied |
 //! | `doubles` | the text that keeps the fraction of a parameter |
+//! | `gate` | holds back a statement that the cluster would get wrong; `needs`: the buckets of a statement |
 //! | `leader` | holds back a write to a global table while there is no raft leader |
 //! | `own_writes` | what the pool has written to global tables; `catch_up`: waits until an instance has it |
 //! | `refused` | retries a statement that an instance cannot run yet; `one_bucket`: whether a write has only one part |
@@ -18,14 +19,16 @@
 pub(crate) mod bucket_counts;
 pub(crate) mod catch_up;
 pub(super) mod doubles;
+pub(crate) mod gate;
 mod gathered;
 pub(super) mod guard;
 pub(super) mod hazards;
 mod leader;
+pub(crate) mod needs;
 mod one_bucket;
 pub(crate) mod outcome;
 pub(crate) mod own_writes;
-mod refused;
+pub(crate) mod refused;
 mod resume;
 pub(super) mod resumption;
 mod texts;

@@ -1,57 +1,38 @@
-//! Asks the server whether a write concerns one bucket (26.2). Then it has one part, and the refusal of that is the refusal of all.
+//! Finds out whether a write concerns one replicaset, or one bucket (26.2). Then it has one part, and the refusal of that is the refusal of all.
 
 use std::mem;
 use std::sync::Arc;
 
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::Buckets;
-use crate::pool::driver::take_rows;
-use crate::postgres::picodata::outcome::is_change_of_master;
+use crate::postgres::picodata::outcome::{is_change_of_master, is_outdated_plan};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::session::steps::Steps;
 use crate::postgres::statements::StatementParams;
-use crate::sql::{Facts, Text, has_insert};
-use crate::value::ValueRef;
+use crate::sql::{Text, has_insert};
 use crate::value::params::Params;
 
 impl PostgresSession {
     /// Returns the buckets of a statement, as the server computes them. Nothing of it runs.
     pub(super) fn buckets_of(&mut self, run: &Run<'_>, call: &Call<'_>) -> Result<Buckets> {
-        let explain = explained(run.sql);
-        let sql = &match run.sql.is_numbered() {
-            true => Text::known(&explain, Facts::QUERY),
-            false => Text::new(&explain),
-        };
-        self.begin(call)?;
-        let (known, mut buckets) = (self.statements.get(sql).map(Arc::clone), Buckets::Other);
-        let started = self.run_for_rows(&Run::new(sql, run.given), known, call);
-        let read = started.and_then(|plan| {
-            take_rows(self, call, |row| {
-                if let ([ValueRef::Text(line)], Buckets::Other) = (row, &buckets) {
-                    buckets = parse(line, plan.tier.as_ref()).unwrap_or(Buckets::Other);
-                }
-            })
-        });
-        match read {
-            Err(error) if matches!(error.kind(), ErrorKind::Database | ErrorKind::Unsupported) => {
+        let mut last = String::new();
+        let tier = self.explain(&explained(run.sql), run, call, |line| {
+            line.clone_into(&mut last)
+        })?;
+        match parse(&last, tier.as_ref()).unwrap_or(Buckets::Other) {
+            Buckets::One(Some(tier), _)
+                if has_insert(run.sql) && !self.hashes_for(&tier, call)? =>
+            {
                 Ok(Buckets::Other)
             }
-            Ok(()) => match &buckets {
-                Buckets::One(Some(tier), _)
-                    if has_insert(run.sql) && !self.hashes_for(tier, call)? =>
-                {
-                    Ok(Buckets::Other)
-                }
-                _ => Ok(buckets),
-            },
-            Err(error) => Err(error),
+            buckets => Ok(buckets),
         }
     }
 
-    /// Reports whether a write whose outcome is unknown was not applied after all, because a master that is being replaced has
-    /// refused its only part. The response to it has ended.
+    /// Reports whether a write whose outcome is unknown was not applied after all, because its only part was refused: by a
+    /// master that is being replaced, or that has a newer schema. The response to it has ended.
     #[cold]
     pub(super) fn was_refused_whole(
         &mut self,
@@ -59,13 +40,18 @@ impl PostgresSession {
         write: &Run<'_>,
         call: &Call<'_>,
     ) -> bool {
-        if error.outcome() != Outcome::Unknown || !is_change_of_master(error) {
+        if error.outcome() != Outcome::Unknown
+            || !(is_change_of_master(error) || is_outdated_plan(error))
+        {
             return false;
         }
         let facts = self.facts_of(write.sql);
-        facts.verb.is_dml()
-            && !facts.has_several()
-            && (self.buckets_of(write, call))
+        if !facts.verb.is_dml() || facts.has_several() {
+            return false;
+        }
+        let tier = (self.statements.get(write.sql)).and_then(|known| known.tier.clone());
+        (self.gate().zip(tier)).is_some_and(|(gate, tier)| gate.has_one_replicaset(&tier))
+            || (self.buckets_of(write, call))
                 .inspect_err(|other| {
                     (self.options.logger)
                         .debug(format_args!("asking for the bucket of a write: {other}"));
@@ -101,7 +87,7 @@ pub(super) fn explained(sql: &str) -> String {
 
 /// Reads `buckets = [134]`. Several have commas, and an estimate has `<=`.
 fn parse(line: &str, tier: Option<&Arc<str>>) -> Option<Buckets> {
-    match (line.trim().strip_prefix("buckets = ")?, tier) {
+    match (line.strip_prefix("buckets = ")?, tier) {
         ("any" | "[]", None) => Some(Buckets::Global),
         ("[]", Some(_)) => Some(Buckets::Empty),
         (list, tier) => {

@@ -232,6 +232,9 @@ const OUTDATED_OBJECT: &str = "Object is outdated after module reload";
 /// The error of a connection between two instances that is still being made, as after a join. It takes no request
 /// (`luaT_netbox_transport_make_request` in Tarantool's `net_box.c`), but other replicasets may have got their parts.
 const NOT_ESTABLISHED: &str = "Connection is not established, state is ";
+/// The error of vshard between the stop of a master and the promotion of a replica. It has sent nothing to that replicaset
+/// (`replicaset_master_call` in `replicaset.lua`).
+const NO_MASTER: &str = "Master is not configured for replicaset ";
 const NO_REPLICASET: &str = "Failed to get replicaset from bucket ";
 /// The error for a closed connection between two instances. The request sent over it may have been applied.
 const PEER_CLOSED: &str = "Peer closed";
@@ -257,7 +260,7 @@ fn text_proves(Unwrapped { origin, text }: Unwrapped, reach: Reach) -> bool {
     let is_only_part = matches!(reach, Reach::OneRow | Reach::Block);
     match origin {
         Origin::Receiver if reach == Reach::Steps => text.starts_with(SYNTAX),
-        _ if begins(&text, &[OUTDATED_OBJECT, NOT_ESTABLISHED]) => is_only_part,
+        _ if begins(&text, &[OUTDATED_OBJECT, NOT_ESTABLISHED, NO_MASTER]) => is_only_part,
         Origin::Receiver if is_without_router(&text) => true,
         // The receiver runs a part itself only if that is the whole statement (`sql/dispatch.rs`).
         Origin::Receiver if begins(&text, &NO_OWN_REFERENCE) => is_only_part,
@@ -291,6 +294,7 @@ pub(crate) fn kind(answer: &ServerError, message: &str, is_unapplied: bool) -> E
     let text = Unwrapped::of(&answer.message).text;
     let transient = [
         OUTDATED_OBJECT,
+        OUTDATED_SCHEMA,
         DROPPED_TABLE,
         NO_PLAN,
         NOT_OPERABLE,
@@ -353,7 +357,7 @@ fn is_without_router(text: &str) -> bool {
 fn is_about_master(text: &str) -> bool {
     let reason = text.strip_prefix(message::ROLLED_BACK);
     begins(text, NOT_BEGUN)
-        || begins(text, &[OUTDATED_OBJECT, NOT_ESTABLISHED])
+        || begins(text, &[OUTDATED_OBJECT, NOT_ESTABLISHED, NO_MASTER])
         || reason.is_some_and(|reason| reason.starts_with(READ_ONLY))
 }
 
@@ -363,6 +367,19 @@ pub(crate) fn is_change_of_master(error: &Error) -> bool {
     error.sqlstate() == Some(INTERNAL_ERROR)
         && is_about_master(&told.text)
         && text_proves(told, Reach::OneRow)
+}
+
+/// Reports whether an instance has refused a statement, or its part of one, because the schema has changed since it was prepared.
+pub(crate) fn is_outdated_plan(error: &Error) -> bool {
+    let told = Unwrapped::of(error.detail().unwrap_or(error.message()));
+    let text = told
+        .text
+        .strip_prefix(message::ROLLED_BACK)
+        .unwrap_or(&told.text);
+    match error.sqlstate() {
+        Some(INTERNAL_ERROR) => text.starts_with(OUTDATED_SCHEMA),
+        code => code == Some("42999"),
+    }
 }
 
 /// Returns the error of a write that is known to concern one bucket, whose only part may have been refused.

@@ -1,5 +1,5 @@
 //! Retries a statement that Picodata's instances have refused in a transient state: a read until the call ends, and a write
-//! while a master is being replaced.
+//! while a master is being replaced or the schema changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::pool::driver::Session;
 use crate::postgres::error::is_transient;
-use crate::postgres::picodata::outcome::is_change_of_master;
+use crate::postgres::picodata::outcome::{is_change_of_master, is_outdated_plan};
 use crate::postgres::response::Response;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::{Run, Started};
@@ -19,7 +19,7 @@ use crate::sql::Keyword;
 /// The first and the longest pause before a retry.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 /// How long `wait_for_cluster=switchover` waits. A planned switch takes about a second; a cluster that takes longer is down.
-const SWITCHOVER: Duration = Duration::from_secs(5);
+pub(crate) const SWITCHOVER: Duration = Duration::from_secs(5);
 
 pub(super) fn pauses() -> Backoff {
     Backoff::new(PAUSES.0, PAUSES.1)
@@ -57,7 +57,8 @@ impl PostgresSession {
             && (is_patient || self.options.waits_for_switchover)
             && !self.is_broken()
             && !self.in_transaction()
-            && (only_reads && is_patient || is_change_of_master(error))
+            && (only_reads && is_patient || is_change_of_master(error) || is_outdated_plan(error))
+            && (only_reads || !self.has_master_for(error))
             && backoff.pause(&waiting).is_ok()
         {
             let node = self.node().unwrap_or_default();
@@ -84,6 +85,6 @@ impl PostgresSession {
         if self.was_refused_whole(error, run, call) {
             *error = error.copy().with_outcome(Outcome::Rejected);
         }
-        is_transient(error)
+        is_transient(error) || self.is_picodata() && error.is_retryable() && is_outdated_plan(error)
     }
 }

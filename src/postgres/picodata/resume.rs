@@ -68,7 +68,9 @@ impl PostgresSession {
             && error.outcome() == Outcome::Rejected
             && is_change_of_master(error)
             && self.has_skipped()
-            && !self.channel.is_broken;
+            && !self.channel.is_broken
+            // `connection/skipped` takes the rest to that master.
+            && (self.batch.stops_at_error() || !self.has_master_for(error));
         let limit = call.deadline.half().min(self.end_of_patience());
         let Some(resumption) = self.resumption.as_mut().filter(|_| is_due) else {
             return false;

@@ -9,6 +9,7 @@ use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{Buckets, PicodataTexts};
 use crate::postgres::picodata::catch_up::BARRIER;
+use crate::postgres::picodata::gate::Pass;
 use crate::postgres::picodata::one_bucket::explained;
 use crate::postgres::picodata::outcome::of_one_bucket;
 use crate::postgres::session::PostgresSession;
@@ -96,6 +97,10 @@ impl PicodataTexts for PostgresSession {
 
     fn hashes_for(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool> {
         PostgresSession::hashes_for(self, tier, call)
+    }
+
+    fn has_pass(&mut self, tier: &Arc<str>, call: &Call<'_>) -> Result<bool> {
+        Ok(self.pass_for(Some(tier), call)? != Pass::None)
     }
 
     fn barrier(&mut self, call: &Call<'_>) -> Result<()> {

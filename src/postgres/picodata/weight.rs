@@ -10,25 +10,15 @@
 //! | --- | --- |
 //! | reads no table | light |
 //! | sets its own limit | by that limit |
-//! | is a query that was answered quickly in its last runs, on any connection of the pool | light |
 //! | any other | unknown; if its instance falls silent, heavy where the session or the cluster allows many steps |
-
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use crate::error::Result;
 use crate::net::call::Call;
-use crate::net::deadline::Moment;
 use crate::net::traffic::Weight;
 use crate::pool::driver::{Session, read_rows};
-use crate::postgres::kind::Kind;
-use crate::sql::{Facts, Keyword, Scanned, Texts, is_call, names};
+use crate::sql::{Facts, Keyword, is_call, names};
 use crate::value::ValueRef;
 
-/// The time up to which an answer is quick, and how many such answers in a row make a statement light.
-const QUICK: Duration = Duration::from_millis(250);
-const QUICK_RUNS: u8 = 5;
 const OPTION: &str = "sql_vdbe_opcode_max";
 /// So many steps take far less than the seconds after which a cluster lists an instance as offline.
 const FEW_STEPS: u64 = 1_000_000;
@@ -43,37 +33,6 @@ pub(super) fn weight_of(sql: &str, facts: &Facts) -> Weight {
         return Weight::Light;
     }
     by_limit(sql).unwrap_or(Weight::Unknown)
-}
-
-/// The last runs of a text, on all connections of its pool.
-pub(crate) struct Runs(Arc<Scanned>);
-
-impl Runs {
-    /// Returns those of a query whose weight is unknown. A write may be heavy with other values, and cutting it off would leave its
-    /// outcome unknown.
-    pub(crate) fn of(sql: &str, kind: &Kind, texts: &Texts) -> Option<Runs> {
-        (kind.weight == Weight::Unknown && kind.evidence().cannot_write())
-            .then(|| Runs(texts.get(sql)))
-    }
-
-    #[inline]
-    pub(crate) fn are_quick(&self) -> bool {
-        self.0.quick_runs.load(Ordering::Relaxed) >= QUICK_RUNS
-    }
-
-    /// Records that a run has ended, or has begun to return rows.
-    #[inline]
-    pub(crate) fn note(&self, sent: Moment, is_success: bool) {
-        let before = self.0.quick_runs.load(Ordering::Relaxed);
-        let runs = match Moment::recent().since(sent) <= QUICK {
-            true => QUICK_RUNS.min(before + u8::from(is_success)),
-            false => 0,
-        };
-        // The threads seldom write to what they share.
-        if runs != before {
-            self.0.quick_runs.store(runs, Ordering::Relaxed);
-        }
-    }
 }
 
 /// Returns the weight that a text allows, if it sets the limit. 0 is none, and a parameter may be 0.

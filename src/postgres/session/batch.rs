@@ -67,6 +67,14 @@ impl PostgresSession {
         {
             self.wait_for_leader(call)?;
         }
+        if self.passes.is_some() {
+            let find = |session: &mut Self, sql: &str| {
+                session.statements.get(sql).or(once.get(sql)).cloned()
+            };
+            self.pass_gate_together(&kinds, find, call)?;
+            // The gate's questions have replaced the weights.
+            kinds.iter().for_each(|(_, kind)| self.note_weight(kind));
+        }
         let steps = self.write_batch(&kinds, &once, true, call)?;
         // What the socket does not accept now is sent while responses are received.
         self.channel.send_now();
@@ -260,7 +268,7 @@ impl PostgresSession {
     /// Returns the kind of a statement of a batch, which may not be the last one.
     fn kind_within(&mut self, sql: &Text<'_>, has_later: bool) -> Result<Kind> {
         let kind = match self.statements.get(sql) {
-            Some(known) => known.kind_by_runs(),
+            Some(known) => known.kind,
             None => self.kind_of(sql)?.one(sql, self.dialect)?,
         };
         if has_later && kind.facts.marks && sets_other_encoding(sql) {

@@ -30,7 +30,7 @@ impl PostgresSession {
     ) -> Option<BatchStatement> {
         let sql = &request.statement.sql;
         let prepared = self.ready_statement(&Text::new(sql), params)?;
-        let kind = prepared.kind_by_runs();
+        let kind = prepared.kind;
         // The pool must know of a write to a global table before its caller returns. Beside a heavy query, no other would be repeated.
         if kind.global_write != GlobalWrite::No
             || kind.weight == Weight::Heavy

@@ -14,6 +14,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message::{self, SYNC_SIZE};
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
+use crate::postgres::picodata::gate::Spread;
 use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::response::{
     Progress, Response, TO_CLOSE, TO_PARSE, TO_PARSE_WITNESSED, TO_QUERY,
@@ -274,6 +275,7 @@ impl PostgresSession {
         prepared.time_style = sql
             .contains('\'')
             .then_some(self.channel.settings.time_style);
+        prepared.spread = Spread::of(sql, &prepared.kind, &said.tables);
         if let Tables::OfTier(tier) = said.tables {
             prepared.tier = Some(tier);
         }

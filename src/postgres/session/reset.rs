@@ -30,9 +30,18 @@ impl PostgresSession {
         self.leftovers.note_sent(&kind.facts);
         self.channel.hiding.note_sent(&kind.facts);
         self.doubts.note_sent(kind, self.channel.transactions_ended);
-        self.channel.stream.add_weight(kind.weight);
+        self.note_weight(kind);
         if kind.facts.listens {
             self.note_listening();
+        }
+    }
+
+    /// Tells the pool's lookout what a call waits for.
+    #[inline]
+    pub(super) fn note_weight(&mut self, kind: &Kind) {
+        self.channel.stream.add_weight(kind.weight);
+        if !kind.has_written_nothing(None) {
+            self.channel.stream.note_write();
         }
     }
 

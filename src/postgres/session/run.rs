@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
-use crate::net::deadline::Moment;
 use crate::net::socket::Idle;
 use crate::net::stream::{ResponsePattern, Submission};
 use crate::pool::driver::{ExecResult, Session};
@@ -145,6 +144,7 @@ impl PostgresSession {
         if (started.as_ref()).is_err_and(|error| error.kind() == ErrorKind::Busy) {
             self.retry_refused(&mut started, run, response, call);
         }
+        self.end_trial(started.is_ok());
         if self.is_picodata()
             && let Ok((prepared, Progress::End(count))) = &started
         {
@@ -190,6 +190,9 @@ impl PostgresSession {
             }
             self.check_tier(&prepared, call)?;
         }
+        if !is_sent && !self.is_past_gate(sql, &prepared.kind, Some(&prepared)) {
+            self.pass_gate(run, &prepared.kind, Some(&prepared), call)?;
+        }
         if !is_sent && self.would_recall_others(&prepared) {
             self.run_internal("DISCARD SEQUENCES", call)?;
         }
@@ -215,6 +218,10 @@ impl PostgresSession {
         }
         match self.start(&again, Sending::Plain, run, response, call) {
             Ok(first) => Ok((again, first)),
+            Err(failure) if failure.cause == Cause::Stale && self.is_picodata() => {
+                self.forget_stale(sql);
+                Err(retryable(self.error_of(sql, &again, failure)))
+            }
             Err(failure) => Err(self.error_of(sql, &again, failure)),
         }
     }
@@ -307,16 +314,8 @@ impl PostgresSession {
             *response = queued.map_err(Failure::unsendable)?;
         }
         let values = matches!(run.given, StatementParams::Values(_)).then(|| run.given.values());
-        let local = self.note_run(run.sql, prepared.kind_by_runs(), values);
-        // The time since a statement was sent ahead has passed in the host program, and counts too.
-        let sent = match sending {
-            Sending::Done => self.sent_ahead,
-            _ => Moment::recent(),
-        };
+        let local = self.note_run(run.sql, prepared.kind, values);
         let first = response.next(&mut self.channel, call);
-        if let Some(runs) = &prepared.timed {
-            runs.note(sent, first.is_ok());
-        }
         let first = first.map_err(|failure| self.failed_request(failure, response))?;
         self.note_bound(prepared, 1);
         self.doubts
@@ -342,6 +341,10 @@ impl PostgresSession {
         if self.is_picodata() && self.misses_own_writes(sql) {
             self.await_own_writes(sql, call)?;
         }
+        if !self.is_past_gate(sql, &kind, None) {
+            let run = Run::new(sql, StatementParams::Values(ParamsRef::Positional(&[])));
+            self.pass_gate(&run, &kind, None, call)?;
+        }
         if kind.facts.effect == Effect::End && self.channel.idle() == Idle::Closed {
             // Once a commit has been written, there is no way to tell whether it has arrived.
             return Err(self.channel.ending().with_outcome(Outcome::NotSent));
@@ -358,6 +361,7 @@ impl PostgresSession {
                 .note_local(local, self.channel.transactions_ended);
         }
         if self.is_picodata() {
+            self.end_trial(finished.is_ok());
             match &finished {
                 Ok(count) => self.note_success(sql, &kind, *count, call),
                 Err(failure) => self.note_failure(sql, &kind, &failure.error),
@@ -482,10 +486,7 @@ impl PostgresSession {
             return None;
         };
         self.channel.stream.clear_weight();
-        self.channel
-            .stream
-            .add_weight(prepared.kind_by_runs().weight);
-        self.sent_ahead = Moment::recent();
+        self.note_weight(&prepared.kind);
         self.submitted = Some((prepared, response));
         Some(self.channel.submit())
     }
@@ -503,6 +504,7 @@ impl PostgresSession {
             || self.doubts_strings(&prepared, params)
             || self.must_check_types(&prepared, params)
             || prepared.kind.inserts_in_block && prepared.tier != self.tier
+            || !self.is_past_gate(sql, &prepared.kind, Some(&prepared))
             || self.is_picodata()
                 && (self.misses_own_writes(sql) || self.may_lack_leader(sql, &prepared.kind));
         (!must_wait).then_some(prepared)

@@ -88,12 +88,7 @@ impl Steps {
     pub(super) fn note_answered(&mut self, statement: &BatchStatement) {
         let is_quick = is_quick(Moment::recent().since(self.sent), self.answered);
         match &statement.prepared {
-            Some(prepared) => {
-                prepared.is_quick.store(is_quick, Ordering::Relaxed);
-                if let Some(runs) = &prepared.timed {
-                    runs.note(self.sent, true);
-                }
-            }
+            Some(prepared) => prepared.is_quick.store(is_quick, Ordering::Relaxed),
             None => self.quick_texts.note(&statement.sql, is_quick),
         }
         self.answered += 1;

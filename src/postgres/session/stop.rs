@@ -12,6 +12,7 @@ use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 use crate::net::socket::Raw;
 use crate::net::waker::Waker;
+use crate::platform::socket::set_user_timeout;
 use crate::pool::driver::Session;
 use crate::pool::opening::RunningThread;
 use crate::postgres::cancel_request::CancelRequest;
@@ -28,6 +29,8 @@ const STOP_TIMEOUT: Duration = Duration::from_millis(30);
 /// The pause before a batch is cancelled once more. Behind a proxy, the server may learn too late that the connection has
 /// ended, and begin the next statement.
 const BATCH_PAUSE: Duration = Duration::from_millis(100);
+/// Less than the time after which TCP first sends a segment again.
+const NO_REPEAT: Duration = Duration::from_millis(1);
 
 /// What it takes to cancel the statements of a session that was given up.
 struct Abandoned {
@@ -153,6 +156,22 @@ impl PostgresSession {
         })
     }
 
+    /// Has the pool watch for the end of a statement that cannot be cancelled. Ends the connection instead if writes that are
+    /// behind it would then run.
+    fn leave_running(&mut self, connection: Raw, running: u64) {
+        let is_last = running == 1 && self.resumption.is_none() || !self.channel.stream.may_write();
+        let is_sent = self.channel.stream.unsent().is_empty();
+        match self.gate().zip(self.remote().instance.clone()) {
+            // The kernel then ends the connection rather than repeat a request that has not arrived.
+            Some((gate, instance))
+                if is_last && is_sent && set_user_timeout(&connection, NO_REPEAT).is_ok() =>
+            {
+                gate.leave_running(instance, connection);
+            }
+            _ => connection.abort(),
+        }
+    }
+
     /// Like [`give_up`](PostgresSession::give_up). A server that does not keep to the protocol is asked for nothing more.
     pub(crate) fn give_up_after(&mut self, error: &Error) {
         self.channel.is_stopped |= error.kind() == ErrorKind::Protocol;
@@ -171,7 +190,7 @@ impl PostgresSession {
         }
         let connection = self.channel.stream.socket().raw().clone();
         let Some(key) = self.greeting.key else {
-            return connection.abort();
+            return self.leave_running(connection, running);
         };
         let is_batch = running > 1;
         if is_batch {

@@ -1,7 +1,7 @@
 //! The instances, replicasets and tiers of the cluster as the script has set them, and their rows in the tables
 //! `_pico_…`. The two are the same while there is a quorum.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use uuid::Uuid;
 
@@ -162,6 +162,7 @@ impl Catalog {
         if self.frozen {
             return;
         }
+        engine.facts().changes += 1;
         let one = &self.instances[index];
         let set = &self.replicasets[one.replicaset];
         let state = format!("[\"{:?}\",{}]", one.state, one.incarnation);
@@ -222,15 +223,28 @@ impl Catalog {
                 facts.buckets.insert(tier.name.clone(), self.buckets(tier));
             }
         }
-        let mut stored = HashMap::<String, u64>::new();
+        let (mut stored, mut mastered) =
+            (HashMap::<String, u64>::new(), HashMap::<_, Vec<_>>::new());
+        let (mut unrouted, online) = (HashMap::new(), self.online_sets());
         for tier in self.tiers.iter().filter(|tier| tier.bucket_count > 0) {
             for (first, last, set) in self.ranges(tier) {
                 *stored
                     .entry(self.replicasets[set].name.clone())
                     .or_default() += last + 1 - first;
+                let master = &self.instances[self.replicasets[set].master];
+                mastered
+                    .entry(master.uuid.clone())
+                    .or_default()
+                    .push(first..=last);
+                if !online.contains(&set) {
+                    unrouted.entry(tier.name.clone()).or_insert(first);
+                }
             }
         }
-        engine.facts().stored = stored;
+        let mut facts = engine.facts();
+        (facts.stored, facts.mastered, facts.unrouted) = (stored, mastered, unrouted);
+        facts.changes += 1;
+        drop(facts);
         for set in &self.replicasets {
             engine.write(
                 "INSERT OR REPLACE INTO _pico_replicaset \
@@ -244,6 +258,14 @@ impl Catalog {
                 ],
             );
         }
+    }
+
+    fn online_sets(&self) -> HashSet<usize> {
+        let online = self
+            .instances
+            .iter()
+            .filter(|one| one.state == State::Online);
+        online.map(|one| one.replicaset).collect()
     }
 
     /// Writes everything.
@@ -261,7 +283,15 @@ impl Catalog {
             return moved.clone();
         }
         let sets = self.replicasets.iter().enumerate();
-        let sets: Vec<_> = sets.filter(|(_, set)| set.tier == tier.name).collect();
+        // An expelled replicaset has handed its buckets on.
+        let members = self
+            .instances
+            .iter()
+            .filter(|one| one.state != State::Expelled);
+        let stay: HashSet<_> = members.map(|one| one.replicaset).collect();
+        let sets: Vec<_> = sets
+            .filter(|(index, set)| set.tier == tier.name && stay.contains(index))
+            .collect();
         let bound = |place: usize| tier.bucket_count * place as u64 / sets.len() as u64;
         let ranges = sets.iter().enumerate();
         ranges

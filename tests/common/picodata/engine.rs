@@ -1,6 +1,7 @@
 //! The data of the cluster: one in-memory SQLite database that all instances share.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use rusqlite::config::DbConfig;
@@ -48,6 +49,12 @@ pub struct Facts {
     /// The number of buckets of each tier, and of those that each replicaset stores, by name.
     pub counts: HashMap<String, u64>,
     pub stored: HashMap<String, u64>,
+    /// The buckets of each master, by uuid.
+    pub mastered: HashMap<String, Vec<RangeInclusive<u64>>>,
+    /// The tiers in which a replicaset with buckets has no instance online, each with the first of those.
+    pub unrouted: HashMap<String, u64>,
+    /// The number of changes to the cluster's tables, each of which is an entry of raft's log.
+    pub changes: u64,
     /// The name of a replicaset that is sending a bucket.
     pub sending: Option<String>,
     /// The number of buckets in the tier of the instance that has received the statement.
@@ -134,6 +141,37 @@ impl Engine {
         (*count).max(1) as u32
     }
 
+    /// Returns the lines of an EXPLAIN that the driver reads.
+    fn explain(&self, plan: &Plan, params: &[Value]) -> Vec<String> {
+        let key = plan.bucket_key.as_ref();
+        let bucket = key.and_then(|key| bucket(key, params, self.count_for(plan)));
+        let buckets = match bucket {
+            Some(bucket) => format!("buckets = [{bucket}]"),
+            None if plan.tier.is_none() => "buckets = any".to_owned(),
+            None => "buckets <= [1-3000]".to_owned(),
+        };
+        if plan.query.starts_with("EXPLAIN (BUCKETS)") {
+            return vec![buckets];
+        }
+        if plan.query.starts_with("EXPLAIN (FORWARD)") {
+            let (facts, bucket) = (self.facts(), bucket.map(u64::from));
+            let mut own = facts.mastered.get(&facts.me).into_iter().flatten();
+            let is_local = own.any(|range| bucket.is_some_and(|bucket| range.contains(&bucket)));
+            return vec![format!(
+                "  forward = {}",
+                if is_local { "off" } else { "on" }
+            )];
+        }
+        let motion = plan
+            .inserts
+            .then(|| "  motion [policy: segment([ref(id)]), program: ReshardIfNeeded]".to_owned());
+        ["projection".to_owned()]
+            .into_iter()
+            .chain(motion)
+            .chain([buckets])
+            .collect()
+    }
+
     pub fn facts(&self) -> MutexGuard<'_, Facts> {
         self.facts.lock().unwrap()
     }
@@ -175,16 +213,10 @@ impl Engine {
             Action::Query(sql) => self.query(sql, params).map(Outcome::Rows),
             Action::Block(steps) => blocks::run(self, plan, steps, params),
             Action::Buckets => {
-                let line = match plan
-                    .bucket_key
-                    .as_ref()
-                    .and_then(|key| bucket(key, params, self.count_for(plan)))
-                {
-                    Some(bucket) => format!("buckets = [{bucket}]"),
-                    None if plan.tier.is_none() => "buckets = any".to_owned(),
-                    None => "buckets <= [1-3000]".to_owned(),
-                };
-                Ok(Outcome::Rows(vec![vec![Value::Text(line)]]))
+                let lines = self.explain(plan, params).into_iter();
+                Ok(Outcome::Rows(
+                    lines.map(|line| vec![Value::Text(line)]).collect(),
+                ))
             }
             Action::Change(_, sql) => {
                 let mut statement = self
@@ -415,6 +447,11 @@ impl Engine {
         })?;
         define("version", 0, |_, _| Ok(Value::Text("25.5.7-0".to_owned())))?;
         define("_pico_bucket", 1, |facts, tier| {
+            if let Some(bucket) = facts.unrouted.get(tier) {
+                return Err(format!(
+                    "_pico_bucket: Bucket {bucket} cannot be found. Is rebalancing in progress?"
+                ));
+            }
             let old = facts.old_buckets.get(&facts.me);
             let buckets = old.unwrap_or(&facts.buckets);
             let ranges = buckets.get(tier).filter(|_| facts.own_count > 0);

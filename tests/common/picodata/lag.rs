@@ -48,7 +48,8 @@ impl World {
     /// [`World::show`] is called.
     pub fn hide(&mut self, node: usize, plan: &Plan) -> Vec<String> {
         let is_global_write = matches!(plan.action, Action::Change(..)) && plan.tier.is_none();
-        self.raft_index += u64::from(is_global_write);
+        self.raft_index +=
+            u64::from(is_global_write) + std::mem::take(&mut self.engine.facts().changes).min(1);
         let has_waited = is_global_write || matches!(plan.action, Action::Tag("SET"));
         let is_asked = plan.query.contains("appliedIndex");
         let own = &mut self.nodes[node].lag;

@@ -24,7 +24,7 @@ pub enum Action {
     /// INSERT, UPDATE or DELETE: the tag, and the statement for SQLite.
     Change(&'static str, String),
     Block(Vec<Step>),
-    /// `EXPLAIN (BUCKETS)`
+    /// `EXPLAIN`, `EXPLAIN (BUCKETS)` or `EXPLAIN (FORWARD)`
     Buckets,
     Create {
         table: Box<Table>,
@@ -141,16 +141,26 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
         words.len() > first.len() && words.iter().zip(first).all(|(word, text)| word.is(text))
     };
     let is_new = engine.release >= Release::V26_2;
+    let has_facet = |name| is_new && begins(&["explain", "(", name, ")"]);
+    // The number of words before a statement that is explained.
+    let explained = match has_facet("buckets") || has_facet("forward") {
+        true => 4,
+        false => usize::from(begins(&["explain"]) && !words[1].is("(")),
+    };
     let mut plan = if is_new && begins(&["do"]) {
         take_options(sql, &mut words)?;
         blocks::plan(engine, sql, &words, &mut types)?
-    } else if is_new && begins(&["explain", "(", "buckets", ")"]) {
+    } else if explained > 0 {
+        let inner = match words[explained].is("do") && is_new {
+            true => blocks::plan(engine, sql, &words[explained..], &mut types)?,
+            false => statement(engine, sql, words[explained..].to_vec(), &mut types)?,
+        };
         Plan {
             action: Action::Buckets,
             columns: vec![("EXPLAIN".to_owned(), Type::Text)],
-            ..statement(engine, sql, words[4..].to_vec(), &mut types)?
+            ..inner
         }
-    } else if is_new && begins(&["explain", "(", "context", ")"]) {
+    } else if has_facet("context") {
         let most = engine.facts().opcode_max.unwrap_or(45_000);
         Plan {
             action: Action::Query(format!("SELECT 'sql_vdbe_opcode_max = {most}'")),
@@ -173,10 +183,7 @@ pub fn plan(engine: &Engine, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
             .filter(|oid| !matches!(oid, 0 | 705));
         plan.params.push((kind, oid.unwrap_or(kind.oid())));
     }
-    let words = match plan.action {
-        Action::Buckets => &words[4..],
-        _ => &words,
-    };
+    let words = &words[explained..];
     if words.first().is_some_and(|word| word.is("insert")) {
         let kinds: Vec<_> = plan.params.iter().map(|(kind, _)| *kind).collect();
         let table = plan.tables.first().and_then(|(name, _)| engine.table(name));

@@ -117,7 +117,7 @@ impl World {
     /// Returns the fault that a test has set for a statement, if any.
     pub fn fault(&mut self, node: usize, sql: &str) -> Option<Fault> {
         // It reaches no storage.
-        if sql.starts_with("EXPLAIN (BUCKETS)") {
+        if sql.starts_with("EXPLAIN") && !sql.starts_with("EXPLAIN (CONTEXT)") {
             return None;
         }
         let faults = &mut self.nodes[node].faults;

@@ -3,7 +3,7 @@ use crate::topology::InstanceState;
 
 const S: Duration = Duration::from_secs(1);
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const STAYS: Replicaset = Replicaset {
+const STAYS: Share = Share {
     weight: Some(1.0),
     is_joining: false,
     stays: true,
@@ -13,7 +13,7 @@ const STAYS: Replicaset = Replicaset {
 #[derive(Clone)]
 struct Tier {
     map: Vec<u64>,
-    replicasets: Vec<Replicaset>,
+    replicasets: Vec<Share>,
     /// At rest and moving; empty before 26.2.
     stored: Vec<(u64, u64)>,
     is_complete: bool,

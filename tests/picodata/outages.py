@@ -1,0 +1,193 @@
+"""A pool under load while replicasets of a real Picodata stop, die, join and leave. `make test-picodata` runs it."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import threading
+import time
+import unittest
+from collections import Counter
+from collections.abc import Callable, Iterator
+
+from layouts import OnCluster, quorate
+
+KEYS = range(60)
+READ = "SELECT n FROM item WHERE id = ?"
+
+
+@contextlib.contextmanager
+def repeated(*calls: Callable[[], object], pause: float = 0.01) -> Iterator[Counter[object]]:
+    """Repeat each call on a thread of its own. Count the results, and the kinds and outcomes of the errors."""
+    results: Counter[object] = Counter()
+    stop, lock = threading.Event(), threading.Lock()
+
+    def repeat(call: Callable[[], object]) -> None:
+        while not stop.wait(pause):
+            try:
+                result = call()
+            except quorate.Error as error:
+                result = f"{error.kind} {error.outcome.name.lower()}"
+            with lock:
+                results[result] += 1
+
+    threads = [threading.Thread(target=repeat, args=(call,)) for call in calls]
+    for thread in threads:
+        thread.start()
+    try:
+        yield results
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+        print(dict(results), flush=True)
+
+
+class WithRows(OnCluster):
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        cls.cluster.rows("CREATE TABLE IF NOT EXISTS item (id INT PRIMARY KEY, n INT)")
+        cls.cluster.rows(f"INSERT INTO item VALUES {', '.join(f'({key}, 0)' for key in KEYS)} ON CONFLICT DO NOTHING")
+        for right in "READ", "WRITE":
+            cls.cluster.rows(f"GRANT {right} ON TABLE item TO few")
+
+    def stop(self, index: int) -> None:
+        self.cluster.running(index).terminate()
+        self.cluster.running(index).wait(60)
+        self.cluster.processes[index] = None
+
+    def start(self, index: int) -> None:
+        self.cluster.restart(index)
+        self.cluster.wait_until_serving(index)
+
+    def keys_of(self, index: int) -> list[int]:
+        """Return the keys whose master is this instance."""
+        plans = {key: self.cluster.ask(index, f"EXPLAIN (FORWARD) SELECT n FROM item WHERE id = {key}") for key in KEYS}
+        return [key for key, plan in plans.items() if plan[-1][0].strip() == "forward = off"]
+
+
+class Offline(WithRows):
+    layout = "3"
+
+    def test_no_statement_leaves_a_replicaset_out(self) -> None:
+        pool, gone, here = self.pool("few", timeout=2), self.keys_of(2)[0], self.keys_of(0)[0]
+        pool.query_row(READ, (here,))
+        self.stop(2)
+        self.addCleanup(self.start, 2)
+        for one, sql in itertools.product(
+            (pool, self.pool(timeout=2)),
+            ("SELECT count(*) FROM item", "DELETE FROM item", "UPDATE item SET n = 1", "SELECT max(id) FROM item WHERE n = 0"),
+        ):
+            with self.assertRaisesRegex(quorate.Error, "default_3 has no instance online") as raised:
+                one.exec(sql)
+            self.assertEqual((raised.exception.kind, raised.exception.outcome), ("busy", quorate.Outcome.NOT_SENT))
+            self.assertEqual(one.query_row(READ, (here,)), (0,))
+        with self.assertRaisesRegex(quorate.Error, "default_3 has no instance online"):
+            pool.exec("UPDATE item SET n = 1 WHERE id = ?", (gone,))
+
+    def test_rolling_restarts_give_no_wrong_count(self) -> None:
+        pool = self.pool("few", timeout=60)
+        with repeated(*[lambda: pool.query_row("SELECT count(*) FROM item")] * 2, pause=0) as results:
+            for index in 1, 2, 0, 1, 2:
+                self.stop(index)
+                self.start(index)
+                time.sleep(1)
+        self.assertEqual([one for one in results if isinstance(one, tuple)], [(len(KEYS),)])
+
+
+class LostMaster(WithRows):
+    layout = "2x2"
+
+    def serves_the_other_replicaset(self, user: str, lose: Callable[[int], None], regain: Callable[[int], None]) -> None:
+        kept, lost = self.cluster.masters()
+        here, gone = self.keys_of(kept)[:6], self.keys_of(lost)[:10]
+        pool = self.pool(user, timeout=1)
+
+        def read(key: int) -> Callable[[], object]:
+            return lambda: pool.query_row(READ, (key,))
+
+        with repeated(*map(read, here + gone), pause=0.1):
+            time.sleep(2)
+            lose(lost)
+            try:
+                # If the master has led raft, a new leader comes first.
+                time.sleep(15)
+                for key in here:
+                    pool.exec("UPDATE item SET n = n WHERE id = ?", (key,), timeout=5)
+            finally:
+                regain(lost)
+            self.cluster.wait_until_balanced()
+        self.assertEqual(pool.query_row("SELECT count(*) FROM item", timeout=30), (len(KEYS),))
+
+    def test_a_killed_master(self) -> None:
+        for user in "admin", "few":
+            self.serves_the_other_replicaset(user, self.cluster.kill, self.cluster.restart)
+
+    def test_a_frozen_master(self) -> None:
+        self.serves_the_other_replicaset("admin", self.cluster.freeze, self.cluster.thaw)
+
+
+class Moves(WithRows):
+    layout = "2"
+
+    def move(self, user: str, change: Callable[[], object], first: int) -> int:
+        """Return how many acknowledged rows are lost or misplaced by a change. No row may be missed by its key."""
+        pool, keys, old, written = self.pool(user, timeout=2), itertools.count(first), itertools.cycle(KEYS), []
+
+        def write() -> str:
+            pool.exec("INSERT INTO item VALUES (?, 0)", (key := next(keys),))
+            written.append(key)
+            return "written"
+
+        def read() -> str:
+            with pool.query(READ, (next(old),)) as rows:
+                return "found" if list(rows) else "missed"
+
+        with repeated(*[write] * 8, *[read] * 4, pause=0.05) as results:
+            time.sleep(1)
+            change()
+            self.cluster.wake_rebalancer()
+            self.cluster.wait_until_balanced()
+        answers = pool.send_batch([(READ, (key,)) for key in written], timeout=120)
+        misplaced = answers.count([])
+        print(f"{misplaced} of {len(written)} rows are not found by their key; {results['missed']} reads have missed", flush=True)
+        return misplaced + results["missed"]
+
+    def test_a_join_misplaces_no_row(self) -> None:
+        self.assertEqual(self.move("few", self.cluster.join, 10**6), 0)
+
+    def test_an_expel_misplaces_no_row(self) -> None:
+        self.assertEqual(self.move("few", lambda: self.cluster.expel([2]), 2 * 10**6), 0)
+
+    def test_new_weights_misplace_no_row(self) -> None:
+        pool = self.pool(timeout=120)
+
+        def weigh() -> None:
+            for weight in 2, 1:
+                pool.exec(f"UPDATE _pico_replicaset SET weight = {weight}, weight_origin = 'user' WHERE name = 'default_1'")
+                pool.exec("UPDATE _pico_tier SET target_vshard_config_version = target_vshard_config_version + 1")
+                time.sleep(2)
+                self.cluster.wake_rebalancer()
+                pool.wait_balanced()
+
+        self.assertEqual(self.move("admin", weigh, 3 * 10**6), 0)
+
+
+class Synchronous(WithRows):
+    layout = "1x3s"
+
+    def test_writes_follow_a_switch(self) -> None:
+        self.cluster.make_master(1)
+        self.cluster.wait_for("the switch", lambda: self.cluster.masters() == [1] or None)
+        for user in "admin", "few":
+            pool = self.pool(user)
+            for _ in range(3):
+                pool.exec("UPDATE item SET n = n + 1 WHERE id = ?", (1,))
+                pool.exec("UPDATE item SET n = n + 1")
+                pool.send_batch([("UPDATE item SET n = n + 1 WHERE id = ?", (1,))] * 2)
+        self.assertEqual(self.pool(role="master").query_row(READ, (1,)), (24,))
+
+
+if __name__ == "__main__":
+    unittest.main()
