@@ -114,7 +114,7 @@ fn a_statement_that_needs_an_offline_replicaset_is_not_sent() {
 fn a_call_that_waits_for_a_replicaset_leaves_its_connection_to_others() {
     let cluster = newest(2).start();
     let here = prepare(&cluster)(1, 1500);
-    let pool = pool(&cluster, ADMIN, "pool_max_conns=1");
+    let (pool, warnings) = open(&url(ADMIN, &cluster.address(0), "pool_max_conns=1"));
     pool.exec(INSERT, (here,)).unwrap();
     cluster.terminate(1);
     read_again(&pool, 3);
@@ -130,6 +130,7 @@ fn a_call_that_waits_for_a_replicaset_leaves_its_connection_to_others() {
         cluster.online(1);
         assert_eq!(waiting.join().unwrap().unwrap(), (1,));
     });
+    assert_eq!(warnings("a statement is held back"), 1);
 }
 
 #[test]

@@ -16,12 +16,12 @@ const THIRDS: [(u64, u64, usize); 4] = [
 ];
 
 /// Returns a pool whose delay is so long that only a proof ends a wait, and which reads the topology only when it has to.
-fn settled(cluster: &PicodataCluster, user: &str) -> (Pool, impl Fn(&str) -> usize + use<>) {
+fn settled(cluster: &PicodataCluster, user: &str) -> Pool {
     cluster.move_buckets("default", &HALVES);
     let url = url(user, &cluster.address(0), "sharding_delay=1h").replace("50ms", "1h");
-    let (pool, warnings) = open(&url);
+    let (pool, _) = open(&url);
     pool.within(SOON).wait_balanced().unwrap();
-    (pool, warnings)
+    pool
 }
 
 /// Checks that no wait succeeds until one names this reason.
@@ -41,7 +41,7 @@ fn waits_because(pool: &Pool, reason: &str) {
 fn a_join_is_waited_for_in_each_of_its_steps() {
     for (user, unmoved) in [(ADMIN, "weights"), (FEW, "unevenly")] {
         let cluster = newest(2).start();
-        let (pool, warnings) = settled(&cluster, user);
+        let pool = settled(&cluster, user);
         let new = cluster.join();
         cluster.change(new, |one| {
             (one.state, one.incarnation) = (State::Offline, 0)
@@ -59,7 +59,6 @@ fn a_join_is_waited_for_in_each_of_its_steps() {
         waits_because(&pool, "");
         cluster.freeze_bucket_maps(2, false);
         pool.within(SOON).wait_balanced().unwrap();
-        assert_eq!(warnings("are moving"), 1);
     }
 }
 
@@ -67,7 +66,7 @@ fn a_join_is_waited_for_in_each_of_its_steps() {
 fn an_expel_is_waited_for_from_the_moment_it_is_accepted() {
     for user in [ADMIN, FEW] {
         let cluster = newest(2).start();
-        let (pool, _) = settled(&cluster, user);
+        let pool = settled(&cluster, user);
         cluster.change(1, |one| one.target = Some(State::Expelled));
         waits_because(&pool, "expelled");
         cluster.move_buckets("default", &[(1, 3000, 0)]);
@@ -79,7 +78,7 @@ fn an_expel_is_waited_for_from_the_moment_it_is_accepted() {
 #[test]
 fn the_shares_follow_the_weights() {
     let cluster = newest(2).start();
-    let (pool, _) = settled(&cluster, ADMIN);
+    let pool = settled(&cluster, ADMIN);
     cluster.set_weight(0, 2);
     waits_because(&pool, "weights");
     cluster.move_buckets("default", &[(1, 2000, 0), (2001, 3000, 1)]);
@@ -89,7 +88,7 @@ fn the_shares_follow_the_weights() {
 #[test]
 fn nothing_is_proven_without_a_leader() {
     let cluster = newest(2).start();
-    let (pool, _) = settled(&cluster, ADMIN);
+    let pool = settled(&cluster, ADMIN);
     cluster.lose_quorum(Duration::ZERO);
     waits_because(&pool, "raft leader");
 }

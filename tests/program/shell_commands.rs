@@ -404,12 +404,15 @@ fn a_large_table_of_picodata_is_exported() {
     let raised = "\"select id from item option (sql_motion_row_max = 0, sql_vdbe_opcode_max = 0)\"";
     assert!(export("some.csv", raised).good().contains("6000 rows"));
 
-    // Queries leave out the rows of an offline instance.
     cluster.offline(1);
-    let ended = export("rest.csv", "item");
-    assert_eq!(ended.status.code(), Some(0), "{ended:?}");
+    let (file, url) = (
+        directory.join("rest.csv"),
+        format!("{url}?wait_for_cluster=off"),
+    );
+    let ended = run(&[&url, &format!(".export {} item", file.display())]);
+    assert_eq!(ended.status.code(), Some(1), "{ended:?}");
     assert!(
-        ended.err.contains("the file may lack rows") && ended.err.contains(&cluster.address(1)),
+        ended.err.contains("no instance online") && !file.exists(),
         "{ended:?}"
     );
 }

@@ -21,7 +21,7 @@ mod moves;
 mod running;
 mod tiers;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
@@ -30,6 +30,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
+use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::socket::Raw;
 use crate::picodata::gate::losses::Losses;
@@ -60,6 +61,7 @@ pub(super) struct ClusterGate {
     /// How long buckets must have stood still before they count as not moving.
     delay: Duration,
     rights: Rights,
+    logger: Logger,
     state: Mutex<State>,
 }
 
@@ -77,6 +79,8 @@ struct State {
     counts: HashMap<Arc<str>, (Instant, Counts)>,
     losses: Losses,
     running: Running,
+    /// The reasons for which statements have waited since the replicasets last changed.
+    explained: HashSet<String>,
 }
 
 /// What stands in the way of the statements that one instance gets for one tier.
@@ -150,12 +154,13 @@ fn offline(replicaset: &Replicaset, is_news: bool) -> Error {
 }
 
 impl ClusterGate {
-    pub(super) fn new(cluster: Arc<Cluster>, delay: Duration) -> Self {
+    pub(super) fn new(cluster: Arc<Cluster>, delay: Duration, logger: Logger) -> Self {
         ClusterGate {
             cluster,
             epoch: AtomicU64::new(0),
             delay,
             rights: Rights::default(),
+            logger,
             state: Mutex::default(),
         }
     }
@@ -176,6 +181,7 @@ impl ClusterGate {
             state.losses.retain(is_present);
             // What has waited for a replaced master never ends, and must not keep its instance from serving again.
             state.running = Running::default();
+            state.explained.clear();
             state.tiers = tiers;
         }
         state.stirs += u64::from(has_stirred);
@@ -466,8 +472,25 @@ impl Gate for ClusterGate {
         if needs.span == Span::Nothing {
             return Ok(());
         }
-        (self.tiers(needs.tier.as_ref()).iter())
-            .try_for_each(|tier| self.admit_to(tier, statement, session, call))
+        let tiers = self.tiers(needs.tier.as_ref());
+        let admitted =
+            (tiers.iter()).try_for_each(|tier| self.admit_to(tier, statement, session, call));
+        admitted.inspect_err(|error| {
+            // A program without a deadline would seem to hang.
+            let waits = Detour::of(error).is_some_and(|one| one.to.is_empty() && !one.is_brief);
+            if waits
+                && self
+                    .state
+                    .lock()
+                    .explained
+                    .insert(error.message().to_owned())
+            {
+                (self.logger).warn(format_args!(
+                    "a statement is held back: {}",
+                    error.message()
+                ));
+            }
+        })
     }
 
     fn end_trial(&self, tier: &Arc<str>, has_succeeded: bool) {

@@ -298,22 +298,15 @@ impl Sharding {
         Ok(())
     }
 
-    /// Decides which of the tiers' maps can be followed, once all instances that can be reached have returned theirs. Returns the
-    /// tiers whose buckets are newly found to be moving, each with the reason.
-    pub(super) fn conclude(
-        &self,
-        tiers: &[Arc<str>],
-        survey: &Survey,
-        plan: &Plan,
-    ) -> Vec<(Arc<str>, &'static str)> {
-        let (now, mut moving) = (system::now(), Vec::new());
+    /// Decides which of the tiers' maps can be followed, once all instances that can be reached have returned theirs.
+    pub(super) fn conclude(&self, tiers: &[Arc<str>], survey: &Survey, plan: &Plan) {
+        let now = system::now();
         for tier in tiers {
             let mut settling = self.settling.lock();
             let Some(maps) = settling.get_mut(tier) else {
                 continue;
             };
             let verdict = maps.conclude(plan.of(tier), survey, self.delay, now);
-            moving.extend(maps.take_news().map(|reason| (Arc::clone(tier), reason)));
             let is_agreed = maps.is_agreed(survey);
             drop(settling);
             if let Some(Some(buckets)) = self.tiers.read().get(tier) {
@@ -324,7 +317,6 @@ impl Sharding {
                 buckets.was_settled.fetch_or(is_settled, Ordering::Relaxed);
             }
         }
-        moving
     }
 
     /// Records the map that an instance has returned, or `None` if it could not. A new map is not followed yet.

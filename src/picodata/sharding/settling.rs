@@ -71,8 +71,6 @@ pub(super) struct Settling {
     proven: Option<Instant>,
     /// The last verdict, and when its survey began.
     verdict: Option<(Verdict, Instant)>,
-    /// Whether it has been said that buckets move, since they were last settled.
-    is_reported: bool,
 }
 
 impl Settling {
@@ -84,7 +82,6 @@ impl Settling {
             changed: now,
             proven: None,
             verdict: None,
-            is_reported: false,
         }
     }
 
@@ -112,18 +109,6 @@ impl Settling {
             Some((verdict, began)) if began >= since || verdict != Verdict::Settled => verdict,
             _ => Verdict::NOT_AGREED,
         }
-    }
-
-    /// Returns why buckets move, once for each time that they do.
-    pub(super) fn take_news(&mut self) -> Option<&'static str> {
-        match self.verdict?.0 {
-            Verdict::Moving(reason) if !std::mem::replace(&mut self.is_reported, true) => {
-                return Some(reason);
-            }
-            Verdict::Settled => self.is_reported = false,
-            _ => {}
-        }
-        None
     }
 
     /// Ends a survey, whose maps were passed to [`see`](Settling::see). `replicasets` were read after them.

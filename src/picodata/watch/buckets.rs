@@ -214,11 +214,7 @@ impl Watch {
             Plan::read(&mut visit.session, self.rights_at(source), call)
         })?;
         self.waiting.lock().tiers = plan.tiers().cloned().collect();
-        for (tier, reason) in self.sharding.conclude(tiers, survey, &plan) {
-            self.logger.warn(format_args!(
-                "the buckets of the tier {tier:?} are moving: {reason}. Statements on their rows wait meanwhile"
-            ));
-        }
+        self.sharding.conclude(tiers, survey, &plan);
         Ok(())
     }
 }

@@ -147,6 +147,7 @@ impl Watch {
             gate: Arc::new(ClusterGate::new(
                 Arc::clone(cluster),
                 config.postgres.sharding_delay,
+                config.logger.clone(),
             )),
             filter: config.postgres.filter.clone(),
             scheme: config.postgres.scheme,

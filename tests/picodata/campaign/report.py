@@ -42,10 +42,8 @@ def worse(cells: Cells) -> Iterator[str]:
 def faults(cells: Cells, with_replicas: set[str]) -> Iterator[str]:
     """Name what quorate must not do. `with_replicas` are the layouts that replicate asynchronously."""
     for cell, counts in cells.items():
-        # The server does these to every driver.
-        excused = {"lost", "misplaced"} if cell.event in ("join", "expel") else set()
-        if cell.event == "kill" and cell.layout in with_replicas:
-            excused.add("lost")
+        # The server does this to every driver.
+        excused = {"lost"} if cell.event == "kill" and cell.layout in with_replicas else set()
         for column in COLUMNS[2:]:
             if cell.driver != ORIGINAL and counts[column] and column not in excused:
                 yield f"{' '.join(cell)}: {counts[column]} {column}"

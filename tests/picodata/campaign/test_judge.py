@@ -33,7 +33,7 @@ class Judge(unittest.TestCase):
     def test_only_what_the_server_does_to_every_driver_is_excused(self) -> None:
         for layout, event, driver, expected in [
             ("replicas", "safe-join", "quorate", ["lost", "doubled", "misplaced"]),
-            ("replicas", "join", "exactly_once", ["doubled"]),
+            ("replicas", "join", "exactly_once", ["lost", "doubled", "misplaced"]),
             ("replicas", "kill", "quorate", ["doubled", "misplaced"]),
             ("single", "kill", "quorate", ["lost", "doubled", "misplaced"]),
             ("single", "none", report.ORIGINAL, []),

@@ -7,7 +7,7 @@ use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use quorate::{Connection, ErrorKind, Instance, InstanceState, Outcome, Rows};
+use quorate::{Connection, ErrorKind, Outcome, Rows};
 
 use super::catalog::{Column, Server, Source, columns_of, quoted};
 use super::csv::values::untyped;
@@ -26,17 +26,14 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     let is_query = begins_with(what.trim_start(), &["select", "with", "values"])
         && !what.chars().all(char::is_alphabetic);
     let server = shell.server()?;
-    let mut query = match is_query {
+    let query = match is_query {
         true => Query {
             text: copy::of_query(shell, what)?.unwrap_or_else(|| what.to_owned()),
             times: Vec::new(),
             is_table: false,
-            by_pages: false,
         },
         false => select(server, &columns_of(shell, what)?),
     };
-    // Pages would wait for the rows of a replicaset that is offline.
-    query.by_pages = server == Server::Picodata && lost_instances(shell).is_empty();
     let is_output = matches!(path, "-" | "/dev/stdout");
     let to: Box<dyn Write> = match is_output {
         true => Box::new(Screen::new()),
@@ -61,33 +58,7 @@ pub(super) fn run(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
         let rows = text::rows(count);
         shell.output.done(&format!("wrote {rows} to {path}"))?;
     }
-    note_missing_rows(shell);
     Ok(())
-}
-
-/// Returns the instances of Picodata whose replicaset has none online. Queries leave out its rows without an error.
-fn lost_instances(shell: &Shell) -> Vec<String> {
-    let instances = shell.pool.instances();
-    let serves = |replicaset: &str| {
-        let mut members = instances
-            .iter()
-            .filter(|one| &*one.replicaset == replicaset);
-        members.any(Instance::is_online)
-    };
-    let lost = instances
-        .iter()
-        .filter(|one| one.state == InstanceState::Offline && !serves(&one.replicaset));
-    lost.map(ToString::to_string).collect()
-}
-
-fn note_missing_rows(shell: &mut Shell) {
-    let lost = lost_instances(shell);
-    if !lost.is_empty() {
-        shell.note(&format!(
-            "the file may lack rows, because Picodata leaves out those of offline instances: {}",
-            lost.join(", ")
-        ));
-    }
 }
 
 struct Query {
@@ -96,8 +67,6 @@ struct Query {
     times: Vec<usize>,
     /// Whether the shell has written it.
     is_table: bool,
-    /// Whether `scan` is tried first.
-    by_pages: bool,
 }
 
 /// Returns the query for a table's values as `.import` reads them. Leaves out generated columns, which cannot be set.
@@ -136,7 +105,6 @@ fn select(server: Server, columns: &[Column]) -> Query {
         text,
         times,
         is_table: true,
-        by_pages: false,
     }
 }
 
@@ -164,7 +132,7 @@ fn write(
     if begins_with(&query.text, &["copy"]) {
         return copy::write(connection, &query.text, (interrupt, &bar), out, failed);
     }
-    if query.by_pages {
+    if server == Server::Picodata {
         match connection.scan(&query.text, ()) {
             // It has another form, the user may not read the key of its table, or the server is too old.
             Err(error) if !error.is_retryable() && error.kind() != ErrorKind::Cancelled => {}

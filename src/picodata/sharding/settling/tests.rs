@@ -168,25 +168,3 @@ fn a_verdict_from_before_a_call_does_not_count_for_it() {
     settling.see(Some(&map_of(&[2999, 1])), start + 2 * S);
     assert_eq!(settling.verdict(start), Verdict::NOT_AGREED);
 }
-
-#[test]
-fn a_move_is_reported_once() {
-    let start = Instant::now();
-    let mut settling = Settling::new(start);
-    let maps: [&[u64]; 6] = [
-        &[30],
-        &[30, 0],
-        &[20, 10],
-        &[15, 15],
-        &[15, 15],
-        &[15, 15, 0],
-    ];
-    let news = (0..).zip(maps).map(|(after, map)| {
-        survey(&mut settling, &tier(map), start + after * S);
-        settling.take_news().is_some()
-    });
-    assert_eq!(
-        Vec::from_iter(news),
-        [false, true, false, false, false, true]
-    );
-}
