@@ -17,6 +17,29 @@ func TestABatchIsPreparedAgainAndStopsAtAnError(t *testing.T) {
 	checkBatches(t, testcluster.Standin(t).URL)
 }
 
+func TestBeginIsRefusedOnPicodata(t *testing.T) {
+	pool, err := replacement.New(background, strings.Replace(testcluster.Standin(t).URL, "picodata://", "postgres://", 1))
+	must(t, err)
+	defer pool.Close()
+	_, err = pool.Exec(background, "CREATE TABLE undone (id INT PRIMARY KEY)")
+	must(t, err)
+	batch := &pgx.Batch{}
+	for _, text := range []string{"BEGIN", "INSERT INTO undone VALUES (1)", "ROLLBACK"} {
+		batch.Queue(text)
+	}
+	_, alone := pool.Exec(background, "BEGIN")
+	for _, err := range []error{alone, pool.SendBatch(background, batch).Close()} {
+		if err == nil || !strings.Contains(err.Error(), "no transactions") {
+			t.Errorf("BEGIN has returned %v", err)
+		}
+	}
+	var count int
+	must(t, pool.QueryRow(background, "SELECT count(*) FROM undone").Scan(&count))
+	if count != 0 {
+		t.Error("the row of the batch was inserted")
+	}
+}
+
 func TestRealPicodataPreparesABatchAgainAndStopsAtAnError(t *testing.T) {
 	url := os.Getenv("QUORATE_TEST_PICODATA")
 	if url == "" {

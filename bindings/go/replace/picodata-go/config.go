@@ -181,7 +181,6 @@ var fixedOptions = url.Values{
 	"acquire_timeout":  {"0"},
 	"wait_for_cluster": {"switchover"},
 
-	"transaction_guard":        {"off"},
 	"session_reset":            {"explicit"},
 	"allow_cleartext_password": {"on"},
 
