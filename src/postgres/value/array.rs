@@ -6,9 +6,9 @@
 //! each after its length, -1 for NULL. JSON has no lower bounds: they are ignored, and sent as 1.
 //!
 //! The reason for JSON is that Picodata up to 26.1 returns arrays as JSON: a program sees no difference, and values
-//! stay flat, also in C and in bulk. Elements are sent in binary, because Picodata takes an empty text for NULL in
-//! PostgreSQL's text form of an array. A text that is not JSON is sent as text, and left to the server.
+//! stay flat, also in C and in bulk. A text that is not JSON is left to PostgreSQL. For Picodata, `literal` reads it.
 
+mod literal;
 pub(crate) mod parameter;
 
 use std::fmt::{self, Display};

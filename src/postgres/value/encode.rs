@@ -2,7 +2,7 @@
 //!
 //! A parameter whose type the server has named is sent in binary, except a text, which PostgreSQL parses like a
 //! literal. For Picodata, a text is parsed here if its type has a form of its own, so that an error names the
-//! parameter before anything is sent. If this library does not know the type, or the server has left it open,
+//! parameter before anything is sent; a time stays a text (`time_text`). If this library does not know the type, or the server has left it open,
 //! every value is sent as text.
 
 use std::borrow::Cow;
@@ -23,11 +23,11 @@ use uuid::Uuid;
 use crate::error::{Error, ErrorKind, Result};
 use crate::postgres::server::Server;
 use crate::postgres::value::array;
-use crate::postgres::value::array::parameter::{literal, split_texts};
+use crate::postgres::value::array::parameter::{has_own_strings, has_texts, literal, split_texts};
 use crate::postgres::value::decode::{EPOCH_DAYS, EPOCH_MICROS};
 use crate::postgres::value::numeric;
 use crate::postgres::value::numeric::NumericError;
-use crate::postgres::value::text;
+use crate::postgres::value::{text, time_text};
 use crate::value::ValueRef;
 use crate::value::decimal::{Decimal, check_range, exact_integer};
 use crate::value::time;
@@ -53,6 +53,9 @@ pub(crate) fn encode(
         _ => value,
     };
     let written = match (value, array::element_of(kind)) {
+        (ValueRef::Text(text), None) if server == Server::Picodata && *kind == Type::TIMESTAMPTZ => {
+            write_time_text(text, out).map(|()| true)
+        }
         // The server parses the text.
         (ValueRef::Text(text), None) if is_text_for(value, kind, server) => {
             out.extend_from_slice(text.as_bytes());
@@ -145,12 +148,12 @@ pub(crate) fn may_take_text(kind: &Type, server: Server) -> bool {
     let kind = base(kind);
     let is_array = array::element_of(kind).is_some();
     format_of(kind, server) == BINARY
-        && (is_array || server == Server::Postgres && !is_textual(kind))
+        && (is_array || parses_texts(kind, server))
 }
 
 /// Reports whether a value is sent as text to a parameter of the type. PostgreSQL receives texts in this
 /// way, and arrays that contain texts, so that it parses them like a literal; and a date for a point in time, which
-/// begins the day in the time zone of the session. Picodata receives in binary whatever that form can hold.
+/// begins the day in the time zone of the session. Picodata receives only the strings of times as text.
 #[inline]
 pub(crate) fn is_text_for(value: ValueRef<'_>, kind: &Type, server: Server) -> bool {
     if !matches!(
@@ -160,17 +163,33 @@ pub(crate) fn is_text_for(value: ValueRef<'_>, kind: &Type, server: Server) -> b
         return false;
     }
     let kind = base(kind);
-    let judges = |kind| server == Server::Postgres && !is_textual(kind);
     match array::element_of(kind) {
         None => match value {
-            ValueRef::Text(_) => judges(kind),
+            ValueRef::Text(_) => parses_texts(kind, server),
             ValueRef::Date(_) => server == Server::Postgres && *kind == Type::TIMESTAMPTZ,
             _ => false,
         },
         Some(element) => {
-            literal(value).is_some() || judges(base(element)) && array::parameter::has_texts(value)
+            let parses = parses_texts(base(element), server);
+            match server {
+                Server::Postgres => literal(value).is_some() || parses && has_texts(value),
+                Server::Picodata => parses && has_own_strings(value),
+            }
         }
     }
+}
+
+/// Reports whether the server is the one to parse a text for a type.
+fn parses_texts(kind: &Type, server: Server) -> bool {
+    match server {
+        Server::Postgres => !is_textual(kind),
+        Server::Picodata => *kind == Type::TIMESTAMPTZ,
+    }
+}
+
+/// Appends a time that is given as a string, as Picodata reads it.
+pub(crate) fn write_time_text(text: &str, out: &mut Vec<u8>) -> Result<()> {
+    time_text::write(text, out).ok_or_else(|| invalid_text(&Type::TIMESTAMPTZ))
 }
 
 /// Reports whether the binary form of a type is its text.

@@ -7,3 +7,4 @@ pub(crate) mod decode;
 pub(crate) mod encode;
 pub(crate) mod numeric;
 pub(crate) mod text;
+mod time_text;

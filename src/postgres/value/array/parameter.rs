@@ -9,15 +9,16 @@ use serde_json::value::RawValue;
 
 use crate::error::{Error, Result};
 use crate::postgres::server::Server;
+use crate::postgres::value::array::literal::json_of;
 use crate::postgres::value::array::{LEN, MAX_DIMENSIONS, Name, bounds_at, delimiter, sizes};
 use crate::postgres::value::encode::{
-    base, check_double, mismatch, misuse, out_of_range, write_value,
+    base, check_double, mismatch, misuse, out_of_range, write_time_text, write_value,
 };
 use crate::postgres::value::text::blob;
 use crate::value::ValueRef;
 
 /// Returns the text for an array parameter if the value is not JSON, but PostgreSQL's own form, `{1,2}`, or anything
-/// else that is left to the server. It is sent as text, while other arrays are sent in binary.
+/// else that is left to the server. PostgreSQL gets it as text, and other arrays in binary.
 pub(crate) fn literal(value: ValueRef<'_>) -> Option<&str> {
     let text = text_in(value)?;
     // An array with bounds begins like JSON: `[0:1]={1,2}`.
@@ -52,6 +53,14 @@ pub(crate) fn has_texts(value: ValueRef<'_>) -> bool {
     }
 }
 
+/// Reports whether the strings of an array are those of the program, and not what a binding has made of its values.
+pub(crate) fn has_own_strings(value: ValueRef<'_>) -> bool {
+    match value {
+        ValueRef::Json(json) => split_texts(json).1.is_some(),
+        other => text_in(other).is_some(),
+    }
+}
+
 fn text_in(value: ValueRef<'_>) -> Option<&str> {
     match value {
         ValueRef::Text(text) => Some(text),
@@ -76,8 +85,13 @@ pub(crate) fn encode(
     out: &mut Vec<u8>,
 ) -> Result<()> {
     if let Some(text) = literal(value) {
-        out.extend_from_slice(text.as_bytes());
-        return Ok(());
+        if server == Server::Postgres {
+            out.extend_from_slice(text.as_bytes());
+            return Ok(());
+        }
+        let json = json_of(text)
+            .ok_or_else(|| misuse(format!("the text is not a valid {}", Name(kind))))?;
+        return encode(ValueRef::Json(&json), kind, element, is_binary, server, out);
     }
     let (text, has_documents) = match value {
         ValueRef::Json(json) => match split_texts(json) {
@@ -203,7 +217,7 @@ impl<'a> Items<'a> {
             let at = out.len();
             out.extend_from_slice(&(-1_i32).to_be_bytes());
             if let Some(leaf) = leaf {
-                write_leaf(leaf, self.element, server, out)
+                write_leaf(leaf, self.element, true, server, out)
                     .map_err(|error| self.at(index, error))?;
                 let len = count(out.len() - at - LEN)?;
                 if let Some(place) = out.get_mut(at..at + LEN) {
@@ -230,7 +244,7 @@ impl<'a> Items<'a> {
                 text.clear();
                 let written = match server {
                     Server::Postgres => write_leaf_text(leaf, self.element, &mut text),
-                    Server::Picodata => write_leaf(leaf, self.element, server, &mut text),
+                    Server::Picodata => write_leaf(leaf, self.element, false, server, &mut text),
                 };
                 written.map_err(|error| self.at(index, error))?;
                 quote(&text, delimiter, out);
@@ -303,7 +317,13 @@ fn write_leaf_text(leaf: &str, kind: &Type, out: &mut Vec<u8>) -> Result<()> {
 }
 
 /// Appends an element, a JSON value, in the form of the type `kind`.
-fn write_leaf(leaf: &str, kind: &Type, server: Server, out: &mut Vec<u8>) -> Result<()> {
+fn write_leaf(
+    leaf: &str,
+    kind: &Type,
+    is_binary: bool,
+    server: Server,
+    out: &mut Vec<u8>,
+) -> Result<()> {
     let (text, bytes);
     let value = match leaf.as_bytes() {
         _ if is_json(kind) => ValueRef::Json(leaf),
@@ -336,7 +356,12 @@ fn write_leaf(leaf: &str, kind: &Type, server: Server, out: &mut Vec<u8>) -> Res
     if *kind == Type::FLOAT8 {
         check_double(value, kind, server)?;
     }
-    write_value(value, kind, server, out).map(drop)
+    match value {
+        ValueRef::Text(text) if !is_binary && *kind == Type::TIMESTAMPTZ => {
+            write_time_text(text, out)
+        }
+        _ => write_value(value, kind, server, out).map(drop),
+    }
 }
 
 /// Returns the value of a JSON number for an element of type `kind`, with all its digits.

@@ -27,6 +27,35 @@ fn an_integer_has_the_width_of_its_parameter() {
 }
 
 #[test]
+fn picodata_gets_strings_as_they_are_meant() {
+    let sent = |value, kind: &Type| {
+        let mut out = Vec::new();
+        encode(1, value, kind, Server::Picodata, &mut out)
+            .map(|_| (is_text_for(value, kind, Server::Picodata), out))
+    };
+    let list = sent(ValueRef::Json(r#"["","NULL",null]"#), &Type::TEXT_ARRAY).unwrap();
+    assert!(!list.0);
+    assert_eq!(
+        sent(ValueRef::Text(r#"{"","NULL",NULL}"#), &Type::TEXT_ARRAY).unwrap(),
+        list
+    );
+    assert!(sent(ValueRef::Text("{1e-20}"), &Type::FLOAT8_ARRAY).is_err());
+
+    let time = "2026-01-02T03:04:05.123456789+03:00";
+    assert_eq!(
+        sent(ValueRef::Text(time), &Type::TIMESTAMPTZ).unwrap(),
+        (true, time.into())
+    );
+    let (times, json) = (format!("{{\"{time}\"}}"), format!("[\"{time}\"]\0"));
+    for value in [ValueRef::Text(&times), ValueRef::Json(&json)] {
+        assert_eq!(
+            sent(value, &Type::TIMESTAMPTZ_ARRAY).unwrap(),
+            (true, times.clone().into())
+        );
+    }
+}
+
+#[test]
 fn picodata_gets_no_ambiguous_double() {
     fn check(value: ValueRef<'_>, kind: Type) -> Result<()> {
         let values = [ValueRef::Null, value];

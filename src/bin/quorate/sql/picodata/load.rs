@@ -66,9 +66,8 @@ pub(crate) fn write(
     rows: impl Iterator<Item = std::result::Result<Vec<Value>, (ErrorKind, String)>>,
 ) -> std::result::Result<u64, Stopped> {
     let marks = (1..).zip(as_text).map(|(number, kind)| match kind {
-        Some(SentAsText::Datetime) => format!("CAST(CAST(${number} AS TEXT) AS DATETIME)"),
         Some(SentAsText::Double) => format!("CAST(CAST(${number} AS TEXT) AS DOUBLE)"),
-        None => format!("${number}"),
+        Some(SentAsText::Datetime) | None => format!("${number}"),
     });
     let insert = format!("{head}({})", marks.collect::<Vec<_>>().join(", "));
     let (mut rows, mut before) = (rows.peekable(), 0);
