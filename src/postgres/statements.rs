@@ -481,12 +481,31 @@ fn allowing_names(option: Placeholders) -> Placeholders {
     }
 }
 
-/// Returns the text to send to the server, which knows parameters by number alone, and the names that they had.
+/// Returns the text to send to the server, which knows parameters by number alone, and the names that they had. Picodata gets no
+/// comments.
 ///
 /// # Errors
 ///
 /// [`ErrorKind::Misuse`] for placeholders of another style, and for more than the protocol can count.
 pub(crate) fn rewritten<'a>(
+    text: &Text<'a>,
+    params: ParamsRef<'_>,
+    options: &ConnectOptions,
+    dialect: Dialect,
+) -> Result<(Cow<'a, str>, Option<ParameterList>)> {
+    let (text, names) = with_server_marks(text, params, options.placeholders, dialect)?;
+    Ok((for_server(text, options.server), names))
+}
+
+/// Returns a text without its comments if the server has none.
+pub(crate) fn for_server(text: Cow<'_, str>, server: Server) -> Cow<'_, str> {
+    match (server == Server::Picodata).then(|| sql::without_comments(&text)) {
+        Some(Cow::Owned(blanked)) => blanked.into(),
+        _ => text,
+    }
+}
+
+fn with_server_marks<'a>(
     text: &Text<'a>,
     params: ParamsRef<'_>,
     style: Placeholders,
@@ -516,7 +535,7 @@ mod tests {
     fn named_placeholders_become_numbers() {
         let named = [("b", ValueRef::Int(2)), (":a", ValueRef::Int(1))];
         let params = ParamsRef::Named(&named);
-        let (text, names) = rewritten(
+        let (text, names) = with_server_marks(
             &Text::new("SELECT :a, :b, :a"),
             params,
             Placeholders::Native,
@@ -534,7 +553,7 @@ mod tests {
             (Placeholders::Named, "SELECT :a", "SELECT $1"),
         ] {
             assert_eq!(
-                rewritten(&Text::new(text), one, style, DIALECT).unwrap().0,
+                with_server_marks(&Text::new(text), one, style, DIALECT).unwrap().0,
                 wanted
             );
         }

@@ -26,6 +26,7 @@
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `row_insert` | does it insert one row? which text inserts many in the same way? |
+//! | `comments` | which text does Picodata get in place of one with comments? |
 //! | `marks` | which text has numbers for Picodata's own `?`? |
 //! | `tables` | which table does it write, and does it name others? |
 //! | `stored_columns` | into which columns does it store values? |
@@ -42,6 +43,7 @@
 
 mod block_read;
 mod block_write;
+mod comments;
 mod commits;
 mod conceal;
 mod copy;
@@ -86,6 +88,7 @@ pub(crate) mod against_sqlite;
 
 pub(crate) use crate::sql::block_read::BlockRead;
 pub(crate) use crate::sql::block_write::BlockWrite;
+pub(crate) use crate::sql::comments::without_comments;
 pub(crate) use crate::sql::commits::Commits;
 pub(crate) use crate::sql::conceal::without_values;
 pub use crate::sql::copy::CopyDirection;

@@ -45,7 +45,7 @@ pub(super) struct Clauses<'a> {
 }
 
 impl<'a> Clauses<'a> {
-    /// Returns `None` for several statements, parentheses that do not match, and comments, which Picodata refuses.
+    /// Returns `None` for several statements, parentheses that do not match, and what is left of comments, such as `n--1`.
     pub(super) fn of(sql: &'a str) -> Option<Self> {
         let mut tokens: Vec<_> = Tokens::new(sql, Dialect::Postgres).collect();
         let (mut depth, mut end) = (0_usize, 0);

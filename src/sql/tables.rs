@@ -1,7 +1,8 @@
 //! The tables that a statement of Picodata names.
 
+use crate::sql::dialect::Dialect;
 use crate::sql::marks::opened;
-use crate::sql::token::{Token, TokenKind, byte, is_word_byte};
+use crate::sql::token::{Token, TokenKind, Tokens, byte, is_word_byte};
 
 /// Returns the name that a token stands for, as the server stores it.
 pub(super) fn stored_name(sql: &str, token: Token) -> Option<String> {
@@ -42,8 +43,8 @@ pub(crate) fn written_table(sql: &str) -> Option<String> {
 
 /// Reports whether a statement calls a procedure, whose tables it does not show.
 pub(crate) fn is_call(sql: &str) -> bool {
-    let first = sql.trim_start().as_bytes().get(..4);
-    first.is_some_and(|first| first.eq_ignore_ascii_case(b"call"))
+    let first = Tokens::new(sql, Dialect::Postgres).next();
+    first.is_some_and(|first| first.is_word(sql, "call"))
 }
 
 /// Reports whether a statement, or one in its block, is an INSERT.

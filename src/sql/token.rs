@@ -107,7 +107,7 @@ impl<'a> Tokens<'a> {
                 b'-' if next == b'-' => line_comment(text, at, postgres),
                 // SQLite reads a `/*` at the end of the text as two operators.
                 b'/' if next == b'*' && (postgres || at + 2 < text.len()) => {
-                    block_comment(text, at, postgres)
+                    block_comment(text, at, postgres).unwrap_or(text.len())
                 }
                 // A byte order mark is white space wherever SQLite expects a token.
                 0xef if !postgres && next == 0xbb && byte(text, at + 2) == 0xbf => at + 3,
@@ -272,7 +272,7 @@ fn after_next(text: &[u8], at: usize, wanted: u8) -> Option<usize> {
 
 /// Returns the offset after a `'…'`, `"…"` or `` `…` `` whose inside begins at `at`. A
 /// doubled quote stands for itself.
-fn quoted(text: &[u8], mut at: usize, quote: u8) -> Option<usize> {
+pub(super) fn quoted(text: &[u8], mut at: usize, quote: u8) -> Option<usize> {
     loop {
         at = after_next(text, at, quote)?;
         if byte(text, at) != quote {
@@ -352,15 +352,15 @@ fn dollar_quote(text: &[u8], at: usize) -> Dollar {
 
 /// Returns the end of the `--` comment at `at`, which is before the line break: `\n`, or also `\r` if
 /// `carriage_return` is true (PostgreSQL).
-fn line_comment(text: &[u8], at: usize, carriage_return: bool) -> usize {
+pub(super) fn line_comment(text: &[u8], at: usize, carriage_return: bool) -> usize {
     run(text, at, |byte| {
         byte != b'\n' && !(carriage_return && byte == b'\r')
     })
 }
 
-/// Returns the offset after the `/* */` comment at `at`, or the end of the text if the comment is unterminated.
+/// Returns the offset after the `/* */` comment at `at`, or `None` if it never ends.
 /// Comments nest in PostgreSQL.
-fn block_comment(text: &[u8], at: usize, nested: bool) -> usize {
+pub(super) fn block_comment(text: &[u8], at: usize, nested: bool) -> Option<usize> {
     let mut depth = 1usize;
     let mut at = at + 2;
     while at < text.len() {
@@ -369,7 +369,7 @@ fn block_comment(text: &[u8], at: usize, nested: bool) -> usize {
                 depth -= 1;
                 at += 2;
                 if depth == 0 {
-                    return at;
+                    return Some(at);
                 }
             }
             (b'/', b'*') if nested => {
@@ -379,7 +379,7 @@ fn block_comment(text: &[u8], at: usize, nested: bool) -> usize {
             _ => at += 1,
         }
     }
-    text.len()
+    None
 }
 
 /// Returns the offset after the number at `at`: decimal or hexadecimal, with `_` between digits, with a

@@ -15,7 +15,9 @@ use crate::postgres::picodata::own_writes::GlobalWrite;
 use crate::postgres::picodata::weight::weight_of;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{ToDescribe, Typing, rewritten};
-use crate::sql::{Effect, Facts, Keyword, SessionEffect, Text, has_insert, is_call};
+use crate::sql::{
+    Effect, Facts, Keyword, SessionEffect, Text, has_insert, is_call, without_comments,
+};
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
 /// Returns the kind of a text with these facts, with the checks that its values need.
@@ -27,7 +29,9 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
     if facts.copies {
         return Err(no_copy("picodata"));
     }
-    let (mut kind, reach) = (Kind::of(sql, facts)?, Reach::of(sql, &facts));
+    let mut kind = Kind::of(sql, facts)?;
+    let sql = &*without_comments(sql);
+    let reach = Reach::of(sql, &facts);
     if facts.effect != Effect::None && !options.allow_transactions {
         return Err(Error::new(
             ErrorKind::Unsupported,
@@ -100,7 +104,7 @@ impl PostgresSession {
         let Some(uuids) = kind.uuids.filter(|uuids| uuids.has_literal) else {
             return Ok(());
         };
-        let (text, _) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        let (text, _) = rewritten(sql, params, &self.options, self.dialect)?;
         let (text, own) = with_parameters(&text);
         self.drain(call)?;
         let asked = ToDescribe {

@@ -44,7 +44,7 @@ pub(crate) fn damaging_uuid() -> Error {
     )
 }
 
-/// Reports whether a text begins with these words. One with a comment is a syntax error.
+/// Reports whether a text begins with these words. It has no comments.
 fn begins_with(sql: &str, wanted: &[&str]) -> bool {
     let words = sql.split(|letter: char| !letter.is_ascii_alphabetic());
     let mut words = words.filter(|word| !word.is_empty());

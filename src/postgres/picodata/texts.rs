@@ -25,7 +25,7 @@ impl PostgresSession {
         sql: &Text<'_>,
         params: ParamsRef<'_>,
     ) -> Result<(String, Option<ParameterList>)> {
-        let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        let (text, names) = rewritten(sql, params, &self.options, self.dialect)?;
         Ok((Cow::into_owned(with_numbered_marks(&text)), names))
     }
 }

@@ -128,7 +128,7 @@ impl PostgresSession {
             self.statements.remove(key);
         }
         self.drain(call)?;
-        let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        let (text, names) = rewritten(sql, params, &self.options, self.dialect)?;
         // A statement that takes the only place would drop the first one.
         let is_named = key.is_some() && may_keep && self.statements.size() > 1;
         let with = |declared: &[Declared]| ToDescribe {
@@ -238,7 +238,7 @@ impl PostgresSession {
             return Ok(None);
         }
         let whole = Text::new(sql);
-        let (text, names) = rewritten(&whole, params, self.options.placeholders, self.dialect)?;
+        let (text, names) = rewritten(&whole, params, &self.options, self.dialect)?;
         let mut asked = ToDescribe {
             sql,
             text,

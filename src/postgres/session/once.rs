@@ -90,7 +90,7 @@ impl PostgresSession {
         };
         self.begin_rows(shape, &kind, response, first)?;
         if self.reading.is_open() {
-            let (text, _) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+            let (text, _) = rewritten(sql, params, &self.options, self.dialect)?;
             self.reading.plain_read = plain_read(&text, &kind);
         }
         Ok(())
@@ -105,7 +105,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<(Response, Progress)> {
         let (option, dialect) = (self.options.placeholders, self.dialect);
-        let (text, names) = rewritten(sql, params, option, dialect)?;
+        let (text, names) = rewritten(sql, params, &self.options, dialect)?;
         let values = in_order(params, names.as_ref())?;
         let rule = match text.contains('$') {
             true => OwnTypes::alone(&text, dialect, true),

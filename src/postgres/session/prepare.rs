@@ -89,7 +89,7 @@ impl PostgresSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<Arc<Prepared>> {
-        let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        let (text, names) = rewritten(sql, params, &self.options, self.dialect)?;
         if kind.uuids.is_some() {
             self.check_literals(sql, kind, params, call)?;
         }
