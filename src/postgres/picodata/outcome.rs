@@ -38,7 +38,7 @@ pub(crate) enum Reach {
 
 impl Reach {
     pub(crate) fn of(sql: &str, facts: &Facts) -> Reach {
-        // A text with a comment is a syntax error.
+        // The text has no comments.
         let mut words = sql.split(|letter: char| !letter.is_ascii_alphabetic());
         let mut next_is = |wanted: &str| {
             let word = words.find(|word| !word.is_empty());

@@ -309,9 +309,8 @@ impl PostgresSession {
         }
         let mut asked = Vec::with_capacity(missing.len());
         for (item, kind) in missing {
-            let (style, dialect) = (self.options.placeholders, self.dialect);
             let (text, names) = item.params.with_values(|params| {
-                rewritten(&Text::new(&item.sql), params, style, dialect)
+                rewritten(&Text::new(&item.sql), params, &self.options, self.dialect)
                     .map(|(text, names)| (text.into_owned(), names))
             })?;
             let mut one = ToDescribe {
@@ -506,7 +505,7 @@ fn request(
         if kind.facts.is_empty() {
             return check_count(0, params.len()).map(|()| (None, option));
         }
-        let (text, names) = rewritten(&Text::new(&item.sql), params, option, dialect)?;
+        let (text, names) = rewritten(&Text::new(&item.sql), params, options, dialect)?;
         let values = in_order(params, names.as_ref())?;
         let mut declared = Vec::new();
         if server == Server::Postgres && !values.is_empty() {

@@ -15,7 +15,7 @@ use crate::postgres::message;
 use crate::postgres::response::{Progress, Response, TO_QUERY};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::{RELEASE, SAVEPOINT};
-use crate::postgres::statements::{Prepared, RowShape, StatementParams};
+use crate::postgres::statements::{Prepared, RowShape, StatementParams, for_server};
 use crate::sql::{Effect, Text};
 use crate::value::params::ParamsRef;
 
@@ -350,7 +350,8 @@ impl PostgresSession {
             self.finish_reset(call)?;
         }
         let local = self.note_run(sql, kind, Some(ParamsRef::Positional(&[])));
-        let response = self.send_text(sql).map_err(|failure| failure.error)?;
+        let text = for_server(sql.as_str().into(), self.options.server);
+        let response = self.send_text(&text).map_err(|failure| failure.error)?;
         let mut response = response.of(kind.evidence());
         let finished = self.finish(&mut response, call);
         if self.in_transaction() {
