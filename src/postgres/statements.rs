@@ -16,6 +16,7 @@ use crate::postgres::message::{self, Described, Template};
 use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
+use crate::postgres::picodata::hazards;
 use crate::postgres::picodata::weight::Runs;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
@@ -47,6 +48,10 @@ pub(crate) struct Prepared {
     /// The types of its parameters.
     pub(crate) params: Box<[Type]>,
     checks: Checks,
+    /// See [`Typing::stored_doubles`].
+    stored_doubles: Box<[usize]>,
+    /// Whether its text was [changed](crate::postgres::picodata::amend) for Picodata.
+    pub(crate) is_amended: bool,
     /// The messages that run it.
     pub(crate) template: Template,
     pub(crate) shape: RowShape,
@@ -198,6 +203,9 @@ pub(crate) struct Typing {
     pub(crate) releases: bool,
     /// Whether Picodata would cut the fractions off later values if it ran with a whole double.
     pub(crate) is_for_fractions: bool,
+    /// The indexes of the parameters that have another type, but that Picodata stores as doubles.
+    pub(crate) stored_doubles: Vec<usize>,
+    pub(crate) is_amended: bool,
 }
 
 impl Prepared {
@@ -246,6 +254,8 @@ impl Prepared {
                 .without(&asked.typing.declared, &asked.typing.fitted),
             own_types: (asked.typing.rule.unwrap_or_default()).with_derived(&params),
             declared: asked.typing.declared.into(),
+            stored_doubles: asked.typing.stored_doubles.into(),
+            is_amended: asked.typing.is_amended,
             #[cfg(feature = "postgres")]
             is_for_fractions: asked.typing.is_for_fractions,
             kind: Kind {
@@ -305,6 +315,7 @@ impl Prepared {
                 check_count(self.params.len(), values.len())?;
                 if let Some(uuids) = self.kind.uuids {
                     uuids.check_own(&self.params, values)?;
+                    hazards::check_own_doubles(&self.stored_doubles, &self.params, values)?;
                 }
                 let name = self.name.as_deref().unwrap_or_default();
                 let (types, out) = (&self.params, &mut *requests.messages);
@@ -426,6 +437,7 @@ impl Prepared {
         check_doubles(self.server, self.params.iter(), &values)?;
         if let Some(uuids) = self.kind.uuids {
             uuids.check(self.params.iter(), &values)?;
+            hazards::check_stored_doubles(&self.stored_doubles, &values)?;
         }
         Ok(values)
     }
@@ -553,7 +565,9 @@ mod tests {
             (Placeholders::Named, "SELECT :a", "SELECT $1"),
         ] {
             assert_eq!(
-                with_server_marks(&Text::new(text), one, style, DIALECT).unwrap().0,
+                with_server_marks(&Text::new(text), one, style, DIALECT)
+                    .unwrap()
+                    .0,
                 wanted
             );
         }

@@ -1,9 +1,11 @@
-//! Picodata's own parameters `?`, as numbered ones. It has no such operator.
+//! Reads and changes the texts of Picodata. It has blocks, and `?` is a parameter there, and no operator.
 
 use std::borrow::Cow;
 use std::fmt::Write;
+use std::ops::Range;
 
 use crate::sql::dialect::Dialect;
+use crate::sql::parameters::terms::Terms;
 use crate::sql::token::{Token, TokenKind, Tokens, byte, is_word_byte};
 
 /// Returns a text in which the body of a block is no string, with the same offsets, and its tokens.
@@ -11,6 +13,39 @@ pub(super) fn opened(sql: &str) -> (String, Vec<Token>) {
     let open = sql.replace("$$", "  ");
     let tokens = Tokens::new(&open, Dialect::Postgres).collect();
     (open, tokens)
+}
+
+/// Visits the terms of a statement, or those of each statement of a block.
+pub(super) fn each_terms(sql: &str, mut visit: impl FnMut(&Terms<'_>)) {
+    let (open, tokens) = opened(sql);
+    for statement in tokens.split(|one| one.kind == TokenKind::Semicolon) {
+        visit(&Terms::of(&open, statement));
+    }
+}
+
+/// What is to be added to a text, by the offsets in it.
+#[derive(Default)]
+pub(crate) struct Insertions(Vec<(usize, String)>);
+
+impl Insertions {
+    pub(super) fn insert(&mut self, at: usize, text: String) {
+        self.0.push((at, text));
+    }
+
+    pub(super) fn wrap(&mut self, bytes: &Range<usize>, before: String, after: &str) {
+        self.0
+            .extend([(bytes.start, before), (bytes.end, after.to_owned())]);
+    }
+
+    pub(crate) fn apply(mut self, sql: &str) -> String {
+        self.0.sort_by_key(|(at, _)| *at);
+        let (mut text, mut start) = (String::new(), 0);
+        for (at, added) in &self.0 {
+            text.extend([sql.get(start..*at).unwrap_or_default(), added]);
+            start = *at;
+        }
+        text + sql.get(start..).unwrap_or_default()
+    }
 }
 
 /// Returns `sql` with `$1`, `$2`, … in place of its `?`. A text that has both is left for the server to refuse.

@@ -13,7 +13,7 @@
 //! | `words` | which words does a statement have? |
 //! | `shape` | one statement, or several? a query, or a write? what is PostgreSQL's command tag for it? |
 //! | `parameter` | how many parameters are there, and what are their names? |
-//! | `parameters/` | where does the value of a parameter end up? which text keeps its fraction on Picodata? |
+//! | `parameters/` | where does a value end up? which expressions does Picodata need with a cast? |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `nesting` | is a transaction open after it? |
@@ -95,11 +95,18 @@ pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::facts::{Facts, Writes};
-pub(crate) use crate::sql::marks::with_numbered_marks;
+pub(crate) use crate::sql::marks::{Insertions, with_numbered_marks};
 pub(crate) use crate::sql::nesting::{is_ordinary, leaves_open};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
+pub(crate) use crate::sql::parameters::choices::{Choice, choices};
+pub(crate) use crate::sql::parameters::constants::{
+    Constant, Source, sought_constants, stored_constants,
+};
+pub(crate) use crate::sql::parameters::copied::Copied;
 pub(crate) use crate::sql::parameters::doubles::{bare_doubles, with_casts, with_fewer_casts};
-pub(crate) use crate::sql::parameters::flow::{Flow, Usage, flows, relations, updated_table};
+pub(crate) use crate::sql::parameters::flow::{
+    Flow, Usage, flows, picodata_flows, relations, updated_table,
+};
 pub(crate) use crate::sql::parameters::literals::literals_as_parameters;
 pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
 pub(crate) use crate::sql::parameters::terms::Comparison;

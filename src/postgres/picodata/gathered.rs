@@ -39,6 +39,9 @@ impl GatheredInserts for PostgresSession {
             self.statements.remove(sql);
         }
         let prepared = params.with_values(|params| self.look_up(sql, params, call))?;
+        if prepared.is_amended {
+            return Ok(None);
+        }
         let types: Vec<_> = prepared.params.iter().map(|kind| kind.oid()).collect();
         if let Some(text) = doubles::cast(&text, &types) {
             let Some(cast) = RowInsert::of(&text) else {

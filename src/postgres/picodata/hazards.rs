@@ -5,6 +5,7 @@
 //! | CALL with parameters | the instance that prepares it panics | observed on 26.2.1-rc2; 25.5.10 and 26.1.6 have the same code |
 //! | `GRANT admin TO …`, `REVOKE … FROM admin` | the instance panics; 26.2 returns an error | the release notes of 26.2.1 |
 //! | a UUID whose 17th digit is e or f | it is stored, but cannot be decoded: reading the row fails, replication stops, and the master does not start again | observed on 26.2.1-rc2; `tt_uuid_validate` in Tarantool's `lib/core/tt_uuid.h` |
+//! | a double beyond 64 bits, or below 2^-52 | it is stored, but ORDER BY, DISTINCT, aggregates and UPDATE make an integer of it | observed on 26.2.1-rc2; `Decode for Value` in `ir/value.rs` |
 
 use std::fmt::Write as _;
 
@@ -15,6 +16,7 @@ use crate::error::{Error, ErrorKind, Result};
 #[cfg(feature = "postgres")]
 use crate::pool::capabilities::OwnParams;
 use crate::postgres::value::array::element_of;
+use crate::postgres::value::encode::is_changed_text;
 #[cfg(feature = "postgres")]
 use crate::postgres::{server::Server, value::array, value::encode::encode_own};
 use crate::sql::{self, Dialect};
@@ -42,6 +44,53 @@ pub(crate) fn damaging_uuid() -> Error {
         "picodata stores a UUID whose 17th digit is e or f, but cannot read it again, nor replicate it, nor restart; store \
          such values, for example hashes, in a column of the type TEXT",
     )
+}
+
+pub(crate) fn copied_uuids() -> Error {
+    refusal(
+        "picodata makes a UUID of a selected text without a check, and one whose 17th digit is e or f damages the table; \
+         name the columns of the query in place of `*`",
+    )
+}
+
+pub(crate) fn changing_double() -> Error {
+    refusal(
+        "picodata stores a DOUBLE beyond ±9.2e18 or within ±2.2e-16, but returns another number for it after ORDER BY, \
+         DISTINCT, min or UPDATE; store such values in a column of the type DECIMAL or TEXT",
+    )
+}
+
+/// Returns an error if one of the parameters at `indexes`, which are stored as doubles, is a string of one that the server would
+/// change.
+#[inline]
+pub(crate) fn check_stored_doubles(indexes: &[usize], values: &[ValueRef<'_>]) -> Result<()> {
+    let is_changed = |index: &&usize| match values.get(**index) {
+        Some(ValueRef::Text(text) | ValueRef::Decimal(text)) => is_changed_text(text),
+        Some(ValueRef::Blob(bytes)) => std::str::from_utf8(bytes).is_ok_and(is_changed_text),
+        Some(ValueRef::Float(number)) => is_changed_text(&number.to_string()),
+        _ => false,
+    };
+    let found = indexes.iter().find(is_changed);
+    found.map_or(Ok(()), |index| Err(at(*index, changing_double())))
+}
+
+/// Like [`check_stored_doubles`], for values that encode themselves.
+#[cfg(feature = "postgres")]
+pub(crate) fn check_own_doubles(
+    indexes: &[usize],
+    types: &[Type],
+    values: OwnParams<'_>,
+) -> Result<()> {
+    for index in indexes {
+        let mut bytes = Vec::new();
+        if let Some((value, kind)) = values.get(*index).zip(types.get(*index))
+            && encode_own(*value, kind, Server::Picodata, &mut bytes).is_ok()
+            && std::str::from_utf8(&bytes).is_ok_and(is_changed_text)
+        {
+            return Err(at(*index, changing_double()));
+        }
+    }
+    Ok(())
 }
 
 /// Reports whether a text begins with these words. It has no comments.

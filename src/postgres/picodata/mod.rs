@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `guard` | what a text means there, and the option `crash_guard`; `hazards`: what that refuses |
 //! | `outcome` | the proofs that a statement was not applied |
+//! | `amend` | changes or refuses a text for which the server would get a value wrong |
 //! | `doubles` | the text that keeps the fraction of a parameter |
 //! | `leader` | holds back a write to a global table while there is no raft leader |
 //! | `own_writes` | what the pool has written to global tables; `catch_up`: waits until an instance has it |
@@ -15,6 +16,7 @@
 //! | `weight` | whether a statement may be why its instance is silent |
 //! | `gathered` | many rows of an INSERT as one statement |
 
+pub(super) mod amend;
 pub(crate) mod bucket_counts;
 pub(crate) mod catch_up;
 pub(super) mod doubles;

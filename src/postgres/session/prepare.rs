@@ -32,6 +32,8 @@ pub(crate) struct Names {
     /// Generated with the first name.
     prefix: Option<Box<str>>,
     count: u64,
+    /// Those that the server may have, although the session has kept no statement for them.
+    unused: Vec<Box<str>>,
 }
 
 impl Names {
@@ -155,12 +157,18 @@ impl PostgresSession {
                 asked.name = Some(self.names.next()?);
             }
         }
-        let mut said = self.ask(&asked, &[], in_savepoints, call)?;
-        if self.is_picodata() {
-            self.cast_doubles(&mut asked, &mut said, call)?;
-        } else if is_named && self.options.pooler.is_seen() {
-            self.pass_outdated(&asked, &mut said, in_savepoints, call)?;
-        }
+        let said = match self.is_picodata() {
+            true => self.ask_picodata(&mut asked, call).inspect_err(|_| {
+                (self.names.unused).extend(asked.iter().filter_map(|one| one.name.clone()));
+            })?,
+            false => {
+                let mut said = self.ask(&asked, &[], in_savepoints, call)?;
+                if is_named && self.options.pooler.is_seen() {
+                    self.pass_outdated(&asked, &mut said, in_savepoints, call)?;
+                }
+                said
+            }
+        };
         let oids = said.iter().flatten().flat_map(|response| {
             let columns = response.columns.iter().map(|column| column.oid);
             response.params.iter().copied().chain(columns)
@@ -200,7 +208,68 @@ impl PostgresSession {
         Ok(())
     }
 
-    /// Prepares those texts again, in one round trip, whose parameters turn out to need casts.
+    /// Like [`ask`](Self::ask), with the changes that the texts turn out to need on Picodata.
+    fn ask_picodata(
+        &mut self,
+        asked: &mut [ToDescribe<'_>],
+        call: &Call<'_>,
+    ) -> Result<Vec<Result<Response, Failure>>> {
+        let mut said = self.ask(asked, &[], false, call)?;
+        let mut texts = Vec::with_capacity(asked.len());
+        for (asked, said) in asked.iter_mut().zip(&mut said) {
+            let amended = match &*said {
+                Ok(first) => self.amended(asked, first, call)?,
+                Err(_) => Ok(None),
+            };
+            asked.typing.is_amended = matches!(amended, Ok(Some(_)));
+            texts.push(amended.unwrap_or_else(|refusal| {
+                self.names.unused.extend(asked.name.clone());
+                *said = Err(Failure::unsendable(refusal));
+                None
+            }));
+        }
+        self.ask_again(asked, &mut said, texts, call)?;
+        self.cast_doubles(asked, &mut said, call)?;
+        for (asked, said) in asked.iter().zip(&mut said) {
+            // A text that cannot have its changes is refused by the driver: a batch would otherwise run it without them.
+            if let Err(Failure { error, .. }) = said
+                && asked.typing.is_amended
+                && error.kind() == ErrorKind::Database
+            {
+                *error = error.copy().with_outcome(Outcome::NotSent);
+            }
+        }
+        Ok(said)
+    }
+
+    /// Prepares other texts in place of some that were asked for, in one round trip.
+    fn ask_again(
+        &mut self,
+        asked: &mut [ToDescribe<'_>],
+        said: &mut [Result<Response, Failure>],
+        texts: Vec<Option<String>>,
+        call: &Call<'_>,
+    ) -> Result<()> {
+        let (mut again, mut places) = (Vec::new(), Vec::new());
+        for ((asked, said), text) in asked.iter_mut().zip(said).zip(texts) {
+            if let Some(text) = text {
+                asked.text = text.into();
+                again.push(asked.clone());
+                places.push(said);
+            }
+        }
+        if again.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<_> = again.iter().filter_map(|one| one.name.as_deref()).collect();
+        let answers = self.ask(&again, &names, false, call)?;
+        for (place, said) in places.into_iter().zip(answers) {
+            *place = said;
+        }
+        Ok(())
+    }
+
+    /// Prepares those texts again whose parameters turn out to need casts.
     fn cast_doubles(
         &mut self,
         asked: &mut [ToDescribe<'_>],
@@ -216,33 +285,13 @@ impl PostgresSession {
                 }
                 Err(_) => [None, None],
             });
-        let mut texts: Vec<_> = texts.collect();
-        for is_last in [false, true] {
-            let (mut again, mut places) = (Vec::new(), Vec::new());
-            for ((asked, said), [first, last]) in asked.iter_mut().zip(&mut *said).zip(&mut texts) {
-                let text = if is_last {
-                    last.take_if(|_| said.is_err())
-                } else {
-                    first.take()
-                };
-                if let Some(text) = text {
-                    (asked.text, asked.typing.is_for_fractions) = (text.into(), is_last);
-                    again.push(asked.clone());
-                    places.push(said);
-                }
-            }
-            if again.is_empty() {
-                break;
-            }
-            let names: Vec<_> = again.iter().filter_map(|one| one.name.as_deref()).collect();
-            for (place, said) in places
-                .into_iter()
-                .zip(self.ask(&again, &names, false, call)?)
-            {
-                *place = said;
-            }
+        let (first, mut last): (Vec<_>, Vec<_>) = texts.map(|[first, last]| (first, last)).unzip();
+        self.ask_again(asked, said, first, call)?;
+        for ((asked, said), last) in asked.iter_mut().zip(&*said).zip(&mut last) {
+            last.take_if(|_| said.is_ok());
+            asked.typing.is_for_fractions = last.is_some();
         }
-        Ok(())
+        self.ask_again(asked, said, last, call)
     }
 
     /// Keeps a statement that the server has described, if it has a name.
@@ -290,7 +339,7 @@ impl PostgresSession {
     ///
     /// If a text could go on to another server, that first request is always sent. A server that does not answer it was
     /// gone before it saw the text.
-    fn ask(
+    pub(crate) fn ask(
         &mut self,
         asked: &[ToDescribe<'_>],
         replaced: &[&str],
@@ -298,6 +347,8 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<Vec<Result<Response, Failure>>> {
         let (dropped, is_picodata) = (self.statements.take_dropped(|_| false), self.is_picodata());
+        let unused = std::mem::take(&mut self.names.unused);
+        let replaced = &[replaced, &Vec::from_iter(unused.iter().map(|name| &**name))].concat();
         let mut responses = Vec::with_capacity(asked.len() + 1);
         let closes =
             !dropped.is_empty() || !replaced.is_empty() || self.options.has_other_servers();

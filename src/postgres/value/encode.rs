@@ -53,7 +53,9 @@ pub(crate) fn encode(
         _ => value,
     };
     let written = match (value, array::element_of(kind)) {
-        (ValueRef::Text(text), None) if server == Server::Picodata && *kind == Type::TIMESTAMPTZ => {
+        (ValueRef::Text(text), None)
+            if server == Server::Picodata && *kind == Type::TIMESTAMPTZ =>
+        {
             write_time_text(text, out).map(|()| true)
         }
         // The server parses the text.
@@ -109,20 +111,27 @@ pub(crate) fn check_double(value: ValueRef<'_>, kind: &Type, server: Server) -> 
         }
         _ => return Ok(()),
     };
-    let is_same = !double.is_normal()
-        || double.fract().abs() >= f64::EPSILON
-        || double as i64 as f64 == double;
-    if is_same {
+    if !is_changed(double) {
         return Ok(());
     }
     Err(Error::new(
         ErrorKind::Unsupported,
         format!(
-            "picodata would take {double:e} for {}; pass it as a string to `?::text::double`. An UPDATE outside of a block \
-             changes even that: write the row with INSERT … ON CONFLICT DO REPLACE",
+            "picodata would take {double:e} for {}; to compare with it, pass it as a string to `?::text::double`, and to store \
+             it, use a column of the type DECIMAL or TEXT",
             double as i64
         ),
     ))
+}
+
+/// Reports whether Picodata takes a double for another number; see [`check_doubles`].
+fn is_changed(double: f64) -> bool {
+    double.is_normal() && double.fract().abs() < f64::EPSILON && double as i64 as f64 != double
+}
+
+/// Reports whether a text is such a double.
+pub(crate) fn is_changed_text(text: &str) -> bool {
+    text.trim().parse().is_ok_and(is_changed)
 }
 
 // The format codes of values (PostgreSQL's manual, "Message Formats").
@@ -147,8 +156,7 @@ pub(crate) fn format_of(kind: &Type, server: Server) -> i16 {
 pub(crate) fn may_take_text(kind: &Type, server: Server) -> bool {
     let kind = base(kind);
     let is_array = array::element_of(kind).is_some();
-    format_of(kind, server) == BINARY
-        && (is_array || parses_texts(kind, server))
+    format_of(kind, server) == BINARY && (is_array || parses_texts(kind, server))
 }
 
 /// Reports whether a value is sent as text to a parameter of the type. PostgreSQL receives texts in this

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::sql::dialect::Dialect;
+use crate::sql::marks::{each_terms, with_numbered_marks};
 use crate::sql::parameter::Numbering;
 use crate::sql::parameters::path::{Fate, Path, Wrapping};
 use crate::sql::parameters::terms::{Clause, FEW, MOST, Term, Terms};
@@ -69,7 +70,19 @@ impl Flow {
 /// Returns the flow of each placeholder, in the order of the text. Returns none for several statements, and for a number that the
 /// server does not allow.
 pub(crate) fn flows(sql: &str, dialect: Dialect) -> Vec<Flow> {
-    let terms = terms_of(sql, dialect);
+    flows_in(&terms_of(sql, dialect), dialect)
+}
+
+/// Like [`flows`], for a statement or a block of Picodata. The bytes are those of the text with numbers for its `?`.
+pub(crate) fn picodata_flows(sql: &str) -> Vec<Flow> {
+    let mut found = Vec::new();
+    each_terms(&with_numbered_marks(sql), |terms| {
+        found.extend(flows_in(terms, Dialect::Postgres));
+    });
+    found
+}
+
+fn flows_in(terms: &Terms<'_>, dialect: Dialect) -> Vec<Flow> {
     let (mut numbering, mut uses) = (Numbering::new(dialect), Uses::default());
     let mut found = Vec::new();
     let unnamed = match dialect {
@@ -80,12 +93,12 @@ pub(crate) fn flows(sql: &str, dialect: Dialect) -> Vec<Flow> {
         if token.kind != TokenKind::Parameter {
             continue;
         }
-        let Ok(number) = numbering.native(*token, sql) else {
+        let Ok(number) = numbering.native(*token, terms.sql) else {
             return Vec::new();
         };
         let mut path = Path::default();
         let query = terms.follow(at, at, &mut path);
-        let later = query.map(|query| uses.of(&terms, query, &path, FEW));
+        let later = query.map(|query| uses.of(terms, query, &path, FEW));
         let is_cast = terms.cast_of(at).is_some();
         let column = unnamed.get(unnamed.partition_point(|one| one.bytes.end <= token.start));
         found.push(Flow {

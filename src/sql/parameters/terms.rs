@@ -2,6 +2,7 @@
 //! value through them.
 
 use std::cell::OnceCell;
+use std::ops::Range;
 
 use crate::sql::token::{Token, TokenKind};
 
@@ -114,7 +115,7 @@ pub(super) struct Group {
     pub(super) tables: OnceCell<Vec<String>>,
 }
 
-pub(super) struct Terms<'a> {
+pub(in crate::sql) struct Terms<'a> {
     pub(super) sql: &'a str,
     /// An operator of several bytes is one token.
     pub(super) tokens: Vec<Token>,
@@ -194,7 +195,7 @@ impl Level {
 
 impl<'a> Terms<'a> {
     /// Takes the tokens of one statement. If a group is not closed, there are no terms.
-    pub(super) fn of(sql: &'a str, tokens: &[Token]) -> Self {
+    pub(in crate::sql) fn of(sql: &'a str, tokens: &[Token]) -> Self {
         let mut all = Terms {
             sql,
             tokens: with_whole_operators(sql, tokens),
@@ -344,6 +345,19 @@ impl<'a> Terms<'a> {
 
     pub(super) fn term_at(&self, at: usize) -> Option<&Term> {
         self.terms.get((*self.owners.get(at)?)?)
+    }
+
+    /// Returns the last token of the group that a token opens.
+    pub(super) fn close_of(&self, open: usize) -> Option<usize> {
+        let groups = self.groups.get(1..)?;
+        let index = groups.binary_search_by_key(&open, |one| one.open).ok()?;
+        Some(groups.get(index)?.close).filter(|close| *close > open)
+    }
+
+    /// Returns some tokens, with only the first one of each group among them.
+    pub(super) fn level(&self, tokens: Range<usize>) -> impl Iterator<Item = usize> {
+        let next = |at: &usize| Some(self.close_of(*at).unwrap_or(*at) + 1);
+        std::iter::successors(Some(tokens.start), next).take_while(move |at| *at < tokens.end)
     }
 
     /// Returns the name at a token, in lower case and without quotes.
