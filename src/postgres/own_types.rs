@@ -8,6 +8,8 @@
 //!
 //! A whole float or decimal number that takes part in no division is an integer where it is compared. Its own type would convert
 //! the integers beside it, which costs them their index and, beyond 2^53, their digits.
+//!
+//! Picodata derives types in the same way. There, only floats and decimal numbers get their own.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -15,7 +17,7 @@ use std::collections::BTreeSet;
 use postgres_types::Type;
 
 use crate::postgres::value::encode::base;
-use crate::sql::{self, Dialect, Fate, Usage};
+use crate::sql::{self, Dialect, Fate, Flow, Usage};
 use crate::value::ValueRef;
 use crate::value::decimal::exact_integer;
 
@@ -34,6 +36,10 @@ enum When {
     Other(Option<Type>),
     /// On Picodata, a double without a fraction; see `picodata::doubles`.
     Whole,
+    /// On Picodata, a float or a decimal number that would lose its meaning as an integer.
+    NoInteger,
+    /// On Picodata, a decimal number that would become a text.
+    NoText,
 }
 
 /// What becomes of a parameter, in all of its places.
@@ -46,13 +52,14 @@ struct Reach {
     is_multiplied: bool,
     /// Whether it takes part in a division, or goes where it cannot be followed.
     needs_type: bool,
+    /// Whether it is a dividend or a divisor, or a part of one.
+    is_in_division: bool,
     places: usize,
 }
 
 impl Reach {
     /// Returns that of each parameter, and the highest usage of its places.
-    fn all(text: &str, dialect: Dialect) -> Vec<(Usage, Reach)> {
-        let flows = sql::flows(text, dialect);
+    fn all(flows: Vec<Flow>) -> Vec<(Usage, Reach)> {
         let count = flows.iter().map(|flow| flow.index + 1).max();
         let mut all = vec![(Usage::Converted, Reach::default()); count.unwrap_or(0)];
         for flow in flows {
@@ -66,6 +73,7 @@ impl Reach {
                 reach.is_stored |= path.fate == Fate::Stored;
                 reach.is_returned |= path.fate == Fate::Returned;
                 reach.is_computed |= !path.arithmetic.is_empty() || !path.functions.is_empty();
+                reach.is_in_division |= path.is_in_division;
                 reach.is_multiplied |= path.arithmetic.multiplies;
                 reach.needs_type |= path.arithmetic.divides || path.fate == Fate::Other;
             }
@@ -79,6 +87,17 @@ impl Reach {
     fn is_only_compared(self) -> bool {
         self.is_compared
             && !(self.is_stored || self.is_returned || self.is_computed || self.needs_type)
+    }
+
+    /// Reports whether a value keeps its meaning as an integer of Picodata, or is left to the conversion to one.
+    #[inline]
+    fn takes_as_integer(self, value: ValueRef<'_>) -> bool {
+        let is_whole = match value {
+            ValueRef::Float(number) => number as i64 as f64 == number,
+            ValueRef::Decimal(text) => exact_integer::<i64>(text).is_some(),
+            _ => return true,
+        };
+        is_whole && !(self.needs_type || self.is_in_division || self.is_returned)
     }
 
     /// Returns the type of a whole float or decimal number, if that is not its own.
@@ -163,10 +182,31 @@ impl OwnTypes {
         self
     }
 
-    /// Returns the rule that declares these parameters as doubles where their values are whole.
-    pub(crate) fn if_whole(indexes: BTreeSet<usize>) -> Self {
-        let when = |index| (index, When::Whole, Reach::default());
-        OwnTypes(indexes.into_iter().map(when).collect())
+    /// Returns the rule for a text of Picodata, whose parameters have these derived type numbers. The doubles at the indexes `keys`
+    /// are declared as such where their values are whole.
+    pub(crate) fn for_picodata(text: &str, derived: &[u32], keys: &BTreeSet<usize>) -> Self {
+        if derived.is_empty() {
+            return OwnTypes::default();
+        }
+        let all = Reach::all(sql::picodata_flows(text))
+            .into_iter()
+            .zip(derived);
+        let when = |(index, ((usage, reach), kind)): (usize, ((Usage, Reach), &u32))| {
+            let when = match (Type::from_oid(*kind)?, usage) {
+                _ if keys.contains(&index) => When::Whole,
+                (Type::INT8, Usage::Compared | Usage::Computed) => When::NoInteger,
+                (Type::TEXT, Usage::Computed) => When::NoText,
+                _ => return None,
+            };
+            Some((index, when, reach))
+        };
+        OwnTypes(all.enumerate().filter_map(when).collect())
+    }
+
+    /// Reports whether Picodata would drop a remainder if a parameter kept its derived type.
+    pub(crate) fn divides(&self, index: usize) -> bool {
+        (self.0.iter())
+            .any(|one| matches!(one, (at, When::NoInteger, reach) if *at == index && reach.is_in_division))
     }
 
     /// Returns the number of parameters that may get a type.
@@ -180,7 +220,8 @@ impl OwnTypes {
 
     /// Reports whether the text has derived types, which serve where the server refuses a declared one.
     pub(crate) fn has_derived(&self) -> bool {
-        matches!(self.0.first(), Some((_, When::Unlike(..), _)))
+        (self.0.iter())
+            .any(|(_, when, _)| matches!(when, When::Unlike(..) | When::NoInteger | When::NoText))
     }
 
     /// Returns the types to declare for these values, in the order of the parameters.
@@ -202,6 +243,9 @@ impl OwnTypes {
                 When::Other(Some(derived)) if holds_as_it_is(derived, value) => None,
                 When::Always | When::Other(_) => own_type(value, true),
                 When::Whole => (is_whole(value) == Some(true)).then(|| Type::FLOAT8.oid()),
+                When::NoInteger if reach.takes_as_integer(value) => None,
+                When::NoInteger => own_type(value, false),
+                When::NoText => matches!(value, ValueRef::Decimal(_)).then(|| Type::NUMERIC.oid()),
             };
             own.map(|own| (*index, own))
         })
@@ -210,7 +254,9 @@ impl OwnTypes {
 
 /// Returns the index of each parameter, and what is done with it.
 fn parameters(text: &str, dialect: Dialect) -> impl Iterator<Item = (usize, (Usage, Reach))> {
-    Reach::all(text, dialect).into_iter().enumerate()
+    Reach::all(sql::flows(text, dialect))
+        .into_iter()
+        .enumerate()
 }
 
 /// Reports whether a value, as a double, has no fraction. Returns `None` if it is no number.

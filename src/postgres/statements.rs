@@ -50,7 +50,7 @@ pub(crate) struct Prepared {
     checks: Checks,
     /// See [`Typing::stored_doubles`].
     stored_doubles: Box<[usize]>,
-    /// Whether its text was [changed](crate::postgres::picodata::amend) for Picodata.
+    /// Whether its text was [changed](crate::postgres::picodata::amend) for Picodata, or has declared types.
     pub(crate) is_amended: bool,
     /// The messages that run it.
     pub(crate) template: Template,
@@ -253,9 +253,9 @@ impl Prepared {
             narrow: NarrowParams::of(&asked.text, &params, options)
                 .without(&asked.typing.declared, &asked.typing.fitted),
             own_types: (asked.typing.rule.unwrap_or_default()).with_derived(&params),
+            is_amended: asked.typing.is_amended || !asked.typing.declared.is_empty(),
             declared: asked.typing.declared.into(),
             stored_doubles: asked.typing.stored_doubles.into(),
-            is_amended: asked.typing.is_amended,
             #[cfg(feature = "postgres")]
             is_for_fractions: asked.typing.is_for_fractions,
             kind: Kind {

@@ -24,21 +24,21 @@ pub(crate) fn cast(text: &str, types: &[u32]) -> Option<String> {
 
 /// Returns the texts to prepare in place of one that needs casts: the first, and one for when the server refuses that.
 ///
-/// The first statement of a text gets the rule by which whole doubles that may be keys have another one. That one declares their
-/// types.
+/// The first statement of a text gets the rule by which some values have another one, such as whole doubles that may be keys. That
+/// one declares their types.
 pub(crate) fn other_texts(
     asked: &mut ToDescribe<'_>,
     types: &[u32],
     is_global: bool,
 ) -> [Option<String>; 2] {
-    if !types.contains(&Type::FLOAT8.oid()) {
-        return [None, None];
-    }
-    let places = bare_doubles(&asked.text, is_global, is_double(types));
+    let places = match types.contains(&Type::FLOAT8.oid()) {
+        true => bare_doubles(&asked.text, is_global, is_double(types)),
+        false => Vec::new(),
+    };
     let typing = &mut asked.typing;
     typing.rule.get_or_insert_with(|| {
         let keys = places.iter().filter(|place| place.may_be_key());
-        OwnTypes::if_whole(keys.map(|place| place.index).collect())
+        OwnTypes::for_picodata(&asked.text, types, &keys.map(|place| place.index).collect())
     });
     let is_declared = |index| {
         (typing.declared)

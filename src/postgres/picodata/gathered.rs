@@ -39,7 +39,9 @@ impl GatheredInserts for PostgresSession {
             self.statements.remove(sql);
         }
         let prepared = params.with_values(|params| self.look_up(sql, params, call))?;
-        if prepared.is_amended {
+        // One statement gives each column the same type in all rows.
+        let is_served = |row: &BatchItem| row.params.with_values(|params| Ok(prepared.serves(params)));
+        if prepared.is_amended || !rows.iter().all(|row| is_served(row).unwrap_or(true)) {
             return Ok(None);
         }
         let types: Vec<_> = prepared.params.iter().map(|kind| kind.oid()).collect();

@@ -7,11 +7,12 @@ use std::collections::HashMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::pool::driver::Session;
 use crate::postgres::kind::Kind;
 use crate::postgres::own_types::{Declared, OwnTypes};
+use crate::postgres::picodata::outcome::INTERNAL_ERROR;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::prepare::UNDO;
 use crate::postgres::statements::{Prepared, ToDescribe, Typing, in_order, rewritten};
@@ -24,11 +25,13 @@ const MOST_PROBES: usize = 32;
 
 /// Reports whether a text may be accepted with other types of parameters (PostgreSQL's manual, "Error Codes").
 fn is_about_types(error: &Error) -> bool {
-    matches!(
-        error.sqlstate(),
-        // The first two are for a string that is no value of the declared type, as in `COALESCE($1, '')`.
-        Some("22007" | "22P02" | "42725" | "42804" | "42846" | "42883" | "42P08" | "42P18")
-    )
+    // Picodata has one code for all that is wrong with a text.
+    error.sqlstate() == Some(INTERNAL_ERROR) && error.kind() == ErrorKind::Database
+        || matches!(
+            error.sqlstate(),
+            // The first two are for a string that is no value of the declared type, as in `COALESCE($1, '')`.
+            Some("22007" | "22P02" | "42725" | "42804" | "42846" | "42883" | "42P08" | "42P18")
+        )
 }
 
 /// The statements that take the place of a first one in a batch, by their indexes. `None` runs as SQL text.
@@ -146,10 +149,16 @@ impl PostgresSession {
         };
         let may_derive = first.own_types.has_derived();
         let in_savepoint = self.in_transaction() && (may_derive || in_batch);
-        match self.describe_declared(with(&wanted), may_derive, is_named, in_savepoint, call)? {
-            Err(error) if may_derive && is_about_types(&error) => {}
+        let refusal = match self.describe_declared(
+            with(&wanted),
+            may_derive,
+            is_named,
+            in_savepoint,
+            call,
+        )? {
+            Err(error) if may_derive && is_about_types(&error) => error,
             described => return Ok(described),
-        }
+        };
         // `substr(name, $1)` takes 2.0 only as an integer. That must not cost `cents / $2` its fraction.
         let (mut accepted, mut parts) = (Vec::new(), halves(&wanted));
         for _ in 0..MOST_PROBES {
@@ -160,6 +169,9 @@ impl PostgresSession {
                 Err(error) if is_about_types(&error) => parts.extend(halves(part)),
                 refused => return Ok(refused),
             }
+        }
+        if (wanted.iter()).any(|one| !accepted.contains(one) && first.own_types.divides(one.0)) {
+            return Ok(Err(refusal));
         }
         self.describe_declared(with(&accepted), may_derive, is_named, in_savepoint, call)
     }
@@ -204,7 +216,15 @@ impl PostgresSession {
                         None => {
                             let how = (true, made.len() < room);
                             let sql = &Text::new(sql);
-                            self.describe_other(sql, &first, params, how, call)?.ok()
+                            match self.describe_other(sql, &first, params, how, call)? {
+                                // As SQL text, it would get the derived types.
+                                Err(error) if self.is_picodata() => {
+                                    return Err(error
+                                        .with_outcome(Outcome::NotSent)
+                                        .with_item(index));
+                                }
+                                described => described.ok(),
+                            }
                         }
                     };
                     made.insert(key, other.clone());
