@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::connection::Connection;
 use crate::connection::Reads;
-use crate::connection::pacing::{Course, Paced, Roles};
+use crate::connection::pacing::{self, Course, Paced, Roles};
 use crate::connection::rows::Held;
 use crate::connection::skipped::Skipped;
 use crate::connection::transaction_state::TransactionState;
@@ -189,7 +189,7 @@ impl BatchProgress {
             course.roles.rolls_back_to(course.begun - 1)
         });
         connection.session.await_step();
-        let paced = connection.with_paced(Paced::next_step);
+        let paced = connection.with_paced(|paced, own| paced.next_step(own, &mut self.skipped));
         let step = paced.unwrap_or_else(|| self.skipped.next_step(connection));
         connection.session.end_step(step.is_ok(), self.left == 0);
         let step = step.map_err(|error| self.failed(connection, error))?;
@@ -573,16 +573,13 @@ impl Connection {
         let fails_transaction = is_dqlite && purpose == Purpose::Batch;
         self.session.write_of_batch = self.session.first_write(batch.items());
         let started = self.start_reading(&Text::none(), |session, call| {
-            if roles.need_parts(session, fails_transaction && batch.len() > 1) {
-                return Paced::start(batch.items(), &roles, session, call).map(Some);
+            let (items, stops) = (batch.items(), batch.stops_at_error);
+            if roles.need_parts(session, fails_transaction && batch.len() > 1)
+                || pacing::first_part(items, session) < items.len()
+            {
+                return Paced::start(items, (&roles, stops), session, call).map(Some);
             }
-            let sent = match batch.stops_at_error {
-                false => session.start_batch(batch.items(), call),
-                true => (session.postgres_protocol())
-                    .ok_or_else(without_postgres_protocol)?
-                    .start_batch_until_error(batch.items(), call),
-            };
-            sent.map(|()| None)
+            pacing::start(items, stops, session, call).map(|()| None)
         });
         self.session.write_of_batch = None;
         let paced = started?;

@@ -2,7 +2,7 @@
 
 use crate::connection::Connection;
 use crate::connection::pacing::{Paced, Role};
-use crate::connection::skipped::next_step;
+use crate::connection::skipped::Skipped;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::pool::driver::{BatchStep, ExecResult, Session};
 use crate::sql::Text;
@@ -12,7 +12,11 @@ const NOT_RUN: &str =
 
 impl Paced {
     /// Returns the result of the next statement.
-    pub(super) fn next_step(&mut self, connection: &mut Connection) -> Result<BatchStep> {
+    pub(super) fn next_step(
+        &mut self,
+        connection: &mut Connection,
+        skipped: &mut Skipped,
+    ) -> Result<BatchStep> {
         if self.sent == 0 && self.has_unsent() {
             self.begin_part(connection.in_transaction());
             let may_end = !connection.in_transaction()
@@ -36,7 +40,7 @@ impl Paced {
             self.forget(self.sent);
         }
         self.sent = self.sent.saturating_sub(1);
-        let step = connection.read(next_step)?;
+        let step = skipped.next_step(connection)?;
         if matches!(self.current, Role::RollbackTo | Role::Rollback) {
             self.failure = None;
         }
@@ -64,7 +68,7 @@ impl Paced {
 
     /// Records that the current statement has failed, and rolls back if it was to end its transaction.
     pub(super) fn note_failed(&mut self, connection: &mut Connection, error: &Error) {
-        if error.ends_call() {
+        if error.ends_call() || self.stops_at_error {
             self.stop.get_or_insert(error.kind());
         } else if !self.is_local && connection.session.peek().is_none_or(Session::is_broken) {
             self.stop.get_or_insert(ErrorKind::Disconnected);

@@ -3,13 +3,15 @@
 //!
 //! The engine has that rule (`engine/src/requests/gaps.c`), and gets a batch at once. Stock servers and earlier releases lack it,
 //! and a commit with a receipt is several requests. There, a statement of a transaction waits for the answer that decides on it.
+//!
+//! On Picodata, a statement that needs its types waits for a change of the schema before it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::error::{ErrorKind, Result};
 use crate::net::call::Call;
-use crate::pool::capabilities::Skipping;
+use crate::pool::capabilities::{Skipping, without_postgres_protocol};
 use crate::pool::driver::Session;
 use crate::sql::{Effect, Facts, Span, Texts};
 use crate::value::params::BatchItem;
@@ -140,6 +142,28 @@ pub(super) struct Paced {
     pub(super) failure: Option<ErrorKind>,
     /// The same after a deadline, a cancel or a lost connection. A later statement could overtake the one that was sent.
     pub(super) stop: Option<ErrorKind>,
+    /// Whether any error ends the batch.
+    pub(super) stops_at_error: bool,
+}
+
+/// Returns the number of statements that a session without a single writer can send together.
+pub(super) fn first_part(items: &[BatchItem], session: &mut dyn Session) -> usize {
+    (session.picodata_texts()).map_or(items.len(), |texts| texts.first_part(items))
+}
+
+/// Sends a batch, or a part of one.
+pub(super) fn start(
+    items: &[BatchItem],
+    stops_at_error: bool,
+    session: &mut dyn Session,
+    call: &Call<'_>,
+) -> Result<()> {
+    match stops_at_error {
+        false => session.start_batch(items, call),
+        true => (session.postgres_protocol())
+            .ok_or_else(without_postgres_protocol)?
+            .start_batch_until_error(items, call),
+    }
 }
 
 impl Paced {
@@ -155,18 +179,20 @@ impl Paced {
             is_local: false,
             failure: has_failed.then_some(ErrorKind::Database),
             stop: None,
+            stops_at_error: false,
         })
     }
 
     /// Sends the first part of a batch, unless a statement of any part is at fault.
     pub(super) fn start(
         items: &[BatchItem],
-        roles: &Roles,
+        (roles, stops_at_error): (&Roles, bool),
         session: &mut dyn Session,
         call: &Call<'_>,
     ) -> Result<Box<Paced>> {
         session.check_batch(items, call)?;
         let mut paced = Paced::new(items, roles, false);
+        paced.stops_at_error = stops_at_error;
         paced.begin_part(session.in_transaction());
         paced.sent = paced.send_part(session, call)?;
         paced.forget(paced.sent);
@@ -196,7 +222,7 @@ impl Paced {
         let count = match session.single_writer().map(|writer| writer.skipping()) {
             _ if self.failure.is_some() => 1,
             // PostgreSQL needs no help once the transaction that was lost has ended.
-            None => self.unsent.len(),
+            None => first_part(self.unsent.make_contiguous(), session),
             Some(Skipping::Never) if session.in_transaction() => 1,
             Some(_) => (self
                 .roles
@@ -205,13 +231,13 @@ impl Paced {
                 .count())
             .max(1),
         };
-        let unsent = &*self.unsent.make_contiguous();
-        let Err(error) = session.start_batch(&unsent[..count], call) else {
+        let (unsent, stops) = (&*self.unsent.make_contiguous(), self.stops_at_error);
+        let Err(error) = start(&unsent[..count], stops, session, call) else {
             return Ok(count);
         };
         // A statement that is at fault gets its error when it is the first.
         match error.item().filter(|index| (1..count).contains(index)) {
-            Some(count) => session.start_batch(&unsent[..count], call).map(|()| count),
+            Some(count) => start(&unsent[..count], stops, session, call).map(|()| count),
             None => Err(error),
         }
     }

@@ -109,6 +109,10 @@ pub(crate) trait GatheredInserts {
 
 /// A session with Picodata, for which the driver puts texts of the program into its own.
 pub(crate) trait PicodataTexts {
+    /// Returns the number of statements of a batch that can be sent together. The next one needs its types, and those before it
+    /// may change them. Never blocks.
+    fn first_part(&self, items: &[BatchItem]) -> usize;
+
     /// Returns the text with `$n` for its parameters, and the values in that order. Never blocks.
     fn numbered(&self, sql: &Text<'_>, params: ParamsRef<'_>) -> Result<(String, Vec<Value>)>;
 

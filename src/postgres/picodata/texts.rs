@@ -8,6 +8,7 @@ use postgres_types::Type;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{Buckets, PicodataTexts};
+use crate::postgres::picodata::amend::may_need_amending;
 use crate::postgres::picodata::catch_up::BARRIER;
 use crate::postgres::picodata::one_bucket::explained;
 use crate::postgres::picodata::outcome::of_one_bucket;
@@ -15,7 +16,7 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::{StatementParams, in_order, rewritten};
 use crate::sql::{Facts, Keyword, ParameterList, Text, with_numbered_marks};
-use crate::value::params::ParamsRef;
+use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::{Value, ValueRef};
 
 impl PostgresSession {
@@ -31,6 +32,24 @@ impl PostgresSession {
 }
 
 impl PicodataTexts for PostgresSession {
+    fn first_part(&self, items: &[BatchItem]) -> usize {
+        let (mut count, mut may_be_stale) = (0, false);
+        for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
+            let BatchItem { sql, params } = &equal[0];
+            let facts = self.options.texts.facts_of(sql);
+            let is_about_rows = facts.verb.is_dml() || facts.has_rows() || facts.verb == Keyword::Do;
+            if may_be_stale
+                && is_about_rows
+                && (params.len() > 0 || facts.has_rows() || may_need_amending(sql))
+            {
+                break;
+            }
+            may_be_stale |= !is_about_rows && !facts.is_empty();
+            count += equal.len();
+        }
+        count
+    }
+
     fn numbered(&self, sql: &Text<'_>, params: ParamsRef<'_>) -> Result<(String, Vec<Value>)> {
         let (text, names) = self.with_numbers(sql, params)?;
         let values = in_order(params, names.as_ref())?;

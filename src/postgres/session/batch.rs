@@ -17,6 +17,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{self, OwnTypes};
+use crate::postgres::picodata::amend::may_need_amending;
 use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::{Progress, Response, TO_TEXT};
@@ -291,18 +292,21 @@ impl PostgresSession {
             return Ok(HashMap::new());
         }
         let (mut missing, mut seen) = (Vec::new(), HashSet::new());
+        let is_picodata = self.is_picodata();
         for equal in items.chunk_by(|(one, _), (other, _)| has_same_text(one, other)) {
             let (item, kind) = equal[0];
             let is_worth_it = kind.preparable && (!in_transaction || item.params.len() > 0);
             let is_new = is_worth_it && self.statements.get(&item.sql).is_none();
-            if is_new && seen.insert(&item.sql) {
+            if (is_new || is_picodata && is_worth_it) && seen.insert(&item.sql) && is_new {
                 missing.push((item, kind));
             }
         }
         // More statements than the cache holds would evict one another before they run.
-        let is_named = missing.len() <= self.statements.size();
+        let is_named = seen.len() <= self.statements.size();
         if !is_named {
-            missing.retain(|(item, kind)| kind.may_have_rows() || item.params.len() > 0);
+            missing.retain(|(item, kind)| {
+                kind.may_have_rows() || item.params.len() > 0 || is_picodata && may_need_amending(&item.sql)
+            });
         }
         if missing.is_empty() {
             return Ok(HashMap::new());
@@ -330,11 +334,15 @@ impl PostgresSession {
         let texts: Vec<_> = asked.iter().map(|asked| asked.sql).collect();
         let described = self.describe(asked, is_named, in_transaction, call)?;
         let mut once = HashMap::new();
-        if !is_named {
-            for (sql, described) in texts.into_iter().zip(described) {
-                if let Ok(prepared) = described {
-                    once.insert(sql.to_owned(), prepared);
+        for (sql, described) in texts.into_iter().zip(described) {
+            match described {
+                Ok(prepared) if !is_named => drop(once.insert(sql.to_owned(), prepared)),
+                // The driver has refused the text, and not the server.
+                Err(error) if is_picodata && error.outcome() == Outcome::NotSent => {
+                    let index = items.iter().position(|(item, _)| *item.sql == *sql);
+                    return Err(error.with_item(index.unwrap_or_default()));
                 }
+                _ => {}
             }
         }
         Ok(once)
