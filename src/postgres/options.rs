@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::config::postgres::{AuthMethods, ChannelBinding, Secret};
@@ -67,6 +68,8 @@ pub(crate) struct ConnectOptions {
     pub(crate) binary_types: Option<Arc<[u32]>>,
     /// The number of prepared statements that a session keeps.
     pub(crate) statement_cache: usize,
+    /// How often Picodata has had no room for a statement of the pool.
+    pub(crate) refused_statements: Arc<AtomicU64>,
     /// What is known of the texts that the pool has run.
     pub(crate) texts: Arc<Texts>,
     /// The observer of what the server reports about the statements it prepares.
@@ -130,6 +133,7 @@ impl ConnectOptions {
             placeholders: Placeholders::Native,
             binary_types: None,
             statement_cache: 128,
+            refused_statements: Arc::default(),
             texts: Arc::new(Texts::new(Dialect::Postgres)),
             observer: None,
             own_writes: Arc::default(),

@@ -331,6 +331,7 @@ impl Response {
                 channel.is_stopped = true;
                 return Err(Failure::answered(&answer, &self.evidence));
             }
+            channel.unasked.note_error(&answer);
             self.error = Some(Box::new(answer));
             self.takes_rows = false;
             return Ok(());

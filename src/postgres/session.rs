@@ -71,6 +71,7 @@ use crate::postgres::options::ConnectOptions;
 use crate::postgres::picodata::guard;
 use crate::postgres::picodata::own_writes::Applied;
 use crate::postgres::picodata::resumption::Resumption;
+use crate::postgres::picodata::room::Room;
 use crate::postgres::response::Response;
 use crate::postgres::response::rows::RowReader;
 use crate::postgres::server::Server;
@@ -100,6 +101,7 @@ pub(crate) struct PostgresSession {
     /// How the server parses SQL texts.
     pub(super) dialect: Dialect,
     pub(super) statements: StatementCache<Arc<Prepared>>,
+    pub(super) room: Room,
     names: Names,
     seen: Seen,
     doubts: Doubts,
@@ -146,6 +148,7 @@ impl PostgresSession {
             address: address.to_owned(),
             greeting,
             statements: StatementCache::new(options.statement_cache),
+            room: Room::after(options.refused_statements.load(Ordering::Relaxed)),
             recoveries: Recoveries::default(),
             applied: Applied::new(&options.own_writes),
             tier: None,
@@ -227,12 +230,13 @@ impl PostgresSession {
         was_unused && self.channel.is_at_rest() && self.channel.idle() == Idle::Closed
     }
 
-    /// Reports whether the session already follows the settings that the server has reported.
+    /// Reports whether the session already follows the settings that the server has reported, and its limit of statements.
     pub(crate) fn follows_settings(&self) -> bool {
         let settings = &self.channel.settings;
         !settings.has_wrong_encoding
             && !settings.is_being_reset
             && settings.escapes == (self.dialect != Dialect::Postgres)
+            && self.has_given_room()
     }
 
     /// Follows the settings that the server has reported: parses strings as the server does, and sets the
@@ -240,6 +244,7 @@ impl PostgresSession {
     #[cold]
     fn follow_settings(&mut self, call: &Call<'_>) -> Result<()> {
         self.finish_reset(call)?;
+        self.give_room(call)?;
         let settings = &self.channel.settings;
         let has_wrong_encoding = settings.has_wrong_encoding;
         let dialect = match settings.escapes {
@@ -356,6 +361,35 @@ impl PostgresSession {
             "the server has rolled the transaction back instead of committing it, because of an earlier error in it",
         )
         .with_outcome(Outcome::Rejected))
+    }
+
+    #[inline]
+    fn exec_statement(
+        &mut self,
+        sql: &Text<'_>,
+        params: ParamsRef<'_>,
+        call: &Call<'_>,
+    ) -> Result<ExecResult> {
+        if !self.has_submitted(sql) {
+            self.begin(call)?;
+        }
+        let known = self.statements.get(sql).map(Arc::clone);
+        if known.is_none() {
+            if self.facts_of(sql).is_empty() {
+                return check_count(0, params.len()).map(|()| ExecResult::default());
+            }
+            let kind = self.kind_of(sql)?;
+            if kind.facts.has_several() && (!params.is_empty() || self.is_picodata()) {
+                kind.one(sql, self.dialect)?;
+            }
+            if params.is_empty() && !kind.preparable {
+                return self.exec_text(sql, kind, call);
+            }
+            if let Some(kind) = self.kind_if_once(sql, params) {
+                return self.exec_once(sql, kind, params, call);
+            }
+        }
+        self.run_to_end(&Run::new(sql, StatementParams::Values(params)), known, call)
     }
 
     #[inline]
@@ -492,8 +526,10 @@ impl Session for PostgresSession {
         if self.facts_of(sql).is_empty() {
             return Ok(Description::default());
         }
-        self.begin(call)?;
-        let prepared = self.look_up(sql, ParamsRef::Positional(&[]), call)?;
+        let prepared = self.with_room(call, |session| {
+            session.begin(call)?;
+            session.look_up(sql, ParamsRef::Positional(&[]), call)
+        })?;
         Ok(Description {
             parameters: prepared.params.len(),
             types: prepared.params.iter().map(|kind| kind.oid()).collect(),
@@ -506,30 +542,13 @@ impl Session for PostgresSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<ExecResult> {
-        if !self.has_submitted(sql) {
-            self.begin(call)?;
-        }
-        let known = self.statements.get(sql).map(Arc::clone);
-        if known.is_none() {
-            if self.facts_of(sql).is_empty() {
-                return check_count(0, params.len()).map(|()| ExecResult::default());
-            }
-            let kind = self.kind_of(sql)?;
-            if kind.facts.has_several() && (!params.is_empty() || self.is_picodata()) {
-                kind.one(sql, self.dialect)?;
-            }
-            if params.is_empty() && !kind.preparable {
-                return self.exec_text(sql, kind, call);
-            }
-            if let Some(kind) = self.kind_if_once(sql, params) {
-                return self.exec_once(sql, kind, params, call);
-            }
-        }
-        self.run_to_end(&Run::new(sql, StatementParams::Values(params)), known, call)
+        self.with_room(call, |session| session.exec_statement(sql, params, call))
     }
 
     fn query(&mut self, sql: &Text<'_>, params: ParamsRef<'_>, call: &Call<'_>) -> Result<()> {
-        self.start_query(sql, params, false, call)
+        self.with_room(call, |session| {
+            session.start_query(sql, params, false, call)
+        })
     }
 
     fn query_first(
@@ -538,7 +557,7 @@ impl Session for PostgresSession {
         params: ParamsRef<'_>,
         call: &Call<'_>,
     ) -> Result<()> {
-        self.start_query(sql, params, true, call)
+        self.with_room(call, |session| session.start_query(sql, params, true, call))
     }
 
     fn submit(
@@ -555,11 +574,11 @@ impl Session for PostgresSession {
     }
 
     fn start_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin_batch(items, false, call)
+        self.with_room(call, |session| session.begin_batch(items, false, call))
     }
 
     fn check_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.find_fault(items, call)
+        self.with_room(call, |session| session.find_fault(items, call))
     }
 
     fn next_step(&mut self, call: &Call<'_>) -> Option<Result<BatchStep>> {
@@ -613,9 +632,11 @@ impl Session for PostgresSession {
     }
 
     fn ping(&mut self, call: &Call<'_>) -> Result<()> {
-        self.begin(call)?;
-        // Picodata accepts neither a comment nor an empty text.
-        self.run_internal("SELECT 1", call)
+        self.with_room(call, |session| {
+            session.begin(call)?;
+            // Picodata accepts neither a comment nor an empty text.
+            session.run_internal("SELECT 1", call)
+        })
     }
 
     fn close(mut self: Box<Self>) {

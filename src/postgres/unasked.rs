@@ -2,6 +2,7 @@
 //! Operations"). No I/O.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -9,6 +10,7 @@ use crate::logging::{Logger, Notice};
 use crate::pool::inbox::{Inbox, Notification};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
 use crate::postgres::picodata::own_writes::Tables;
+use crate::postgres::picodata::room;
 use crate::postgres::server_error::ServerError;
 
 /// Passes the notices and notifications of one session on.
@@ -19,6 +21,7 @@ pub(crate) struct Unasked {
     observer: Option<Arc<dyn PrepareObserver>>,
     /// What the last of them has told.
     pub(crate) tables: Tables,
+    refused_statements: Arc<AtomicU64>,
     logger: Logger,
 }
 
@@ -28,7 +31,15 @@ impl Unasked {
             inbox: Weak::new(),
             observer: options.observer.clone(),
             tables: Tables::Untold,
+            refused_statements: Arc::clone(&options.refused_statements),
             logger: options.logger.clone(),
+        }
+    }
+
+    /// Tells the other sessions of the pool if an error concerns them.
+    pub(crate) fn note_error(&self, error: &ServerError) {
+        if error.message.starts_with(room::FULL) {
+            self.refused_statements.fetch_add(1, Ordering::Relaxed);
         }
     }
 

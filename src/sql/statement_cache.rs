@@ -34,6 +34,19 @@ impl<S: Cached> StatementCache<S> {
             .map_or(0, |entries| entries.cap().get())
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.entries.as_ref().map_or(0, LruCache::len)
+    }
+
+    /// Sets the number of statements that fit, and marks the others to be dropped.
+    pub(crate) fn resize(&mut self, size: usize) {
+        self.make_room(self.size().saturating_sub(size));
+        match (&mut self.entries, NonZeroUsize::new(size)) {
+            (Some(entries), Some(size)) => entries.resize(size),
+            (entries, size) => *entries = size.map(LruCache::sparse),
+        }
+    }
+
     pub(crate) fn get(&mut self, text: &str) -> Option<&S> {
         self.entries.as_mut()?.get(text)
     }

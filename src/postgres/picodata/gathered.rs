@@ -1,6 +1,6 @@
 //! Sends many rows of an INSERT to Picodata as one statement.
 //!
-//! Such a statement has no name. An instance keeps only 1,024 statements for all its clients together
+//! Such a statement has no name. An instance keeps a limited number of statements for all its clients together
 //! (`pg_statement_max`), and each number of rows would take one in each session. The instance finds the plan of a text
 //! that it has seen in its own cache.
 
@@ -38,9 +38,12 @@ impl GatheredInserts for PostgresSession {
             // Only running the statement would show that its table has other types or another key by now.
             self.statements.remove(sql);
         }
-        let prepared = params.with_values(|params| self.look_up(sql, params, call))?;
+        let prepared = self.with_room(call, |session| {
+            params.with_values(|params| session.look_up(sql, params, call))
+        })?;
         // One statement gives each column the same type in all rows.
-        let is_served = |row: &BatchItem| row.params.with_values(|params| Ok(prepared.serves(params)));
+        let is_served =
+            |row: &BatchItem| row.params.with_values(|params| Ok(prepared.serves(params)));
         if prepared.is_amended || !rows.iter().all(|row| is_served(row).unwrap_or(true)) {
             return Ok(None);
         }

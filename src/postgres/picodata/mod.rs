@@ -13,6 +13,7 @@
 //! | `tiers` | keeps a block from an instance that would put its rows into the wrong bucket; `bucket_counts`: what that compares |
 //! | `texts` | a text of the program as a part of one of the driver |
 //! | `resume` | sends the rest of a batch again that was skipped after an error; `resumption`: what is kept for that |
+//! | `room` | gives statements back to an instance that has no room for another |
 //! | `weight` | whether a statement may be why its instance is silent |
 //! | `gathered` | many rows of an INSERT as one statement |
 
@@ -30,6 +31,7 @@ pub(crate) mod own_writes;
 mod refused;
 mod resume;
 pub(super) mod resumption;
+pub(super) mod room;
 mod texts;
 pub(crate) mod tiers;
 pub(crate) mod weight;

@@ -37,7 +37,8 @@ impl PicodataTexts for PostgresSession {
         for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
             let BatchItem { sql, params } = &equal[0];
             let facts = self.options.texts.facts_of(sql);
-            let is_about_rows = facts.verb.is_dml() || facts.has_rows() || facts.verb == Keyword::Do;
+            let is_about_rows =
+                facts.verb.is_dml() || facts.has_rows() || facts.verb == Keyword::Do;
             if may_be_stale
                 && is_about_rows
                 && (params.len() > 0 || facts.has_rows() || may_need_amending(sql))
@@ -63,7 +64,7 @@ impl PicodataTexts for PostgresSession {
         call: &Call<'_>,
     ) -> Result<Option<Arc<str>>> {
         self.begin(call)?;
-        let mut known = self.look_up(sql, params, call)?;
+        let mut known = self.with_room(call, |session| session.look_up(sql, params, call))?;
         if known.kind.facts.verb != Keyword::Select {
             known = self.with_current_tier(sql, known, params, call)?;
         }

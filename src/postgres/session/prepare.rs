@@ -15,6 +15,7 @@ use crate::postgres::message::{self, SYNC_SIZE};
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::own_writes::Tables;
+use crate::postgres::picodata::room::is_full;
 use crate::postgres::response::{
     Progress, Response, TO_CLOSE, TO_PARSE, TO_PARSE_WITNESSED, TO_QUERY,
 };
@@ -95,6 +96,7 @@ impl PostgresSession {
         if kind.uuids.is_some() {
             self.check_literals(sql, kind, params, call)?;
         }
+        self.give_room(call)?;
         self.drain(call)?;
         let is_named = kind.preparable && self.statements.size() > 0;
         let asked = ToDescribe {
@@ -433,7 +435,18 @@ impl PostgresSession {
                 let said = said.into_iter().skip(usize::from(closes));
                 // Each description has a response to SAVEPOINT before it, and one to the rollback after it.
                 let (before, each) = if in_savepoints { (1, 3) } else { (0, 1) };
-                Ok(said.skip(before).step_by(each).collect())
+                let mut said: Vec<_> = said.skip(before).step_by(each).collect();
+                let lacks_room =
+                    |one: &Result<_, Failure>| one.as_ref().is_err_and(|one| is_full(&one.error));
+                // That says nothing about the text, so no caller may go on without its description.
+                match said
+                    .iter()
+                    .position(lacks_room)
+                    .map(|at| said.swap_remove(at))
+                {
+                    Some(Err(failure)) => Err(failure.error),
+                    _ => Ok(said),
+                }
             }
             Err(failure) => {
                 let has_seen_text = match closes {

@@ -35,7 +35,8 @@ impl TypedParams for PostgresSession {
         if known.is_none() && self.facts_of(sql).is_empty() {
             return check_count(0, params.len()).map(|()| ExecResult::default());
         }
-        self.run_to_end(&Run::new(sql, StatementParams::Own(params)), known, call)
+        let (run, mut known) = (Run::new(sql, StatementParams::Own(params)), known);
+        self.with_room(call, |session| session.run_to_end(&run, known.take(), call))
     }
 
     #[cfg(feature = "postgres")]
@@ -52,8 +53,10 @@ impl TypedParams for PostgresSession {
             self.reading.begin_empty();
             return check_count(0, params.len()).map(|()| Arc::default());
         }
-        let prepared =
-            self.run_for_rows(&Run::new(sql, StatementParams::Own(params)), known, call)?;
+        let (run, mut known) = (Run::new(sql, StatementParams::Own(params)), known);
+        let prepared = self.with_room(call, |session| {
+            session.run_for_rows(&run, known.take(), call)
+        })?;
         self.reading.shape = prepared.shape.as_sent();
         let columns = &prepared.shape.columns;
         let types = (0..columns.len()).map(|index| columns.type_number(index).unwrap_or_default());
