@@ -15,6 +15,7 @@ pub(crate) use message::innermost;
 
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::postgres::picodata::outcome::message::{Origin, Unwrapped};
+use crate::postgres::picodata::room;
 use crate::postgres::server_error::ServerError;
 use crate::sql;
 use crate::sql::{Dialect, Facts, Keyword};
@@ -81,6 +82,7 @@ const NOT_PLANNED: &[&str] = &[
     "unexpected expression of type ",
     "invalid parameters usage",
     UNKNOWN_STATEMENT,
+    room::FULL,
     "Couldn't find portal '",
 ];
 
@@ -295,6 +297,7 @@ pub(crate) fn kind(answer: &ServerError, message: &str, is_unapplied: bool) -> E
         NO_PLAN,
         NOT_OPERABLE,
         NO_CONNECTION,
+        room::FULL,
     ];
     if is_constraint(message) {
         ErrorKind::Constraint

@@ -54,6 +54,7 @@ impl PostgresSession {
     /// Prepares the statements that are worth it in one round trip, then sends all statements, with as few Syncs as
     /// [`SyncPlan`] allows.
     pub(crate) fn send_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.give_room(call)?;
         let kinds = self.kinds_of(items, call)?;
         for equal in items.chunk_by(has_same_text) {
             let sql = &Text::new(&equal[0].sql);
@@ -305,7 +306,9 @@ impl PostgresSession {
         let is_named = seen.len() <= self.statements.size();
         if !is_named {
             missing.retain(|(item, kind)| {
-                kind.may_have_rows() || item.params.len() > 0 || is_picodata && may_need_amending(&item.sql)
+                kind.may_have_rows()
+                    || item.params.len() > 0
+                    || is_picodata && may_need_amending(&item.sql)
             });
         }
         if missing.is_empty() {
@@ -481,7 +484,7 @@ impl PostgresProtocol for PostgresSession {
     }
 
     fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin_batch(items, true, call)
+        self.with_room(call, |session| session.begin_batch(items, true, call))
     }
 
     fn take_skipped(&mut self) -> Vec<BatchItem> {
