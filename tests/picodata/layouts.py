@@ -168,7 +168,7 @@ class Replicas(OnCluster):
                     self.assertEqual(list(found), list(zip(range(1, 70))))
 
     def test_scan_returns_doubles_that_an_ordered_result_would_change(self) -> None:
-        pool = self.pool(options="sql_motion_row_max=20")
+        pool = self.pool(options="sql_motion_row_max=20", crash_guard="off")
         pool.exec("CREATE TABLE measured (a INT, b INT, d DOUBLE, j JSON, PRIMARY KEY (a, b))")
         doubles = [1e300, 0.5, -1e-20, 0.0, 7.0, -1e19] * 10
         for n, double in enumerate(doubles):

@@ -174,14 +174,9 @@ fn values_of_each_type_come_back() {
         let error = cluster.exec(double, [lost]).unwrap_err();
         is(&error, ErrorKind::Unsupported, Outcome::NotSent);
     }
-    // The solution that the error suggests.
-    let literal = "INSERT INTO {t} (id, d) VALUES (1, $1::text::double)";
-    assert_eq!(cluster.exec(literal, ["1e300"]).unwrap(), 1);
-    let select = format!("SELECT d FROM {} WHERE id = 1", cluster.table);
-    assert_eq!(
-        cluster.pool.query_row::<(f64,)>(select, ()).unwrap(),
-        (1e300,)
-    );
+    let cast = "INSERT INTO {t} (id, d) VALUES (1, $1::text::double)";
+    let error = cluster.exec(cast, ["1e300"]).unwrap_err();
+    is(&error, ErrorKind::Unsupported, Outcome::NotSent);
 }
 
 #[test]

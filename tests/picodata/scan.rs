@@ -150,7 +150,8 @@ fn a_missing_right_is_named() {
 
 #[test]
 fn doubles_that_an_ordered_result_would_change_are_exact() {
-    let (_cluster, pool) = start(1);
+    let (cluster, pool) = start(1);
+    let unguarded = Pool::open(&format!("{}?crash_guard=off", cluster.url(0))).unwrap();
     pool.exec(
         "CREATE TABLE measured (a INT, b INT, d DOUBLE, PRIMARY KEY (a, b))",
         (),
@@ -159,7 +160,8 @@ fn doubles_that_an_ordered_result_would_change_are_exact() {
     let doubles = [1e300, 0.5, -1e-20, 0.0, 7.0, -1e19].repeat(10);
     for (n, double) in (0_i64..).zip(&doubles) {
         let insert = "INSERT INTO measured VALUES (?, ?, ?::text::double)";
-        pool.exec(insert, (n / 25, n, format!("{double:e}")))
+        unguarded
+            .exec(insert, (n / 25, n, format!("{double:e}")))
             .unwrap();
     }
     let read = |rows: Rows<'_>| Vec::from_iter(rows.typed::<(f64,)>().map(|row| row.unwrap().0));
