@@ -130,7 +130,7 @@ pub(crate) use crate::sql::sqlite::{
 pub(crate) use crate::sql::stored_columns::query_of_stored;
 pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{
-    has_insert, is_call, may_name_several_tables, may_name_table, written_table,
+    has_insert, is_call, may_name_several_tables, may_name_table, procedure_body, written_table,
 };
 pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The tables that a statement of Picodata names.
 
+use std::ops::Range;
+
 use crate::sql::dialect::Dialect;
 use crate::sql::marks::opened;
 use crate::sql::token::{Token, TokenKind, Tokens, byte, is_word_byte};
@@ -47,6 +49,22 @@ pub(crate) fn is_call(sql: &str) -> bool {
     first.is_some_and(|first| first.is_word(sql, "call"))
 }
 
+/// Returns the bytes of the statement in a CREATE PROCEDURE.
+pub(crate) fn procedure_body(sql: &str) -> Option<Range<usize>> {
+    let mut words = Tokens::new(sql, Dialect::Postgres);
+    let mut is_next = |word| words.next().is_some_and(|next| next.is_word(sql, word));
+    (is_next("create") && is_next("procedure")).then_some(())?;
+    let (open, tokens) = opened(sql);
+    let is = |token: &Token, words: &[&str]| words.iter().any(|word| token.is_word(&open, word));
+    let start =
+        (tokens.iter().skip(3)).position(|one| is(one, &["insert", "update", "delete"]))? + 3;
+    let end = match is(&tokens[start - 1], &["atomic"]) {
+        true => tokens.iter().rfind(|one| is(one, &["end"]))?.start,
+        false => sql.rfind("$$")?,
+    };
+    Some(tokens[start].start..end).filter(|body| !body.is_empty())
+}
+
 /// Reports whether a statement, or one in its block, is an INSERT.
 pub(crate) fn has_insert(sql: &str) -> bool {
     let (open, tokens) = opened(sql);
@@ -81,6 +99,19 @@ pub(crate) fn may_name_table(sql: &str, table: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_body_of_a_procedure_is_found() {
+        let body = "UPDATE t SET a = CASE WHEN b THEN '$$' END ";
+        for around in [
+            "CREATE PROCEDURE p(int) AS $${}$$",
+            "create procedure update() begin atomic {}end OPTION (TIMEOUT = 1)",
+        ] {
+            let sql = around.replace("{}", body);
+            assert_eq!(&sql[procedure_body(&sql).unwrap()], body);
+        }
+        assert_eq!(procedure_body("CREATE TABLE t (update INT)"), None);
+    }
 
     #[test]
     fn the_tables_of_a_statement_are_found() {

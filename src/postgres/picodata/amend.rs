@@ -9,6 +9,8 @@
 //!
 //! The types come from probes: texts that the server describes, and never runs.
 
+use std::slice;
+
 use postgres_types::Type;
 
 use crate::error::Result;
@@ -20,8 +22,8 @@ use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{ToDescribe, Typing};
 use crate::postgres::value::encode::is_changed_text;
 use crate::sql::{
-    Choice, Constant, Copied, Insertions, Source, Target, choices, names, sought_constants,
-    stored_constants, with_numbered_marks,
+    Choice, Constant, Copied, Insertions, Source, Target, choices, names, procedure_body,
+    sought_constants, stored_constants, with_numbered_marks,
 };
 use crate::value::time::parse_timestamp;
 
@@ -38,7 +40,8 @@ const MOST_ROUNDS: usize = 4;
 
 /// Reports whether a text without parameters may have to be changed or refused.
 pub(crate) fn may_need_amending(sql: &str) -> bool {
-    !choices(sql).is_empty()
+    procedure_body(sql).is_some()
+        || !choices(sql).is_empty()
         || Copied::of(sql).is_some()
         || !sought_constants(sql, |one| has_several_forms(one, &[])).is_empty()
         || !stored_constants(sql, is_changed_literal).is_empty()
@@ -48,8 +51,7 @@ pub(crate) fn may_need_amending(sql: &str) -> bool {
 fn has_several_forms(constant: &Constant<'_>, types: &[u32]) -> bool {
     let cast = constant.is_cast_to(&["decimal", "numeric", "number", "datetime"]);
     cast.unwrap_or_else(|| match constant.source {
-        Source::Parameter(index) => (types.get(index))
-            .is_some_and(|kind| [Type::NUMERIC.oid(), Type::TIMESTAMPTZ.oid()].contains(kind)),
+        Source::Parameter(_) => cast_of_key(constant, types).is_some(),
         Source::Number(text) => text.contains(['.', 'e', 'E']),
         // A string of digits, or a date, is more likely a key of the type TEXT.
         Source::Text(text) => {
@@ -57,6 +59,18 @@ fn has_several_forms(constant: &Constant<'_>, types: &[u32]) -> bool {
                 || text.get(..16).and_then(parse_timestamp).is_some()
         }
     })
+}
+
+/// Returns the cast that keeps the type of a bare parameter, if that is a decimal number or a time.
+fn cast_of_key(constant: &Constant<'_>, types: &[u32]) -> Option<&'static str> {
+    let (Source::Parameter(index), None) = (constant.source, constant.is_cast_to(&[])) else {
+        return None;
+    };
+    match Type::from_oid(*types.get(index)?)? {
+        Type::NUMERIC => Some("::decimal"),
+        Type::TIMESTAMPTZ => Some("::datetime"),
+        _ => None,
+    }
 }
 
 fn is_changed_literal(constant: &Constant<'_>) -> bool {
@@ -96,6 +110,28 @@ impl PostgresSession {
         said: &Response,
         call: &Call<'_>,
     ) -> Result<Result<Option<String>>> {
+        let Some(body) = procedure_body(&asked.text) else {
+            return self.amended_statement(asked, said, call);
+        };
+        let mut inner = ToDescribe {
+            text: asked.text[body.clone()].to_owned().into(),
+            name: None,
+            ..asked.clone()
+        };
+        let Some(Ok(said)) = self.ask(slice::from_ref(&inner), &[], false, call)?.pop() else {
+            return Ok(Ok(None));
+        };
+        let (head, tail) = (&asked.text[..body.start], &asked.text[body.end..]);
+        let amended = self.amended_statement(&mut inner, &said, call)?;
+        Ok(amended.map(|text| Some([head, &text?, tail].concat())))
+    }
+
+    fn amended_statement(
+        &mut self,
+        asked: &mut ToDescribe<'_>,
+        said: &Response,
+        call: &Call<'_>,
+    ) -> Result<Result<Option<String>>> {
         let numbered = with_numbered_marks(&asked.text).into_owned();
         let mut probes = Probes {
             session: self,
@@ -119,7 +155,8 @@ impl PostgresSession {
         if said.tables != Tables::Global {
             let mut added = Insertions::default();
             for constant in sought_constants(&text, |one| has_several_forms(one, &said.params)) {
-                constant.unroute(&text, &mut added);
+                let cast = cast_of_key(&constant, &said.params).unwrap_or_default();
+                constant.unroute(&text, cast, &mut added);
             }
             text = added.apply(&text);
         }

@@ -16,7 +16,8 @@ use crate::postgres::picodata::weight::weight_of;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::statements::{ToDescribe, Typing, rewritten};
 use crate::sql::{
-    Effect, Facts, Keyword, SessionEffect, Text, has_insert, is_call, without_comments,
+    Effect, Facts, Keyword, SessionEffect, Text, has_insert, is_call, procedure_body,
+    without_comments,
 };
 use crate::value::params::{BatchItem, Params, ParamsRef};
 
@@ -49,6 +50,9 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
     }
     // A block takes parameters.
     kind.preparable |= facts.verb == Keyword::Do && !facts.has_several();
+    // Only a text that is prepared can be amended.
+    let is_procedure = procedure_body(sql).is_some();
+    kind.preparable |= is_procedure;
     // It keeps no state for a session.
     kind.facts.leaves = SessionEffect::None;
     (
@@ -64,7 +68,7 @@ pub(crate) fn kind_of(sql: &str, facts: Facts, options: &ConnectOptions) -> Resu
     if kind.preparable || is_about_procedure(sql) {
         let uuids = kind.uuids.insert(UuidGuard::of(sql));
         // CALL and CREATE PROCEDURE cannot be prepared with parameters, so the type of the literal stays unknown.
-        if uuids.has_literal && !kind.preparable {
+        if uuids.has_literal && (is_procedure || !kind.preparable) {
             return Err(damaging_uuid());
         }
     }

@@ -15,7 +15,7 @@ use crate::postgres::picodata::outcome::of_one_bucket;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::{StatementParams, in_order, rewritten};
-use crate::sql::{Facts, Keyword, ParameterList, Text, with_numbered_marks};
+use crate::sql::{Facts, Keyword, ParameterList, Text, procedure_body, with_numbered_marks};
 use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::{Value, ValueRef};
 
@@ -40,7 +40,7 @@ impl PicodataTexts for PostgresSession {
             let is_about_rows =
                 facts.verb.is_dml() || facts.has_rows() || facts.verb == Keyword::Do;
             if may_be_stale
-                && is_about_rows
+                && (is_about_rows || procedure_body(sql).is_some())
                 && (params.len() > 0 || facts.has_rows() || may_need_amending(sql))
             {
                 break;
