@@ -34,6 +34,7 @@ pub struct Facts {
     pub applied: u64,
     /// What ALTER SYSTEM has set.
     pub opcode_max: Option<u64>,
+    pub statement_max: Option<usize>,
     pub limbo_owner: u64,
     pub leader_id: u64,
     pub leader_uuid: Option<String>,

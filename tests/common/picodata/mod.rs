@@ -283,6 +283,12 @@ impl PicodataCluster {
         });
     }
 
+    /// Sets `pg_statement_max`. Unlike the server, the stand-in counts the statements of each connection.
+    pub fn set_statement_max(&self, most: usize) {
+        self.server
+            .call(move |world| world.engine.facts().statement_max = Some(most));
+    }
+
     /// Sets the `sql_vdbe_opcode_max` that EXPLAIN shows, as ALTER SYSTEM does.
     pub fn set_opcode_max(&self, most: u64) {
         self.server

@@ -196,7 +196,14 @@ impl Session {
     }
 
     fn plan(&self, world: &World, sql: &str, oids: &[u32]) -> Result<Plan, PgError> {
-        plan(&world.engine, sql, oids)
+        let plan = plan(&world.engine, sql, oids)?;
+        match world.engine.facts().statement_max {
+            Some(most) if self.statements.len() >= most => Err(PgError::new(
+                "XX000",
+                format!("Statement storage is full. Current size limit: {most}."),
+            )),
+            _ => Ok(plan),
+        }
     }
 
     /// Checks the user's rights, which the server does only when a statement runs.
