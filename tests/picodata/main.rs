@@ -1,6 +1,7 @@
 //! Picodata: on its stand-in, and on PostgreSQL servers with its tables.
 
 mod addresses;
+mod amended;
 mod balancers;
 mod batches;
 mod doubles;

@@ -18,6 +18,8 @@ test-picodata:
 	python3 tests/picodata/recordings/run.py || status=1; \
 	python3 tests/picodata/layouts.py || status=1; \
 	python3 tests/picodata/with_cluster.py 2x2 python3 tests/picodata/generated.py || status=1; \
+	python3 tests/picodata/with_cluster.py 2 $(PYTHON) tests/picodata/spellings.py || status=1; \
+	python3 tests/picodata/with_cluster.py 2 python3 tests/picodata/amended.py || status=1; \
 	python3 tests/picodata/large_table.py || status=1; \
 	python3 tests/picodata/replaced_master.py || status=1; \
 	python3 tests/conformance/run.py --database picodata || status=1; \

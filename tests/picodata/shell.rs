@@ -62,11 +62,15 @@ fn import_doubles(url: &str) {
     pool.exec(create, ()).unwrap();
     let fields = ["1e300", "-1e-20", "7", "0.5", ""].repeat(8);
     let lines = (fields.iter().enumerate()).map(|(id, field)| format!("{id},{field}\n"));
-    let said = import(
-        url,
-        "quorate_doubles",
-        &format!("id,d\n{}", String::from_iter(lines)),
+    let text = format!("id,d\n{}", String::from_iter(lines));
+    let said = import(url, "quorate_doubles", &text);
+    assert!(
+        said.contains("crash_guard") && said.contains("nothing was imported"),
+        "{said}"
     );
+    let separator = if url.contains('?') { '&' } else { '?' };
+    let unguarded = format!("{url}{separator}crash_guard=off");
+    let said = import(&unguarded, "quorate_doubles", &text);
     // With ORDER BY, the server would return such a double as an integer.
     let rows = pool.query("SELECT id, d FROM quorate_doubles", ()).unwrap();
     let mut rows: Vec<(i64, Option<f64>)> = rows.typed().map(Result::unwrap).collect();

@@ -14,6 +14,8 @@ Message = tuple[bytes, bytes]
 READY = message(b"Z", b"I")
 # The line of a request that the driver has given up before the server answered.
 NO_ANSWER = "no answer"
+# The line that ends a description without columns, if the next one would otherwise be taken for a part of it.
+NO_COLUMNS = "no columns"
 
 
 class Listener:
@@ -60,6 +62,8 @@ class Recorder(Listener):
         host, port = self.server.rsplit(":", 1)
         with socket.create_connection((host, int(port))) as server, server.makefile("rb") as responses:
             request = [(b"", startup)]
+            # The lines of the step if the last request was a description without columns, and whether that had parameters.
+            described: tuple[list[str], bool] | None = None
             while True:
                 server.sendall(b"".join(message(*one) for one in request))
                 answers, place = self.answers, len(self.answers)
@@ -68,6 +72,13 @@ class Recorder(Listener):
                     return
                 del answers[place]
                 response = self.read_response([tag for tag, _ in request], responses)
+                tags, lines = b"".join(tag for tag, _ in request), answers[place:]
+                if described and described[0] is answers and b"P" in tags and lines:
+                    mistaken = ("columns ",) if described[1] else ("columns ", "parameters ", "key ", "error parse ")
+                    if lines[0].startswith(mistaken):
+                        answers.insert(place, NO_COLUMNS)
+                has_no_columns = b"PD" in tags and b"B" not in tags and response.endswith(message(b"n") + READY)
+                described = (answers, any(line.startswith("parameters ") for line in lines)) if has_no_columns else None
                 # The index of raft's log differs from run to run.
                 if b"appliedIndex" in request[0][1] and self.answers[-1] == "tag SELECT 1":
                     self.answers[-2] = "row '100'"
@@ -122,6 +133,9 @@ class Player(Listener):
             return self.take("error parse ") or [*self.take("key ", sql=text_of(request)), message(b"1")]
         if tag == b"D":
             parameters = self.take("parameters ") or [message(b"t", bytes(2))] if body.startswith(b"S") else []
+            if self.answers[:1] == [NO_COLUMNS]:
+                del self.answers[0]
+                return [*parameters, message(b"n")]
             return parameters + (self.take("columns ") or [message(b"n")])
         if tag == b"B":
             return self.take("error bind ") or [message(b"2")]
