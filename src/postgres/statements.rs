@@ -16,6 +16,7 @@ use crate::postgres::narrow_params::NarrowParams;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{Declared, OwnTypes};
 use crate::postgres::picodata::gate::Spread;
+use crate::postgres::picodata::hazards;
 use crate::postgres::response::{Response, TO_PREPARED, TO_TEXT};
 use crate::postgres::server::Server;
 use crate::postgres::settings::Settings;
@@ -46,6 +47,10 @@ pub(crate) struct Prepared {
     /// The types of its parameters.
     pub(crate) params: Box<[Type]>,
     checks: Checks,
+    /// See [`Typing::stored_doubles`].
+    stored_doubles: Box<[usize]>,
+    /// Whether its text was [changed](crate::postgres::picodata::amend) for Picodata, or has declared types.
+    pub(crate) is_amended: bool,
     /// The messages that run it.
     pub(crate) template: Template,
     pub(crate) shape: RowShape,
@@ -196,6 +201,9 @@ pub(crate) struct Typing {
     pub(crate) releases: bool,
     /// Whether Picodata would cut the fractions off later values if it ran with a whole double.
     pub(crate) is_for_fractions: bool,
+    /// The indexes of the parameters that have another type, but that Picodata stores as doubles.
+    pub(crate) stored_doubles: Vec<usize>,
+    pub(crate) is_amended: bool,
 }
 
 impl Prepared {
@@ -243,7 +251,9 @@ impl Prepared {
             narrow: NarrowParams::of(&asked.text, &params, options)
                 .without(&asked.typing.declared, &asked.typing.fitted),
             own_types: (asked.typing.rule.unwrap_or_default()).with_derived(&params),
+            is_amended: asked.typing.is_amended || !asked.typing.declared.is_empty(),
             declared: asked.typing.declared.into(),
+            stored_doubles: asked.typing.stored_doubles.into(),
             #[cfg(feature = "postgres")]
             is_for_fractions: asked.typing.is_for_fractions,
             kind: Kind {
@@ -291,6 +301,7 @@ impl Prepared {
                 check_count(self.params.len(), values.len())?;
                 if let Some(uuids) = self.kind.uuids {
                     uuids.check_own(&self.params, values)?;
+                    hazards::check_own_doubles(&self.stored_doubles, &self.params, values)?;
                 }
                 let name = self.name.as_deref().unwrap_or_default();
                 let (types, out) = (&self.params, &mut *requests.messages);
@@ -412,6 +423,7 @@ impl Prepared {
         check_doubles(self.server, self.params.iter(), &values)?;
         if let Some(uuids) = self.kind.uuids {
             uuids.check(self.params.iter(), &values)?;
+            hazards::check_stored_doubles(&self.stored_doubles, &values)?;
         }
         Ok(values)
     }
@@ -467,12 +479,31 @@ fn allowing_names(option: Placeholders) -> Placeholders {
     }
 }
 
-/// Returns the text to send to the server, which knows parameters by number alone, and the names that they had.
+/// Returns the text to send to the server, which knows parameters by number alone, and the names that they had. Picodata gets no
+/// comments.
 ///
 /// # Errors
 ///
 /// [`ErrorKind::Misuse`] for placeholders of another style, and for more than the protocol can count.
 pub(crate) fn rewritten<'a>(
+    text: &Text<'a>,
+    params: ParamsRef<'_>,
+    options: &ConnectOptions,
+    dialect: Dialect,
+) -> Result<(Cow<'a, str>, Option<ParameterList>)> {
+    let (text, names) = with_server_marks(text, params, options.placeholders, dialect)?;
+    Ok((for_server(text, options.server), names))
+}
+
+/// Returns a text without its comments if the server has none.
+pub(crate) fn for_server(text: Cow<'_, str>, server: Server) -> Cow<'_, str> {
+    match (server == Server::Picodata).then(|| sql::without_comments(&text)) {
+        Some(Cow::Owned(blanked)) => blanked.into(),
+        _ => text,
+    }
+}
+
+fn with_server_marks<'a>(
     text: &Text<'a>,
     params: ParamsRef<'_>,
     style: Placeholders,
@@ -502,7 +533,7 @@ mod tests {
     fn named_placeholders_become_numbers() {
         let named = [("b", ValueRef::Int(2)), (":a", ValueRef::Int(1))];
         let params = ParamsRef::Named(&named);
-        let (text, names) = rewritten(
+        let (text, names) = with_server_marks(
             &Text::new("SELECT :a, :b, :a"),
             params,
             Placeholders::Native,
@@ -520,7 +551,9 @@ mod tests {
             (Placeholders::Named, "SELECT :a", "SELECT $1"),
         ] {
             assert_eq!(
-                rewritten(&Text::new(text), one, style, DIALECT).unwrap().0,
+                with_server_marks(&Text::new(text), one, style, DIALECT)
+                    .unwrap()
+                    .0,
                 wanted
             );
         }

@@ -13,7 +13,7 @@
 //! | `words` | which words does a statement have? |
 //! | `shape` | one statement, or several? a query, or a write? what is PostgreSQL's command tag for it? |
 //! | `parameter` | how many parameters are there, and what are their names? |
-//! | `parameters/` | where does the value of a parameter end up? which text keeps its fraction on Picodata? |
+//! | `parameters/` | where does a value end up? which expressions does Picodata need with a cast? |
 //! | `placeholder` | what is the same text with the server's own placeholders? |
 //! | `transaction` | does it open or end a transaction? |
 //! | `nesting` | is a transaction open after it? |
@@ -26,6 +26,7 @@
 //! | `functions` | does it name a function that may write, lock or change the session? |
 //! | `sqlite` | does it resolve conflicts by FAIL? which pragma does it run? may its rows be wide? |
 //! | `row_insert` | does it insert one row? which text inserts many in the same way? |
+//! | `comments` | which text does Picodata get in place of one with comments? |
 //! | `marks` | which text has numbers for Picodata's own `?`? |
 //! | `tables` | which table does it write, and does it name others? |
 //! | `stored_columns` | into which columns does it store values? |
@@ -42,6 +43,7 @@
 
 mod block_read;
 mod block_write;
+mod comments;
 mod commits;
 mod conceal;
 mod copy;
@@ -86,17 +88,25 @@ pub(crate) mod against_sqlite;
 
 pub(crate) use crate::sql::block_read::BlockRead;
 pub(crate) use crate::sql::block_write::BlockWrite;
+pub(crate) use crate::sql::comments::without_comments;
 pub(crate) use crate::sql::commits::Commits;
 pub(crate) use crate::sql::conceal::without_values;
 pub use crate::sql::copy::CopyDirection;
 pub(crate) use crate::sql::copy::{CopyStatement, copy_statement};
 pub(crate) use crate::sql::dialect::Dialect;
 pub(crate) use crate::sql::facts::{Facts, Writes};
-pub(crate) use crate::sql::marks::with_numbered_marks;
+pub(crate) use crate::sql::marks::{Insertions, with_numbered_marks};
 pub(crate) use crate::sql::nesting::{is_ordinary, leaves_open};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
+pub(crate) use crate::sql::parameters::choices::{Choice, choices};
+pub(crate) use crate::sql::parameters::constants::{
+    Constant, Source, sought_constants, stored_constants,
+};
+pub(crate) use crate::sql::parameters::copied::Copied;
 pub(crate) use crate::sql::parameters::doubles::{bare_doubles, with_casts, with_fewer_casts};
-pub(crate) use crate::sql::parameters::flow::{Flow, Usage, flows, relations, updated_table};
+pub(crate) use crate::sql::parameters::flow::{
+    Flow, Usage, flows, picodata_flows, relations, updated_table,
+};
 pub(crate) use crate::sql::parameters::literals::literals_as_parameters;
 pub(crate) use crate::sql::parameters::path::{Fate, Function, Path, Slot, Target, Wrapping};
 pub(crate) use crate::sql::parameters::terms::Comparison;
@@ -120,7 +130,7 @@ pub(crate) use crate::sql::sqlite::{
 pub(crate) use crate::sql::stored_columns::query_of_stored;
 pub(crate) use crate::sql::table_query::TableQuery;
 pub(crate) use crate::sql::tables::{
-    has_insert, is_call, may_name_several_tables, may_name_table, written_table,
+    has_insert, is_call, may_name_several_tables, may_name_table, procedure_body, written_table,
 };
 pub(crate) use crate::sql::texts::{LONG_TEXT, Scanned, Text, Texts};
 #[cfg(test)]

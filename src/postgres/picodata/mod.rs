@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `guard` | what a text means there, and the option `crash_guard`; `hazards`: what that refuses |
 //! | `outcome` | the proofs that a statement was not applied |
+//! | `amend` | changes or refuses a text for which the server would get a value wrong |
 //! | `doubles` | the text that keeps the fraction of a parameter |
 //! | `gate` | holds back a statement that the cluster would get wrong; `needs`: the buckets of a statement |
 //! | `leader` | holds back a write to a global table while there is no raft leader |
@@ -13,9 +14,11 @@
 //! | `tiers` | keeps a block from an instance that would put its rows into the wrong bucket; `bucket_counts`: what that compares |
 //! | `texts` | a text of the program as a part of one of the driver |
 //! | `resume` | sends the rest of a batch again that was skipped after an error; `resumption`: what is kept for that |
+//! | `room` | gives statements back to an instance that has no room for another |
 //! | `weight` | whether a statement may be why its instance is silent |
 //! | `gathered` | many rows of an INSERT as one statement |
 
+pub(super) mod amend;
 pub(crate) mod bucket_counts;
 pub(crate) mod catch_up;
 pub(super) mod doubles;
@@ -31,6 +34,7 @@ pub(crate) mod own_writes;
 pub(crate) mod refused;
 mod resume;
 pub(super) mod resumption;
+pub(super) mod room;
 mod texts;
 pub(crate) mod tiers;
 pub(crate) mod weight;

@@ -8,6 +8,7 @@ use postgres_types::Type;
 use crate::error::{Error, Result};
 use crate::net::call::Call;
 use crate::pool::capabilities::{Buckets, PicodataTexts};
+use crate::postgres::picodata::amend::may_need_amending;
 use crate::postgres::picodata::catch_up::BARRIER;
 use crate::postgres::picodata::gate::Pass;
 use crate::postgres::picodata::one_bucket::explained;
@@ -15,8 +16,8 @@ use crate::postgres::picodata::outcome::of_one_bucket;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::statements::{StatementParams, in_order, rewritten};
-use crate::sql::{Facts, Keyword, ParameterList, Text, with_numbered_marks};
-use crate::value::params::ParamsRef;
+use crate::sql::{Facts, Keyword, ParameterList, Text, procedure_body, with_numbered_marks};
+use crate::value::params::{BatchItem, ParamsRef};
 use crate::value::{Value, ValueRef};
 
 impl PostgresSession {
@@ -26,12 +27,31 @@ impl PostgresSession {
         sql: &Text<'_>,
         params: ParamsRef<'_>,
     ) -> Result<(String, Option<ParameterList>)> {
-        let (text, names) = rewritten(sql, params, self.options.placeholders, self.dialect)?;
+        let (text, names) = rewritten(sql, params, &self.options, self.dialect)?;
         Ok((Cow::into_owned(with_numbered_marks(&text)), names))
     }
 }
 
 impl PicodataTexts for PostgresSession {
+    fn first_part(&self, items: &[BatchItem]) -> usize {
+        let (mut count, mut may_be_stale) = (0, false);
+        for equal in items.chunk_by(|one, next| Arc::ptr_eq(&one.sql, &next.sql)) {
+            let BatchItem { sql, params } = &equal[0];
+            let facts = self.options.texts.facts_of(sql);
+            let is_about_rows =
+                facts.verb.is_dml() || facts.has_rows() || facts.verb == Keyword::Do;
+            if may_be_stale
+                && (is_about_rows || procedure_body(sql).is_some())
+                && (params.len() > 0 || facts.has_rows() || may_need_amending(sql))
+            {
+                break;
+            }
+            may_be_stale |= !is_about_rows && !facts.is_empty();
+            count += equal.len();
+        }
+        count
+    }
+
     fn numbered(&self, sql: &Text<'_>, params: ParamsRef<'_>) -> Result<(String, Vec<Value>)> {
         let (text, names) = self.with_numbers(sql, params)?;
         let values = in_order(params, names.as_ref())?;
@@ -45,7 +65,7 @@ impl PicodataTexts for PostgresSession {
         call: &Call<'_>,
     ) -> Result<Option<Arc<str>>> {
         self.begin(call)?;
-        let mut known = self.look_up(sql, params, call)?;
+        let mut known = self.with_room(call, |session| session.look_up(sql, params, call))?;
         if known.kind.facts.verb != Keyword::Select {
             known = self.with_current_tier(sql, known, params, call)?;
         }

@@ -17,6 +17,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message;
 use crate::postgres::options::ConnectOptions;
 use crate::postgres::own_types::{self, OwnTypes};
+use crate::postgres::picodata::amend::may_need_amending;
 use crate::postgres::picodata::doubles;
 use crate::postgres::picodata::resumption::Resumption;
 use crate::postgres::response::{Progress, Response, TO_TEXT};
@@ -53,6 +54,7 @@ impl PostgresSession {
     /// Prepares the statements that are worth it in one round trip, then sends all statements, with as few Syncs as
     /// [`SyncPlan`] allows.
     pub(crate) fn send_batch(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
+        self.give_room(call)?;
         let kinds = self.kinds_of(items, call)?;
         for equal in items.chunk_by(has_same_text) {
             let sql = &Text::new(&equal[0].sql);
@@ -299,27 +301,31 @@ impl PostgresSession {
             return Ok(HashMap::new());
         }
         let (mut missing, mut seen) = (Vec::new(), HashSet::new());
+        let is_picodata = self.is_picodata();
         for equal in items.chunk_by(|(one, _), (other, _)| has_same_text(one, other)) {
             let (item, kind) = equal[0];
             let is_worth_it = kind.preparable && (!in_transaction || item.params.len() > 0);
             let is_new = is_worth_it && self.statements.get(&item.sql).is_none();
-            if is_new && seen.insert(&item.sql) {
+            if (is_new || is_picodata && is_worth_it) && seen.insert(&item.sql) && is_new {
                 missing.push((item, kind));
             }
         }
         // More statements than the cache holds would evict one another before they run.
-        let is_named = missing.len() <= self.statements.size();
+        let is_named = seen.len() <= self.statements.size();
         if !is_named {
-            missing.retain(|(item, kind)| kind.may_have_rows() || item.params.len() > 0);
+            missing.retain(|(item, kind)| {
+                kind.may_have_rows()
+                    || item.params.len() > 0
+                    || is_picodata && may_need_amending(&item.sql)
+            });
         }
         if missing.is_empty() {
             return Ok(HashMap::new());
         }
         let mut asked = Vec::with_capacity(missing.len());
         for (item, kind) in missing {
-            let (style, dialect) = (self.options.placeholders, self.dialect);
             let (text, names) = item.params.with_values(|params| {
-                rewritten(&Text::new(&item.sql), params, style, dialect)
+                rewritten(&Text::new(&item.sql), params, &self.options, self.dialect)
                     .map(|(text, names)| (text.into_owned(), names))
             })?;
             let mut one = ToDescribe {
@@ -339,11 +345,15 @@ impl PostgresSession {
         let texts: Vec<_> = asked.iter().map(|asked| asked.sql).collect();
         let described = self.describe(asked, is_named, in_transaction, call)?;
         let mut once = HashMap::new();
-        if !is_named {
-            for (sql, described) in texts.into_iter().zip(described) {
-                if let Ok(prepared) = described {
-                    once.insert(sql.to_owned(), prepared);
+        for (sql, described) in texts.into_iter().zip(described) {
+            match described {
+                Ok(prepared) if !is_named => drop(once.insert(sql.to_owned(), prepared)),
+                // The driver has refused the text, and not the server.
+                Err(error) if is_picodata && error.outcome() == Outcome::NotSent => {
+                    let index = items.iter().position(|(item, _)| *item.sql == *sql);
+                    return Err(error.with_item(index.unwrap_or_default()));
                 }
+                _ => {}
             }
         }
         Ok(once)
@@ -482,7 +492,7 @@ impl PostgresProtocol for PostgresSession {
     }
 
     fn start_batch_until_error(&mut self, items: &[BatchItem], call: &Call<'_>) -> Result<()> {
-        self.begin_batch(items, true, call)
+        self.with_room(call, |session| session.begin_batch(items, true, call))
     }
 
     fn take_skipped(&mut self) -> Vec<BatchItem> {
@@ -514,7 +524,7 @@ fn request(
         if kind.facts.is_empty() {
             return check_count(0, params.len()).map(|()| (None, option));
         }
-        let (text, names) = rewritten(&Text::new(&item.sql), params, option, dialect)?;
+        let (text, names) = rewritten(&Text::new(&item.sql), params, options, dialect)?;
         let values = in_order(params, names.as_ref())?;
         let mut declared = Vec::new();
         if server == Server::Postgres && !values.is_empty() {
