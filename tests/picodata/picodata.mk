@@ -22,6 +22,7 @@ test-picodata:
 	python3 tests/picodata/with_cluster.py 2 python3 tests/picodata/amended.py || status=1; \
 	python3 tests/picodata/large_table.py || status=1; \
 	python3 tests/picodata/replaced_master.py || status=1; \
+	python3 tests/picodata/outages.py || status=1; \
 	python3 tests/conformance/run.py --database picodata || status=1; \
 	for layout in $(LAYOUTS); do \
 		echo "layout $$layout"; \
