@@ -9,8 +9,8 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Logger, Notice};
 use crate::pool::inbox::{Inbox, Notification};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
+use crate::postgres::picodata::outcome::FULL;
 use crate::postgres::picodata::own_writes::Tables;
-use crate::postgres::picodata::room;
 use crate::postgres::server_error::ServerError;
 
 /// Passes the notices and notifications of one session on.
@@ -38,7 +38,7 @@ impl Unasked {
 
     /// Tells the other sessions of the pool if an error concerns them.
     pub(crate) fn note_error(&self, error: &ServerError) {
-        if error.message.starts_with(room::FULL) {
+        if error.message.starts_with(FULL) {
             self.refused_statements.fetch_add(1, Ordering::Relaxed);
         }
     }

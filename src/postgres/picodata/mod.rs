@@ -31,7 +31,7 @@ pub(crate) mod own_writes;
 mod refused;
 mod resume;
 pub(super) mod resumption;
-pub(super) mod room;
+mod room;
 mod texts;
 pub(crate) mod tiers;
 pub(crate) mod weight;

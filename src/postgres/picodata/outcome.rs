@@ -15,7 +15,6 @@ pub(crate) use message::innermost;
 
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::postgres::picodata::outcome::message::{Origin, Unwrapped};
-use crate::postgres::picodata::room;
 use crate::postgres::server_error::ServerError;
 use crate::sql;
 use crate::sql::{Dialect, Facts, Keyword};
@@ -55,6 +54,13 @@ impl Reach {
     }
 }
 
+/// The refusal of a text by an instance that keeps `pg_statement_max` statements already; see `room`.
+pub(crate) const FULL: &str = "Statement storage is full.";
+
+pub(crate) fn is_full(error: &Error) -> bool {
+    error.message().starts_with(FULL) && error.outcome() != Outcome::Unknown
+}
+
 /// The syntax error, which comes before any step of any statement (`pgproto/backend.rs`).
 const SYNTAX: &str = "rule parsing error: ";
 
@@ -82,7 +88,7 @@ const NOT_PLANNED: &[&str] = &[
     "unexpected expression of type ",
     "invalid parameters usage",
     UNKNOWN_STATEMENT,
-    room::FULL,
+    FULL,
     "Couldn't find portal '",
 ];
 
@@ -297,7 +303,7 @@ pub(crate) fn kind(answer: &ServerError, message: &str, is_unapplied: bool) -> E
         NO_PLAN,
         NOT_OPERABLE,
         NO_CONNECTION,
-        room::FULL,
+        FULL,
     ];
     if is_constraint(message) {
         ErrorKind::Constraint

@@ -7,39 +7,17 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::error::{Error, Outcome, Result};
+use crate::error::Result;
 use crate::net::call::Call;
 use crate::net::deadline::{Deadline, Moment};
+use crate::postgres::picodata::outcome::is_full;
 use crate::postgres::picodata::refused::pauses;
 use crate::postgres::session::PostgresSession;
 
-/// The beginning of the server's error.
-pub(crate) const FULL: &str = "Statement storage is full.";
 /// How long a call waits for other sessions to give statements back.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// After this time, a cache gets its size again: the limit may have been raised, or another client may have left.
 const NARROW_FOR: Duration = Duration::from_secs(60);
-
-/// What a session has done about the refusals of its pool.
-pub(crate) struct Room {
-    /// The number of those that it has followed.
-    refusals: u64,
-    /// When it has last made its cache smaller.
-    narrowed: Option<Moment>,
-}
-
-impl Room {
-    pub(crate) fn after(refusals: u64) -> Self {
-        Room {
-            refusals,
-            narrowed: None,
-        }
-    }
-}
-
-pub(crate) fn is_full(error: &Error) -> bool {
-    error.message().starts_with(FULL) && error.outcome() != Outcome::Unknown
-}
 
 impl PostgresSession {
     #[inline]

@@ -14,8 +14,8 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message::{self, SYNC_SIZE};
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
+use crate::postgres::picodata::outcome::is_full;
 use crate::postgres::picodata::own_writes::Tables;
-use crate::postgres::picodata::room::is_full;
 use crate::postgres::response::{
     Progress, Response, TO_CLOSE, TO_PARSE, TO_PARSE_WITNESSED, TO_QUERY,
 };

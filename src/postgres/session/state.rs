@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
+use crate::net::deadline::Moment;
 use crate::net::waker::Waker;
 use crate::postgres::kind::Kind;
 use crate::sql::{Effect, Facts, SessionEffect};
@@ -173,6 +174,23 @@ impl Doubts {
                 .hash_one((self.local_in(transaction), hash));
             self.local = Some((transaction, all));
             self.add();
+        }
+    }
+}
+
+/// What a session has done since Picodata has refused statements of its pool; see `picodata::room`.
+pub(crate) struct Room {
+    /// The number of refusals that it has followed.
+    pub(crate) refusals: u64,
+    /// When it has last made its cache smaller.
+    pub(crate) narrowed: Option<Moment>,
+}
+
+impl Room {
+    pub(crate) fn after(refusals: u64) -> Self {
+        Room {
+            refusals,
+            narrowed: None,
         }
     }
 }

@@ -6,20 +6,19 @@ use std::str::Chars;
 
 use serde_json::Value as Json;
 
-use crate::postgres::value::array::MAX_DIMENSIONS;
-
 fn is_space(one: &char) -> bool {
     matches!(one, ' ' | '\t'..='\r')
 }
 
-/// Returns an array as JSON, with a string or null for each element. Returns `None` for any other text, and for one with bounds.
-pub(crate) fn json_of(text: &str) -> Option<String> {
+/// Returns an array as JSON, with a string or null for each element. Returns `None` for any other text, and for one with bounds
+/// or more than so many dimensions.
+pub(crate) fn json_of(text: &str, dimensions: usize) -> Option<String> {
     let mut rest = text
         .trim_matches(|one| is_space(&one))
         .strip_prefix('{')?
         .chars()
         .peekable();
-    let array = list(&mut rest, MAX_DIMENSIONS)?;
+    let array = list(&mut rest, dimensions)?;
     rest.next().is_none().then(|| array.to_string())
 }
 
@@ -95,7 +94,7 @@ mod tests {
                 r#"["a b"," c","d ","\"\\{,}"]"#,
             ),
         ] {
-            assert_eq!(json_of(text).as_deref(), Some(json));
+            assert_eq!(json_of(text, 6).as_deref(), Some(json));
         }
         for text in [
             "",
@@ -109,7 +108,7 @@ mod tests {
             r"{a\}",
             "[1:1]={a}",
         ] {
-            assert_eq!(json_of(text), None, "{text}");
+            assert_eq!(json_of(text, 6), None, "{text}");
         }
     }
 }

@@ -89,7 +89,7 @@ pub(crate) fn encode(
             out.extend_from_slice(text.as_bytes());
             return Ok(());
         }
-        let json = json_of(text)
+        let json = json_of(text, MAX_DIMENSIONS)
             .ok_or_else(|| misuse(format!("the text is not a valid {}", Name(kind))))?;
         return encode(ValueRef::Json(&json), kind, element, is_binary, server, out);
     }
