@@ -110,6 +110,13 @@ pub struct PostgresCluster {
     server: Option<Child>,
 }
 
+/// Returns an address whose port is free. The addresses of a process repeat after 250, which a server of a slow test can outlive.
+fn free_host() -> String {
+    let is_free = |host: &String| std::net::TcpListener::bind((host.as_str(), PORT)).is_ok();
+    let mut hosts = std::iter::repeat_with(loopback).take(250);
+    hosts.find(is_free).expect("a free address")
+}
+
 impl PostgresCluster {
     /// Starts a cluster and waits until it accepts connections.
     ///
@@ -118,7 +125,7 @@ impl PostgresCluster {
         let mut cluster = PostgresCluster {
             directory: TempDir::new(),
             programs: programs(),
-            host: loopback(),
+            host: free_host(),
             server: None,
         };
         cluster.initialize(options);
@@ -142,7 +149,7 @@ impl PostgresCluster {
         let mut standby = PostgresCluster {
             directory: TempDir::new(),
             programs: programs(),
-            host: loopback(),
+            host: free_host(),
             server: None,
         };
         let data = standby.data();
