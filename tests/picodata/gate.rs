@@ -111,6 +111,40 @@ fn a_statement_that_needs_an_offline_replicaset_is_not_sent() {
 }
 
 #[test]
+fn a_statement_is_held_back_whatever_the_cache_has_of_it() {
+    let cluster = newest(2).start();
+    let here = prepare(&cluster)(1, 1500);
+    let options = "pool_max_conns=1&statement_cache=2&wait_for_cluster=off";
+    let (evicting, stale) = (
+        pool(&cluster, ADMIN, options),
+        pool(&cluster, ADMIN, options),
+    );
+    let (admin, settings) = (pool(&cluster, ADMIN, ""), "SELECT count(*) FROM setting");
+    evicting.exec(COUNT, ()).unwrap();
+    stale.exec(settings, ()).unwrap();
+    for sql in [
+        "DROP TABLE setting",
+        "CREATE TABLE setting (id INT PRIMARY KEY)",
+    ] {
+        admin.exec(sql, ()).unwrap();
+    }
+    cluster.terminate(1);
+    read_again(&evicting, 3);
+    read_again(&stale, 3);
+    let reason = "has no instance online";
+    is_held(reason, || stale.exec(settings, ()));
+    let mut several = Batch::new();
+    several.queue(COUNT, ()).unwrap();
+    for sql in [SELECT, UPDATE] {
+        several.queue(sql, (here,)).unwrap();
+    }
+    is_held(reason, || evicting.send_batch(&several).map(drop));
+    let mut faulty = admin.send_batch(&batch("UPDATE nothing SET n = $1", &[1]));
+    let error = faulty.as_mut().unwrap().exec().unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Database, "{error}");
+}
+
+#[test]
 fn a_call_that_waits_for_a_replicaset_leaves_its_connection_to_others() {
     let cluster = newest(2).start();
     let here = prepare(&cluster)(1, 1500);
@@ -307,7 +341,10 @@ fn a_statement_waits_while_its_bucket_may_be_moving() {
             holds(pool, INSERT, last);
             holds(pool, UPDATE, last);
             holds(pool, SELECT, first);
-            is_held(reason, || pool.within(BRIEFLY).exec(WIDE[3], ()));
+            let on_replicas = format!("{COUNT} OPTION (read_preference = any)");
+            for sql in WIDE[1..].iter().chain([&&*on_replicas]) {
+                is_held(reason, || pool.within(BRIEFLY).exec(sql, ()));
+            }
             is_held(reason, || {
                 (pool.within(BRIEFLY).acquire()?)
                     .exec_many(INSERT, (0..100).map(|id| (id,)))

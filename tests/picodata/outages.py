@@ -9,6 +9,7 @@ import time
 import unittest
 from collections import Counter
 from collections.abc import Callable, Iterator
+from decimal import Decimal
 
 from layouts import OnCluster, quorate
 
@@ -86,6 +87,16 @@ class Offline(WithRows):
         with self.assertRaisesRegex(quorate.Error, "default_3 has no instance online"):
             pool.exec("UPDATE item SET n = 1 WHERE id = ?", (gone,))
 
+    def test_a_key_that_is_searched_everywhere_needs_every_replicaset(self) -> None:
+        pool = self.pool(timeout=60)
+        pool.exec("CREATE TABLE price (k DECIMAL PRIMARY KEY)")
+        self.stop(1)
+        self.addCleanup(self.start, 1)
+        for key in range(6):
+            for sql, parameters in ("SELECT k FROM price WHERE k = ?", (Decimal(key),)), (f"DELETE FROM price WHERE k = {key}.0", ()):
+                with self.assertRaisesRegex(quorate.Error, "default_2 has no instance online"):
+                    pool.exec(sql, parameters, timeout=2)
+
     def test_rolling_restarts_give_no_wrong_count(self) -> None:
         pool = self.pool("few", timeout=60)
         with repeated(*[lambda: pool.query_row("SELECT count(*) FROM item")] * 2, pause=0) as results:
@@ -144,7 +155,14 @@ class Moves(WithRows):
             with pool.query(READ, (next(old),)) as rows:
                 return "found" if list(rows) else "missed"
 
-        with repeated(*[write] * 8, *[read] * 4, pause=0.05) as results:
+        def update() -> str:
+            return "found" if pool.exec("UPDATE item SET n = 0 WHERE id < 60").rows_affected == len(KEYS) else "missed"
+
+        def compare() -> str:
+            sql = "SELECT count(*) FROM item WHERE id < 60 AND n = (SELECT n FROM item WHERE id = ?)"
+            return "found" if pool.query_row(sql, (next(old),)) == (len(KEYS),) else "missed"
+
+        with repeated(*[write] * 8, *[read] * 4, update, compare, pause=0.05) as results:
             time.sleep(1)
             change()
             self.cluster.wake_rebalancer()
@@ -172,6 +190,29 @@ class Moves(WithRows):
                 pool.wait_balanced()
 
         self.assertEqual(self.move("admin", weigh, 3 * 10**6), 0)
+
+
+class OtherTier(OnCluster):
+    """An instance explains an INSERT with the `bucket_count` of its own tier."""
+
+    layout = "1,cold=2/100"
+
+    def test_new_weights_misplace_no_row(self) -> None:
+        admin, keys, written = self.pool(timeout=120), itertools.count(), []
+        admin.exec('CREATE TABLE old (id INT PRIMARY KEY) DISTRIBUTED BY (id) IN TIER "cold"')
+        pool = self.pool(timeout=2, tier="default")
+
+        def write() -> None:
+            pool.exec("INSERT INTO old VALUES (?)", (key := next(keys),))
+            written.append(key)
+
+        with repeated(*[write] * 8, pause=0.05):
+            admin.exec("UPDATE _pico_replicaset SET weight = 4, weight_origin = 'user' WHERE name = 'cold_1'")
+            admin.exec("UPDATE _pico_tier SET target_vshard_config_version = target_vshard_config_version + 1")
+            time.sleep(3)
+            self.cluster.wake_rebalancer()
+            admin.wait_balanced()
+        self.assertEqual(admin.send_batch([("SELECT id FROM old WHERE id = ?", (key,)) for key in written]).count([]), 0)
 
 
 class Synchronous(WithRows):

@@ -196,8 +196,11 @@ impl View {
     pub(super) fn leaving(&self, span: &Span) -> Option<Vec<Leaving<'_>>> {
         let (ranges, map) = match (span, &self.map) {
             (Span::Keys(ranges), Some(map)) => (ranges, map),
-            // No bucket moves while a replicaset runs its part (`two_step_dispatch` in `sql/dispatch.lua`).
-            (Span::Nothing | Span::All, _) => return Some(Vec::new()),
+            (Span::Nothing, _) => return Some(Vec::new()),
+            // A few keys can have the buckets from 1 on, too.
+            (Span::Pinned(count), Some(map)) if map.bucket_count() == Some(*count) => {
+                return Some(Vec::new());
+            }
             _ => return None,
         };
         let leaving = self.dues().filter_map(|(replicaset, share, due)| {

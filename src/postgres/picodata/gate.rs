@@ -1,6 +1,7 @@
 //! Shows a statement on sharded tables to the pool's [`Gate`] before it is sent, and keeps the gate's answer for as long as the
 //! cluster stays the same. A warm call reads one atomic number.
 
+use std::collections::HashSet;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -192,11 +193,12 @@ impl PostgresSession {
     }
 
     /// Like [`pass_gate`](Self::pass_gate), for the statements of a batch that is about to be written. `find` returns
-    /// what is prepared for a text.
+    /// what is prepared for a text, and `refused` has those that the server would not prepare.
     pub(crate) fn pass_gate_together(
         &mut self,
         items: &[(&BatchItem, Kind)],
         find: impl Fn(&mut Self, &str) -> Option<Arc<Prepared>>,
+        refused: &HashSet<&str>,
         call: &Call<'_>,
     ) -> Result<()> {
         self.end_trial(false);
@@ -204,8 +206,8 @@ impl PostgresSession {
         for equal in items.chunk_by(|(one, _), (other, _)| Arc::ptr_eq(&one.sql, &other.sql)) {
             let (sql, kind) = (&Text::new(&equal[0].0.sql), &equal[0].1);
             let known = find(self, sql);
-            // The server has not prepared it, and so will not run it, unless the batch creates its table.
-            let is_faulty = known.is_none() && !has_defined && kind.may_have_rows();
+            // The server will not run it either, unless the batch creates its table.
+            let is_faulty = !has_defined && refused.contains(sql.as_str());
             has_defined |= kind.facts.defines;
             for (item, _) in equal {
                 if is_faulty || self.is_past_gate(sql, kind, known.as_deref()) {

@@ -9,7 +9,7 @@ use crate::pool::driver::take_rows;
 use crate::postgres::kind::Kind;
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
-use crate::sql::{Facts, Keyword, Text, is_call, names};
+use crate::sql::{Facts, Keyword, Text, has_insert, is_call, names};
 use crate::value::ValueRef;
 
 /// What a statement needs of its cluster.
@@ -28,20 +28,20 @@ pub(crate) enum Span {
     Keys(Vec<RangeInclusive<u64>>),
     /// The same, but the server does not tell which.
     UntoldKeys,
-    /// It runs on every replicaset, each with the rows that it has.
+    /// It reads all of so many buckets in one step, on the masters. None moves meanwhile (`two_step_dispatch` in `sql/dispatch.lua`).
+    Pinned(u64),
+    /// It may run on every replicaset, in another way, or the server does not tell.
     All,
-    /// It also sends rows to the replicasets of their buckets, or the server does not tell.
-    Redistributed,
 }
 
 impl Span {
     pub(crate) fn is_wide(&self) -> bool {
-        matches!(self, Span::All | Span::Redistributed)
+        matches!(self, Span::Pinned(_) | Span::All)
     }
 
     /// Reads `buckets = [3,10-12]`, which is the last line of a plan (`buckets_repr` in `explain.rs`). Before 26.2, all buckets
     /// look like any other range from 1.
-    fn parse(line: &str, has_motion: bool) -> Option<Span> {
+    fn parse(line: &str, is_pinned: bool) -> Option<Span> {
         let told = (line.strip_prefix("buckets = ")).or(line.strip_prefix("buckets <= "))?;
         let range = |part: &str| {
             let (first, last) = part.split_once('-').unwrap_or((part, part));
@@ -53,10 +53,31 @@ impl Span {
         let list = told.strip_prefix('[')?.strip_suffix(']')?;
         let ranges: Vec<_> = list.split(',').map(range).collect::<Option<_>>()?;
         Some(match &ranges[..] {
-            [all] if *all.start() == 1 && *all.end() > 1 && has_motion => Span::Redistributed,
+            [all] if *all.start() == 1 && *all.end() > 1 && is_pinned => Span::Pinned(*all.end()),
             [all] if *all.start() == 1 && *all.end() > 1 => Span::All,
             _ => Span::Keys(ranges),
         })
+    }
+}
+
+/// The steps of a plan.
+#[derive(Default)]
+struct Outline {
+    scans: usize,
+    motions: usize,
+    is_redistributed: bool,
+}
+
+impl Outline {
+    fn add(&mut self, line: &str) {
+        self.scans += usize::from(line.starts_with("scan "));
+        self.motions += usize::from(line.starts_with("motion "));
+        self.is_redistributed |= line.starts_with("motion [policy: segment(");
+    }
+
+    /// Reports whether a single step reads sharded rows. Otherwise one may look up a key, although the plan names all buckets.
+    fn reads_once(&self) -> bool {
+        !self.is_redistributed && (self.scans <= 1 || self.motions == 0)
     }
 }
 
@@ -79,14 +100,14 @@ impl PostgresSession {
         tier: Option<&Arc<str>>,
         call: &Call<'_>,
     ) -> Result<Needs> {
-        let (mut last, mut has_motion, mut tier) = (String::new(), false, tier.cloned());
+        let (mut last, mut outline, mut tier) = (String::new(), Outline::default(), tier.cloned());
         if !is_call(run.sql) {
             let told = self.explain(
                 &format!("EXPLAIN {}", run.sql.as_str()),
                 run,
                 call,
                 |line| {
-                    has_motion |= line.starts_with("motion [policy: segment(");
+                    outline.add(line);
                     if !line.is_empty() {
                         line.clone_into(&mut last);
                     }
@@ -94,14 +115,24 @@ impl PostgresSession {
             )?;
             tier = told.or(tier);
         }
-        let span = match Span::parse(&last, has_motion).unwrap_or(Span::Redistributed) {
-            span if span.is_wide() && is_keyed_by_form(run.sql, kind) => Span::UntoldKeys,
-            span => span,
+        let only_reads = kind.has_written_nothing(None);
+        // Neither a write nor a query on replicas pins its buckets (`single_plan_dispatch` in `sql/dispatch.rs`).
+        let settings = [Some(run.sql.as_str()), self.options.options.as_deref()];
+        let may_use_replicas = (settings.iter().flatten()).any(|one| names(one, "read_preference"));
+        let is_pinned = only_reads && !may_use_replicas && outline.reads_once();
+        let span = match (Span::parse(&last, is_pinned).unwrap_or(Span::All), &tier) {
+            (span, _) if span.is_wide() && is_keyed_by_form(run.sql, kind) => Span::UntoldKeys,
+            (Span::Keys(_), Some(tier))
+                if has_insert(run.sql) && !self.hashes_for(tier, call)? =>
+            {
+                Span::UntoldKeys
+            }
+            (span, _) => span,
         };
         Ok(Needs {
             tier,
             span,
-            only_reads: kind.has_written_nothing(None),
+            only_reads,
         })
     }
 
@@ -155,19 +186,19 @@ mod tests {
     #[test]
     fn the_buckets_are_read_from_the_last_line_of_a_plan() {
         let keys = |ranges: &[RangeInclusive<u64>]| Some(Span::Keys(ranges.to_vec()));
-        for (line, has_motion, span) in [
+        for (line, is_pinned, span) in [
             ("buckets = any", false, Some(Span::Nothing)),
             ("buckets = []", false, Some(Span::Nothing)),
             ("buckets = [1]", true, keys(&[1..=1])),
             ("buckets <= [3,10-12]", false, keys(&[3..=3, 10..=12])),
             ("buckets <= [1-3000]", false, Some(Span::All)),
-            ("buckets = [1-3000]", true, Some(Span::Redistributed)),
+            ("buckets = [1-3000]", true, Some(Span::Pinned(3000))),
             ("buckets = unknown", false, None),
             ("buckets = estimated count (2)", false, None),
             ("buckets = [1,]", false, None),
             ("scan t", false, None),
         ] {
-            assert_eq!(Span::parse(line, has_motion), span, "{line}");
+            assert_eq!(Span::parse(line, is_pinned), span, "{line}");
         }
     }
 }

@@ -37,6 +37,9 @@ use crate::postgres::value::encode::check_doubles;
 use crate::sql::{Dialect, Placeholders, Text};
 use crate::value::params::{BatchItem, Params, check_count};
 
+/// The prepared statements of a batch that the cache has no room for, by their texts.
+type Uncached = HashMap<String, Arc<Prepared>>;
+
 impl PostgresSession {
     pub(crate) fn begin_batch(
         &mut self,
@@ -63,7 +66,7 @@ impl PostgresSession {
             }
         }
         self.check_tiers(&kinds, call)?;
-        let once = self.prepare_batch(&kinds, call)?;
+        let (once, refused) = self.prepare_batch(&kinds, call)?;
         if self.is_picodata()
             && (kinds.iter()).any(|(item, kind)| self.may_lack_leader(&item.sql, kind))
         {
@@ -73,7 +76,7 @@ impl PostgresSession {
             let find = |session: &mut Self, sql: &str| {
                 session.statements.get(sql).or(once.get(sql)).cloned()
             };
-            self.pass_gate_together(&kinds, find, call)?;
+            self.pass_gate_together(&kinds, find, &refused, call)?;
             // The gate's questions have replaced the weights.
             kinds.iter().for_each(|(_, kind)| self.note_weight(kind));
         }
@@ -99,7 +102,7 @@ impl PostgresSession {
         self.begin(call)?;
         self.finish_reset(call)?;
         let kinds = self.kinds_of(items, call)?;
-        let once = self.prepare_batch(&kinds, call)?;
+        let (once, _) = self.prepare_batch(&kinds, call)?;
         self.write_batch(&kinds, &once, false, call).map(drop)
     }
 
@@ -137,7 +140,7 @@ impl PostgresSession {
     fn write_batch(
         &mut self,
         kinds: &[(&BatchItem, Kind)],
-        once: &HashMap<String, Arc<Prepared>>,
+        once: &Uncached,
         is_to_be_sent: bool,
         call: &Call<'_>,
     ) -> Result<VecDeque<BatchStatement>> {
@@ -167,7 +170,7 @@ impl PostgresSession {
     fn queue_batch(
         &mut self,
         kinds: &[(&BatchItem, Kind)],
-        once: &HashMap<String, Arc<Prepared>>,
+        once: &Uncached,
         mut others: Replacements,
         is_to_be_sent: bool,
     ) -> Result<VecDeque<BatchStatement>, (usize, Error)> {
@@ -290,15 +293,15 @@ impl PostgresSession {
     /// In a transaction, only those that have parameters: the server could take a value for another one if it is sent
     /// without knowing the parameter's type.
     ///
-    /// Returns the prepared statements that are not cached.
-    fn prepare_batch(
+    /// Returns the prepared statements that are not cached, and the texts that the server has refused.
+    fn prepare_batch<'a>(
         &mut self,
-        items: &[(&BatchItem, Kind)],
+        items: &[(&'a BatchItem, Kind)],
         call: &Call<'_>,
-    ) -> Result<HashMap<String, Arc<Prepared>>> {
+    ) -> Result<(Uncached, HashSet<&'a str>)> {
         let in_transaction = self.in_transaction();
         if self.channel.transaction_status() == Some(b'E') {
-            return Ok(HashMap::new());
+            return Ok(Default::default());
         }
         let (mut missing, mut seen) = (Vec::new(), HashSet::new());
         let is_picodata = self.is_picodata();
@@ -320,8 +323,9 @@ impl PostgresSession {
             });
         }
         if missing.is_empty() {
-            return Ok(HashMap::new());
+            return Ok(Default::default());
         }
+        let texts = Vec::from_iter(missing.iter().map(|&(item, _)| &*item.sql));
         let mut asked = Vec::with_capacity(missing.len());
         for (item, kind) in missing {
             let (text, names) = item.params.with_values(|params| {
@@ -342,9 +346,8 @@ impl PostgresSession {
             })?;
             asked.push(one);
         }
-        let texts: Vec<_> = asked.iter().map(|asked| asked.sql).collect();
         let described = self.describe(asked, is_named, in_transaction, call)?;
-        let mut once = HashMap::new();
+        let (mut once, mut refused) = (HashMap::new(), HashSet::new());
         for (sql, described) in texts.into_iter().zip(described) {
             match described {
                 Ok(prepared) if !is_named => drop(once.insert(sql.to_owned(), prepared)),
@@ -353,10 +356,11 @@ impl PostgresSession {
                     let index = items.iter().position(|(item, _)| *item.sql == *sql);
                     return Err(error.with_item(index.unwrap_or_default()));
                 }
-                _ => {}
+                Err(_) => _ = refused.insert(sql),
+                Ok(_) => {}
             }
         }
-        Ok(once)
+        Ok((once, refused))
     }
 
     /// Reports whether the statements of the batch end with a Flush, but for the last.

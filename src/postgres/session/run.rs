@@ -216,6 +216,10 @@ impl PostgresSession {
         if again.kind.inserts_in_block {
             self.check_tier(&again, call)?;
         }
+        // Its table may be in another tier now, or no longer be global.
+        if !self.is_past_gate(sql, &again.kind, Some(&again)) {
+            self.pass_gate(run, &again.kind, Some(&again), call)?;
+        }
         match self.start(&again, Sending::Plain, run, response, call) {
             Ok(first) => Ok((again, first)),
             Err(failure) if failure.cause == Cause::Stale && self.is_picodata() => {
