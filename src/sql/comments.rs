@@ -16,7 +16,13 @@ pub(crate) fn without_comments(sql: &str) -> Cow<'_, str> {
                 continue;
             }
             // The server subtracts a negative number in `n--1`. As a comment, that could take a WHERE with it.
-            (b'-', b'-') if !byte(text, at + 2).is_ascii_digit() => line_comment(text, at, true),
+            (b'-', b'-') if byte(text, at + 2).is_ascii_digit() => {
+                // The space tells that to the driver's other readers of the text.
+                blanked.extend([sql.get(copied..=at).unwrap_or_default(), " "]);
+                (copied, at) = (at + 1, at + 1);
+                continue;
+            }
+            (b'-', b'-') => line_comment(text, at, true),
             (b'/', b'*') => match block_comment(text, at, true) {
                 Some(end) => end,
                 // The server reports a comment that never ends.
@@ -49,7 +55,7 @@ mod tests {
             ("a/* é\n/* \" */ */b--", "a    \n          b  "),
             ("DO $$ BEGIN --'\n END $$", "DO $$ BEGIN    \n END $$"),
             ("'it''s' -- a", "'it''s'     "),
-            ("n--1 -- a", "n--1     "),
+            ("n--1 -- a", "n- -1     "),
             ("---1", "    "),
         ] {
             assert_eq!(without_comments(sql), blanked);

@@ -100,7 +100,7 @@ pub(crate) use crate::sql::nesting::{is_ordinary, leaves_open};
 pub(crate) use crate::sql::parameter::{ParameterList, check_numbers, parameters};
 pub(crate) use crate::sql::parameters::choices::{Choice, choices};
 pub(crate) use crate::sql::parameters::constants::{
-    Constant, Source, sought_constants, stored_constants,
+    Constant, Source, sought_constants, stored_constants, with_parameters,
 };
 pub(crate) use crate::sql::parameters::copied::Copied;
 pub(crate) use crate::sql::parameters::doubles::{bare_doubles, with_casts, with_fewer_casts};

@@ -37,6 +37,8 @@ CHOICES = [
     "COALESCE(c, d, n)",
     "coalesce(CASE WHEN id = 1 THEN n ELSE d END, -1) + 1",
     "coalesce(n, 0) / 2",
+    "CASE WHEN id = 1 THEN (NULL) WHEN id = 3 THEN 1 ELSE d END",
+    "CASE WHEN id = 1 THEN 0 ELSE (CASE WHEN id = 2 THEN 1 ELSE coalesce(d, n) END) END",
 ]
 # `{}` is one of CHOICES.
 AROUND_CHOICES = [
@@ -98,6 +100,37 @@ class Amended(unittest.TestCase):
         with self.pool.scan("SELECT coalesce(d, 0), n / ? FROM amended WHERE id = 3", (Decimal("2.0"),)) as rows:
             self.assertEqual([tuple(row) for row in rows], [(2.25, 1.5)])
 
+    def test_a_cast_fits_its_place(self) -> None:
+        self.create("id INT PRIMARY KEY, n INT, d DOUBLE, t TEXT")
+        self.create("id INT PRIMARY KEY, n DOUBLE", "amended_other")
+        judge = sqlite3.connect(":memory:")
+        self.addCleanup(judge.close)
+        judge.execute("CREATE TABLE amended (id INT, n INT, d REAL, t TEXT)")
+        judge.execute("CREATE TABLE amended_other (id INT, n REAL)")
+        both = "FROM amended AS t JOIN amended_other AS u ON t.id = u.id"
+        for sql in (
+            "INSERT INTO amended VALUES (1, 7, 1.5, NULL), (2, 8, 2.5, NULL)",
+            "INSERT INTO amended_other VALUES (1, 1.5), (2, NULL)",
+            f"SELECT t.id, coalesce(u.n, t.n) {both} ORDER BY 1",
+            f"SELECT coalesce(u.n, 0), coalesce(t.n, 0) / 2 {both} GROUP BY coalesce(u.n, 0), coalesce(t.n, 0)",
+            "SELECT (d = 1.5), count(*) FROM amended GROUP BY d = 1.5 HAVING d = 1.5",
+            "SELECT " + "coalesce(" * 6 + "d" + ", 0)" * 6 + " FROM amended ORDER BY 1",
+            "UPDATE amended SET d = CASE WHEN id = 1 THEN 1 ELSE 0.5 END",
+            "UPDATE amended SET d = d * CASE WHEN id = 1 THEN 1 ELSE 0.5 END, t = 'a/b'",
+            "UPDATE amended SET d = CASE WHEN id = 1 THEN 0.25 ELSE 0.5 END / 2",
+            "UPDATE amended SET n = n + (SELECT coalesce(sum(n), 0) FROM amended WHERE id = 2) WHERE id = 1",
+            "SELECT coalesce(sum(n), 0), coalesce(sum(d), 0) FROM amended",
+        ):
+            for one in sql, "SELECT * FROM amended":
+                with self.subTest(sql=sql):
+                    self.assertEqual(sorted(self.rows(one)), sorted(judge.execute(one).fetchall()))
+        self.assertIs(type(self.rows("SELECT coalesce(sum(n), 0) FROM amended")[0][0]), int)
+
+    def test_a_text_that_looks_like_a_number_keeps_its_bucket(self) -> None:
+        self.create("k TEXT PRIMARY KEY")
+        for key in "1.5", "4", "2026-01-02":
+            self.assertRegex(self.rows(f"EXPLAIN SELECT k FROM amended WHERE k = '{key}'")[-1][0], r"^buckets = \[\d+\]$")
+
     def test_a_procedure_is_amended_too(self) -> None:
         self.create("k DECIMAL PRIMARY KEY, d DOUBLE, total DOUBLE")
         self.pool.exec("INSERT INTO amended VALUES (1.00, 2.75, 0)")
@@ -126,6 +159,8 @@ class Amended(unittest.TestCase):
                     ("SELECT n FROM amended WHERE k IN (?, 0.5) AND n > 0", float(n)),
                     ("SELECT n FROM amended WHERE (k, n) = (CAST(? AS decimal), ?)", str(n), n),
                     (f"SELECT n FROM amended WHERE k = {n}.0",),
+                    (f"SELECT n FROM amended WHERE n--1 > 0 AND k = '{n}'",),
+                    (f"SELECT n FROM amended_time WHERE k = '{time.date()}'",),
                     ("SELECT n FROM amended_time WHERE k = ?", time),
                     (f"SELECT n FROM amended_time WHERE k = '{time.isoformat()}'",),
                 ],
@@ -148,6 +183,7 @@ class Amended(unittest.TestCase):
             "INSERT INTO amended SELECT id, '{}' FROM amended_text",
             "INSERT INTO amended SELECT id, ? FROM amended_text",
             "INSERT INTO amended SELECT id, hash::uuid FROM amended_text",
+            "INSERT INTO amended SELECT id, max(hash) OVER w FROM amended_text WINDOW w AS ()",
         ]
         for text, sql, run in product((SOUND, DAMAGING), copies, (self.rows, self.in_batch)):
             with self.subTest(sql=sql, text=text, way=run.__name__):

@@ -23,7 +23,7 @@ use crate::postgres::statements::{ToDescribe, Typing};
 use crate::postgres::value::encode::is_changed_text;
 use crate::sql::{
     Choice, Constant, Copied, Insertions, Source, Target, choices, names, procedure_body,
-    sought_constants, stored_constants, with_numbered_marks,
+    sought_constants, stored_constants, with_numbered_marks, with_parameters,
 };
 use crate::value::time::parse_timestamp;
 
@@ -53,10 +53,8 @@ fn has_several_forms(constant: &Constant<'_>, types: &[u32]) -> bool {
     cast.unwrap_or_else(|| match constant.source {
         Source::Parameter(_) => cast_of_key(constant, types).is_some(),
         Source::Number(text) => text.contains(['.', 'e', 'E']),
-        // A string of digits, or a date, is more likely a key of the type TEXT.
         Source::Text(text) => {
-            text.contains('.') && text.parse::<f64>().is_ok()
-                || text.get(..16).and_then(parse_timestamp).is_some()
+            text.parse::<f64>().is_ok() || text.get(..10).and_then(parse_timestamp).is_some()
         }
     })
 }
@@ -71,6 +69,16 @@ fn cast_of_key(constant: &Constant<'_>, types: &[u32]) -> Option<&'static str> {
         Type::TIMESTAMPTZ => Some("::datetime"),
         _ => None,
     }
+}
+
+/// Returns the cast that a choice needs, which has its true type and the one that the server takes.
+fn cast_for(choice: &Choice, types: [u32; 2]) -> Option<&'static str> {
+    let rank = |kind| NUMBERS.iter().position(|(one, _)| one.oid() == kind);
+    let [Some(wanted @ 1..), Some(taken)] = types.map(rank) else {
+        return None;
+    };
+    // The values of the results keep their types, so one that is an integer would be divided as such.
+    (taken < wanted || taken == wanted && choice.may_be_divided).then(|| NUMBERS[wanted].1)
 }
 
 fn is_changed_literal(constant: &Constant<'_>) -> bool {
@@ -139,7 +147,7 @@ impl PostgresSession {
             types: &said.params,
             call,
         };
-        let mut text = probes.with_true_types(numbered.clone())?;
+        let (mut text, mut stored) = (probes.with_true_types(numbered.clone())?, None);
         // Only a write has this, and only with `crash_guard`.
         if asked.kind.uuids.is_some() {
             let doubles = match probes.stored_doubles(&numbered)? {
@@ -150,15 +158,13 @@ impl PostgresSession {
                 Some(text) => text,
                 None => return Ok(Err(copied_uuids())),
             };
-            asked.typing.stored_doubles = doubles;
+            stored = Some(doubles);
         }
         if said.tables != Tables::Global {
-            let mut added = Insertions::default();
-            for constant in sought_constants(&text, |one| has_several_forms(one, &said.params)) {
-                let cast = cast_of_key(&constant, &said.params).unwrap_or_default();
-                constant.unroute(&text, cast, &mut added);
-            }
-            text = added.apply(&text);
+            text = probes.with_keys_unrouted(&text)?;
+        }
+        if let Some(doubles) = stored {
+            asked.typing.stored_doubles = doubles;
         }
         Ok(Ok((text != numbered).then_some(text)))
     }
@@ -186,35 +192,66 @@ impl Probes<'_> {
         Ok(said.into_iter().map(Result::ok).collect())
     }
 
+    /// Returns the text with an expression for each key that has several forms.
+    fn with_keys_unrouted(&mut self, text: &str) -> Result<String> {
+        let sought = sought_constants(text, |one| has_several_forms(one, self.types));
+        // A string takes the type of its column, and so does a parameter in its place.
+        let is_string = |one: &&Constant<'_>| {
+            matches!(one.source, Source::Text(_)) && one.is_cast_to(&[]).is_none()
+        };
+        let (strings, mut keys): (Vec<_>, Vec<_>) = sought.iter().partition(is_string);
+        if !strings.is_empty() {
+            let own = self.types.len();
+            let said = self.describe(&[with_parameters(text, &strings, own + 1)])?;
+            let types = said
+                .iter()
+                .flatten()
+                .flat_map(|said| said.params.get(own..));
+            let mut types = types.flatten().map(|kind| Type::from_oid(*kind));
+            let has_one_form = |kind| matches!(kind, Some(Some(Type::TEXT | Type::INT8)));
+            keys.extend(strings.into_iter().filter(|_| !has_one_form(types.next())));
+        }
+        let mut added = Insertions::default();
+        for key in keys {
+            let cast = cast_of_key(key, self.types).unwrap_or_default();
+            key.unroute(text, cast, &mut added);
+        }
+        Ok(added.apply(text))
+    }
+
     /// Returns the text with a cast behind each CASE and COALESCE that could lose a fraction.
     fn with_true_types(&mut self, mut text: String) -> Result<String> {
         if !names(&text, "case") && !names(&text, "coalesce") {
             return Ok(text);
         }
         for _ in 0..MOST_ROUNDS {
-            let (all, mut added) = (choices(&text), Insertions::default());
-            let open: Vec<_> = all.iter().filter(|one| !one.is_cast).collect();
-            let found = self.types_of(&text, &open)?;
-            // The values of the results keep their types, so one that is an integer would be divided as such.
-            let divides = text.contains('/');
-            let casts = open.iter().zip(found).filter_map(|(choice, types)| {
-                let rank = |kind| NUMBERS.iter().position(|(one, _)| one.oid() == kind);
-                let [Some(wanted @ 1..), Some(taken)] = types?.map(rank) else {
-                    return None;
-                };
-                (taken < wanted || taken == wanted && divides).then(|| (*choice, NUMBERS[wanted].1))
+            let all = choices(&text);
+            let open = Vec::from_iter((0..all.len()).filter(|at| !all[*at].is_settled));
+            let found = self.types_of(&text, &Vec::from_iter(open.iter().map(|at| &all[*at])))?;
+            let mut own = vec![None; all.len()];
+            for (at, types) in open.iter().zip(found) {
+                own[*at] = types.and_then(|types| cast_for(&all[*at], types));
+            }
+            let casts = (all.iter().enumerate()).filter_map(|(at, choice)| {
+                Some((choice, own[choice.repeated(&all).unwrap_or(at)]?))
             });
             let casts: Vec<_> = casts.collect();
-            for choice in &all {
-                let own =
-                    |(one, _): &&(&Choice, _)| std::ptr::eq(*one, choice) || choice.repeats(one);
-                if let Some((_, kind)) = casts.iter().find(own) {
-                    choice.add_cast(kind, &mut added);
+            let with_casts = |has_doubles: bool| {
+                let mut added = Insertions::default();
+                for (choice, kind) in &casts {
+                    let is_double = has_doubles && choice.has_literal_fraction;
+                    choice.add_cast(if is_double { "double" } else { kind }, &mut added);
                 }
-            }
-            text = added.apply(&text);
+                added.apply(&text)
+            };
+            // A probe takes 0.5 for a decimal, which cannot be stored in a column of doubles.
+            let both = [false, true].map(with_casts);
+            let has_doubles =
+                both[0] != both[1] && matches!(self.describe(&both)?[..], [None, Some(_)]);
+            let count = own.iter().flatten().count();
+            text = both[usize::from(has_doubles)].clone();
             // A column of a subquery has a new type now, which may change that of another choice.
-            if casts.is_empty() || casts.len() == open.len() {
+            if count == 0 || count == open.len() {
                 break;
             }
         }
@@ -236,10 +273,17 @@ impl Probes<'_> {
         };
         let pairs =
             |said: Option<Response>| Some(said?.params.get(own..)?.as_chunks::<2>().0.to_vec());
-        if let Some(all) = pairs(self.describe(&[probe(choices)])?.pop().flatten()) {
+        let may_go_alone = (2..=MOST_PROBES).contains(&choices.len());
+        // Each probe makes its expression deeper, and the server's parser crashes at a certain depth.
+        let are_nested = choices
+            .array_windows()
+            .any(|[one, next]| one.contains(next));
+        if !(are_nested && may_go_alone)
+            && let Some(all) = pairs(self.describe(&[probe(choices)])?.pop().flatten())
+        {
             return Ok(all.into_iter().map(Some).collect());
         }
-        if !(2..=MOST_PROBES).contains(&choices.len()) {
+        if !may_go_alone {
             return Ok(Vec::new());
         }
         // One that repeats an expression of GROUP BY spoils its probe.

@@ -46,6 +46,17 @@ impl Constant<'_> {
     }
 }
 
+/// Returns the text with parameters from `$first` on in place of some of its constants, which are in order.
+pub(crate) fn with_parameters(sql: &str, constants: &[&Constant<'_>], first: usize) -> String {
+    let (mut text, mut from) = (String::with_capacity(sql.len()), 0);
+    for (constant, number) in constants.iter().zip(first..) {
+        let before = sql.get(from..constant.bytes.start).unwrap_or_default();
+        text.extend([before, &format!(" ${number} ")]);
+        from = constant.bytes.end;
+    }
+    text + sql.get(from..).unwrap_or_default()
+}
+
 /// A constant that a write stores.
 #[derive(Debug)]
 pub(crate) struct Stored<'a> {
@@ -165,11 +176,10 @@ impl Terms<'_> {
             let term =
                 (self.term_at(first)).filter(|one| (one.first, one.last) == (first, last))?;
             let group = self.groups.get(term.group).filter(|one| !one.is_case)?;
-            let is_condition = matches!(term.clause, Clause::Other | Clause::List);
             match term.link {
                 Some((Link::List | Link::Compared(Comparison::Equal), _)) => {
                     let equals = self.text(term.joint) == "=" || self.is_word(term.joint, &["in"]);
-                    return Some(is_condition && equals);
+                    return Some(equals && self.outermost(first, false)?.is_filter);
                 }
                 None if term.clause == Clause::List && term.group > 0 => {
                     (first, last) = (group.open, group.close);
@@ -210,6 +220,7 @@ mod tests {
             "UPDATE t SET a = $1, b = CASE WHEN k = 1 THEN 2 END WHERE k = {($1)::decimal} AND k = abs($2)::int",
             "SELECT a FROM t JOIN u ON (k = {$1}) WHERE k = coalesce($1, $1) AND k = 1 - 2",
             "INSERT INTO t VALUES ($1, 2)",
+            "SELECT (a = 1), CAST(a = 1 AS text) FROM t WHERE (k = {1} OR b) GROUP BY a = 1 HAVING (a = 1) AND a = 1",
             "DO $$ BEGIN DELETE FROM t WHERE k = $1; DELETE FROM u WHERE k = $1; END $$",
         ] {
             let sql = wanted.replace(['{', '}'], "");

@@ -109,7 +109,10 @@ impl Terms<'_> {
     fn selected(&self, position: usize, first: usize, last: usize) -> Option<Selected> {
         use TokenKind::{Dot, Operator, QuotedName, Word};
         let is_name = matches!(self.kind(last)?, Word | QuotedName);
-        let has_alias = is_name && last > first && !matches!(self.kind(last - 1)?, Dot | Operator);
+        let has_alias = is_name
+            && last > first
+            && !matches!(self.kind(last - 1)?, Dot | Operator)
+            && !self.is_word(last - 1, &["over"]);
         let alias = match has_alias {
             true => 1 + usize::from(self.is_word(last - 1, &["as"])),
             false => 0,

@@ -87,6 +87,8 @@ pub(super) struct Term {
     pub(super) column: usize,
     /// Whether its clause has the rows of an INSERT.
     pub(super) is_inserted: bool,
+    /// Whether its clause is a WHERE or an ON.
+    pub(super) is_filter: bool,
     pub(super) arithmetic: Operators,
     pub(super) has_other_operator: bool,
     pub(super) link: Option<(Link, usize)>,
@@ -132,6 +134,7 @@ struct Level {
     clause: Clause,
     column: usize,
     inserts: bool,
+    filters: bool,
     /// Whether the next `=` assigns.
     assigns: bool,
     open: Option<usize>,
@@ -189,7 +192,7 @@ impl Level {
             "when" if !is_case => Clause::Other,
             _ => return,
         };
-        self.column = 0;
+        (self.column, self.filters) = (0, matches!(word, "where" | "on"));
     }
 }
 
@@ -314,6 +317,7 @@ impl<'a> Terms<'a> {
             clause: level.clause,
             column: level.column,
             is_inserted: level.inserts,
+            is_filter: level.filters,
             joint: level.joint,
             link: pending.map(|(link, _, earlier)| (link, earlier)),
             ..Term::default()
@@ -345,6 +349,21 @@ impl<'a> Terms<'a> {
 
     pub(super) fn term_at(&self, at: usize) -> Option<&Term> {
         self.terms.get((*self.owners.get(at)?)?)
+    }
+
+    /// Returns the term around a token that stands in a clause, and not in parentheses. `leaves_case` also goes out of a CASE.
+    pub(super) fn outermost(&self, at: usize, leaves_case: bool) -> Option<&Term> {
+        let mut term = self.term_at(at)?;
+        for _ in 0..MOST {
+            let group = self.groups.get(term.group)?;
+            if term.clause != Clause::List || term.group == 0 {
+                return Some(term);
+            }
+            term = self
+                .term_at(group.open)
+                .filter(|_| leaves_case || !group.is_case)?;
+        }
+        None
     }
 
     /// Returns the last token of the group that a token opens.
