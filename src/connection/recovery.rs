@@ -233,7 +233,8 @@ impl RecoveringSession {
                     if let (Some(reporter), Some(began)) = (&mut self.reporter, began) {
                         reporter.leased(began, lease.as_ref().ok());
                     }
-                    let lease = lease.inspect_err(|_| self.lose_unbegun())?;
+                    let lease = lease.inspect_err(|_| self.lose_unbegun());
+                    let lease = lease.map_err(|error| retries.with_reason(error))?;
                     self.is_replaced = true;
                     self.lease.insert(with_inbox(lease, &self.inbox))
                 }
@@ -323,7 +324,7 @@ impl RecoveringSession {
             if let Err(error) = &failed {
                 self.note_settings(sql, Some(error), was_in_transaction);
             }
-            failed?;
+            failed.map_err(|error| retries.with_reason(error))?;
         }
     }
 
@@ -473,6 +474,7 @@ impl RecoveringSession {
         };
         self.lease = None;
         retries.refused_by.clear();
+        retries.refusal = Some(error.copy());
         let backoff = retries.backoff.get_or_insert_with(retry_backoff);
         backoff
             .pause(&call.at_most(patience))
@@ -583,11 +585,20 @@ pub(super) struct Retries<'a> {
     /// The instances that cannot run the statement now, and until when it waits for one that can.
     refused_by: Vec<Arc<str>>,
     patience: Option<Deadline>,
+    /// The reason for which it has last waited for one.
+    refusal: Option<Error>,
     /// How long the statement has waited for the lock before.
     waited: Duration,
 }
 
 impl<'a> Retries<'a> {
+    /// Returns the reason of the statement's wait in place of a timeout that has ended the next attempt before it was sent.
+    #[cold]
+    fn with_reason(&mut self, error: Error) -> Error {
+        let is_bare = (error.kind(), error.outcome()) == (ErrorKind::Timeout, Outcome::NotSent);
+        self.refusal.take().filter(|_| is_bare).unwrap_or(error)
+    }
+
     /// Returns the pauses and the limits of the wait for a lock. `timeout` counts from the first call of this method.
     fn busy(&mut self, timeout: Duration, call: &Call<'a>) -> &mut (Backoff, Call<'a>) {
         self.busy.get_or_insert_with(|| {

@@ -9,7 +9,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::logging::{Logger, Notice};
 use crate::pool::inbox::{Inbox, Notification};
 use crate::postgres::options::{ConnectOptions, PrepareObserver};
-use crate::postgres::picodata::outcome::FULL;
+use crate::postgres::picodata::outcome::lacks_room;
 use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::server_error::ServerError;
 
@@ -38,7 +38,7 @@ impl Unasked {
 
     /// Tells the other sessions of the pool if an error concerns them.
     pub(crate) fn note_error(&self, error: &ServerError) {
-        if error.message.starts_with(FULL) {
+        if lacks_room(error) {
             self.refused_statements.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -134,6 +134,8 @@ impl Evidence {
             Atomicity::Picodata(Reach::Nowhere) => true,
             _ if is_about_connection(answer) => false,
             Atomicity::NoStatement => true,
+            // The driver's own texts are sent before it knows which server it has.
+            _ if self.completed == 0 && picodata::lacks_room(answer) => true,
             // Such an error can arrive at any moment, also after the commit.
             _ if answer.is_fatal => false,
             Atomicity::Postgres(commits) => self.proof(answer, commits).is_some(),

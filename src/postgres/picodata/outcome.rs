@@ -55,7 +55,11 @@ impl Reach {
 }
 
 /// The refusal of a text by an instance that keeps `pg_statement_max` statements already; see `room`.
-pub(crate) const FULL: &str = "Statement storage is full.";
+const FULL: &str = "Statement storage is full.";
+
+pub(crate) fn lacks_room(answer: &ServerError) -> bool {
+    &*answer.code == INTERNAL_ERROR && answer.message.starts_with(FULL)
+}
 
 pub(crate) fn is_full(error: &Error) -> bool {
     error.message().starts_with(FULL) && error.outcome() != Outcome::Unknown
@@ -88,7 +92,6 @@ const NOT_PLANNED: &[&str] = &[
     "unexpected expression of type ",
     "invalid parameters usage",
     UNKNOWN_STATEMENT,
-    FULL,
     "Couldn't find portal '",
 ];
 

@@ -135,7 +135,7 @@ fn a_stale_statement_is_prepared_again_unless_a_part_may_have_run() {
         if let Err(error) = again {
             assert_eq!(
                 (error.kind(), error.sqlstate()),
-                (ErrorKind::Database, Some("XX000"))
+                (ErrorKind::Busy, Some("XX000"))
             );
             assert_eq!(
                 error.message(),

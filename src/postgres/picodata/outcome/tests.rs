@@ -155,7 +155,7 @@ fn the_error_texts_of_26_1_are_recognised() {
         (&rolled_back(null), null, constraint, false),
         (&rolled_back(division), division, other, false),
         (division, division, other, false),
-        (outdated, outdated, other, true),
+        (outdated, outdated, busy, true),
         (dropped, dropped, busy, true),
         (no_plan, no_plan, busy, false),
     ] {
