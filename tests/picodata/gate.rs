@@ -341,8 +341,7 @@ fn a_statement_waits_while_its_bucket_may_be_moving() {
             holds(pool, INSERT, last);
             holds(pool, UPDATE, last);
             holds(pool, SELECT, first);
-            let on_replicas = format!("{COUNT} OPTION (read_preference = any)");
-            for sql in WIDE[1..].iter().chain([&&*on_replicas]) {
+            for sql in WIDE {
                 is_held(reason, || pool.within(BRIEFLY).exec(sql, ()));
             }
             is_held(reason, || {
@@ -352,7 +351,6 @@ fn a_statement_waits_while_its_bucket_may_be_moving() {
             });
             pool.exec(SELECT, (later,)).unwrap();
             pool.exec(UPDATE, (staying,)).unwrap();
-            assert_eq!(pool.query_row::<(i64,)>(COUNT, ()).unwrap(), (0,));
         }
         // Some have left, and no instance knows it yet.
         (0..3).for_each(|index| cluster.freeze_bucket_maps(index, true));

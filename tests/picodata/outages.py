@@ -162,7 +162,10 @@ class Moves(WithRows):
             sql = "SELECT count(*) FROM item WHERE id < 60 AND n = (SELECT n FROM item WHERE id = ?)"
             return "found" if pool.query_row(sql, (next(old),)) == (len(KEYS),) else "missed"
 
-        with repeated(*[write] * 8, *[read] * 4, update, compare, pause=0.05) as results:
+        def count() -> str:
+            return "found" if pool.query_row("SELECT count(*) FROM item WHERE id < 60") == (len(KEYS),) else "missed"
+
+        with repeated(*[write] * 8, *[read] * 4, update, compare, count, pause=0.05) as results:
             time.sleep(1)
             change()
             self.cluster.wake_rebalancer()

@@ -318,7 +318,7 @@ impl ClusterGate {
         let all = || tier.replicasets.iter();
         // The replicasets of the statement, if they are known.
         let owners: Option<Vec<&Replicaset>> = match (&needs.span, obstacles.map()) {
-            (span, _) if span.is_wide() || tier.replicasets.len() == 1 => Some(all().collect()),
+            (span, _) if *span == Span::All || tier.replicasets.len() == 1 => Some(all().collect()),
             (Span::Keys(ranges), Some(map)) => {
                 let buckets = ranges.iter().cloned().flatten();
                 let owners: BTreeSet<_> = buckets.filter_map(|one| map.replicaset(one)).collect();

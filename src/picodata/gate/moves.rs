@@ -197,10 +197,8 @@ impl View {
         let (ranges, map) = match (span, &self.map) {
             (Span::Keys(ranges), Some(map)) => (ranges, map),
             (Span::Nothing, _) => return Some(Vec::new()),
-            // A few keys can have the buckets from 1 on, too.
-            (Span::Pinned(count), Some(map)) if map.bucket_count() == Some(*count) => {
-                return Some(Vec::new());
-            }
+            // A write or a subquery on all replicasets misses rows. A plain query pins the buckets of each, and can deadlock
+            // with a move, which needs two of them.
             _ => return None,
         };
         let leaving = self.dues().filter_map(|(replicaset, share, due)| {

@@ -4,14 +4,12 @@
 use std::collections::HashSet;
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::error::{Error, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::socket::Raw;
 use crate::postgres::kind::Kind;
-use crate::postgres::picodata::needs::{Needs, Span, is_keyed_by_form};
-use crate::postgres::picodata::own_writes::Tables;
+use crate::postgres::picodata::needs::{Needs, Span, Spread, is_keyed_by_form};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::postgres::session::steps::Steps;
@@ -94,36 +92,6 @@ impl Passes {
         let given = self.given.iter().find(|(its, _)| its.as_ref() == tier);
         let current = given.filter(|_| self.epoch == self.gate.epoch());
         current.map_or(Pass::None, |(_, pass)| *pass)
-    }
-}
-
-/// Which buckets a prepared statement has, as far as the session has found out.
-#[derive(Default)]
-pub(crate) struct Spread(AtomicU8);
-
-impl Spread {
-    const UNUSED: u8 = 0;
-    /// It has run once. Only a statement that comes again is worth an EXPLAIN.
-    const USED: u8 = 1;
-    const KEYED: u8 = 2;
-    const WIDE: u8 = 3;
-    const GLOBAL: u8 = 4;
-
-    pub(crate) fn of(sql: &str, kind: &Kind, tables: &Tables) -> Self {
-        Spread(AtomicU8::new(match tables {
-            Tables::Global if !is_call(sql) => Spread::GLOBAL,
-            Tables::OfTier(_) if is_keyed_by_form(sql, kind) => Spread::KEYED,
-            _ => Spread::UNUSED,
-        }))
-    }
-
-    #[inline]
-    fn get(&self) -> u8 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    fn set(&self, value: u8) {
-        self.0.store(value, Ordering::Relaxed);
     }
 }
 
@@ -259,7 +227,7 @@ impl PostgresSession {
         if pass == Pass::None {
             let needs = self.needs_of(run, kind, tier, call)?;
             gate.admit((run, &needs), self, call)?;
-            return Ok(needs.span.is_wide());
+            return Ok(needs.span == Span::All);
         }
         let Some(known) = prepared else {
             return Ok(!is_keyed_by_form(run.sql, kind));
@@ -271,7 +239,7 @@ impl PostgresSession {
                 known.spread.set(match span {
                     // Its parameters have ruled out every bucket.
                     Span::Nothing if tier.is_some() => Spread::USED,
-                    span if span.is_wide() => Spread::WIDE,
+                    Span::All => Spread::WIDE,
                     _ => Spread::KEYED,
                 });
             }

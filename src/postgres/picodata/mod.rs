@@ -7,7 +7,7 @@
 //! | `outcome` | the proofs that a statement was not applied |
 //! | `amend` | changes or refuses a text for which the server would get a value wrong |
 //! | `doubles` | the text that keeps the fraction of a parameter |
-//! | `gate` | holds back a statement that the cluster would get wrong; `needs`: the buckets of a statement |
+//! | `gate` | holds back a statement that the cluster would get wrong; `needs`: the buckets of a statement; `explain`: asks for them |
 //! | `leader` | holds back a write to a global table while there is no raft leader |
 //! | `own_writes` | what the pool has written to global tables; `catch_up`: waits until an instance has it |
 //! | `refused` | retries a statement that an instance cannot run yet; `one_bucket`: whether a write has only one part |
@@ -22,6 +22,7 @@ pub(super) mod amend;
 pub(crate) mod bucket_counts;
 pub(crate) mod catch_up;
 pub(super) mod doubles;
+mod explain;
 pub(crate) mod gate;
 mod gathered;
 pub(super) mod guard;

@@ -14,7 +14,7 @@ use crate::postgres::kind::Kind;
 use crate::postgres::message::{self, SYNC_SIZE};
 use crate::postgres::own_types::{self, OwnTypes};
 use crate::postgres::picodata::doubles;
-use crate::postgres::picodata::gate::Spread;
+use crate::postgres::picodata::needs::Spread;
 use crate::postgres::picodata::outcome::is_full;
 use crate::postgres::picodata::own_writes::Tables;
 use crate::postgres::response::{

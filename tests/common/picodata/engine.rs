@@ -163,14 +163,7 @@ impl Engine {
                 if is_local { "off" } else { "on" }
             )];
         }
-        let motion = plan
-            .inserts
-            .then(|| "  motion [policy: segment([ref(id)]), program: ReshardIfNeeded]".to_owned());
-        ["projection".to_owned()]
-            .into_iter()
-            .chain(motion)
-            .chain([buckets])
-            .collect()
+        vec!["projection".to_owned(), buckets]
     }
 
     pub fn facts(&self) -> MutexGuard<'_, Facts> {
