@@ -182,16 +182,17 @@ mod linux_calls {
     /// acknowledgement before it sends the second of two small responses.
     const DELAYED: Duration = Duration::from_millis(40);
 
-    /// Returns the least time of several runs, so that a busy machine makes no difference.
-    fn least(mut once: impl FnMut() -> Duration) -> Duration {
-        (0..20).map(|_| once()).min().unwrap()
+    /// Returns the time of the first run that is quick enough, or of one more. A delay slows every run, and a busy machine only most.
+    fn quickest(mut once: impl FnMut() -> Duration) -> Duration {
+        let quick = (0..1000).map(|_| once()).find(|time| *time < DELAYED);
+        quick.unwrap_or_else(once)
     }
 
     #[test]
     fn no_response_waits_for_a_tcp_acknowledgement() {
         let cluster = Cluster::start(1);
         let url = format!("dqlite://{}/test", cluster.address(0));
-        let first = least(|| {
+        let first = quickest(|| {
             let start = Instant::now();
             let pool = Pool::open(&url).unwrap();
             select(&pool).unwrap();
@@ -200,7 +201,7 @@ mod linux_calls {
         assert!(first < DELAYED, "the first row of a pool took {first:?}");
 
         let pool = Pool::open(&url).unwrap();
-        let further = least(|| {
+        let further = quickest(|| {
             let _held = pool.acquire().unwrap();
             let start = Instant::now();
             select(&pool).unwrap();
