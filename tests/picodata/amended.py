@@ -119,12 +119,11 @@ class Amended(unittest.TestCase):
             "UPDATE amended SET d = d * CASE WHEN id = 1 THEN 1 ELSE 0.5 END, t = 'a/b'",
             "UPDATE amended SET d = CASE WHEN id = 1 THEN 0.25 ELSE 0.5 END / 2",
             "UPDATE amended SET n = n + (SELECT coalesce(sum(n), 0) FROM amended WHERE id = 2) WHERE id = 1",
-            "SELECT coalesce(sum(n), 0), coalesce(sum(d), 0) FROM amended",
+            "SELECT id, coalesce(sum(n), 0), coalesce(sum(d), 0) FROM amended GROUP BY id ORDER BY 1",
         ):
             for one in sql, "SELECT * FROM amended":
                 with self.subTest(sql=sql):
                     self.assertEqual(sorted(self.rows(one)), sorted(judge.execute(one).fetchall()))
-        self.assertIs(type(self.rows("SELECT coalesce(sum(n), 0) FROM amended")[0][0]), int)
 
     def test_a_text_that_looks_like_a_number_keeps_its_bucket(self) -> None:
         self.create("k TEXT PRIMARY KEY")

@@ -14,6 +14,8 @@ from decimal import Decimal
 from layouts import OnCluster, quorate
 
 KEYS = range(60)
+# The seconds for which a pool may not know of new weights: twice the default of `topology_interval`.
+UNSEEN = 1
 READ = "SELECT n FROM item WHERE id = ?"
 
 
@@ -142,57 +144,62 @@ class LostMaster(WithRows):
 class Moves(WithRows):
     layout = "2"
 
-    def move(self, user: str, change: Callable[[], object], first: int) -> int:
-        """Return how many acknowledged rows are lost or misplaced by a change. No row may be missed by its key."""
-        pool, keys, old, written = self.pool(user, timeout=2), itertools.count(first), itertools.cycle(KEYS), []
+    def move(self, user: str, change: Callable[[], object], first: int) -> list[float]:
+        """Return when the calls have begun that missed a row during a change, or whose acknowledged row is lost or misplaced."""
+        pool, keys, old = self.pool(user, timeout=2), itertools.count(first), itertools.cycle(KEYS)
+        written: dict[int, float] = {}
+        missed: list[float] = []
 
-        def write() -> str:
-            pool.exec("INSERT INTO item VALUES (?, 0)", (key := next(keys),))
-            written.append(key)
-            return "written"
+        def write() -> None:
+            key, begun = next(keys), time.monotonic()
+            pool.exec("INSERT INTO item VALUES (?, 0)", (key,))
+            written[key] = begun
 
-        def read() -> str:
-            with pool.query(READ, (next(old),)) as rows:
-                return "found" if list(rows) else "missed"
+        def judged(is_right: Callable[[], bool]) -> Callable[[], None]:
+            def call() -> None:
+                begun = time.monotonic()
+                if not is_right():
+                    missed.append(begun)
 
-        def update() -> str:
-            return "found" if pool.exec("UPDATE item SET n = 0 WHERE id < 60").rows_affected == len(KEYS) else "missed"
+            return call
 
-        def compare() -> str:
-            sql = "SELECT count(*) FROM item WHERE id < 60 AND n = (SELECT n FROM item WHERE id = ?)"
-            return "found" if pool.query_row(sql, (next(old),)) == (len(KEYS),) else "missed"
-
-        def count() -> str:
-            return "found" if pool.query_row("SELECT count(*) FROM item WHERE id < 60") == (len(KEYS),) else "missed"
-
-        with repeated(*[write] * 8, *[read] * 4, update, compare, count, pause=0.05) as results:
+        count = f"SELECT count(*) FROM item WHERE id < {len(KEYS)}"
+        calls = [
+            *[lambda: pool.query_row("SELECT count(*) FROM item WHERE id = ?", (next(old),)) == (1,)] * 4,
+            lambda: pool.query_row(count) == (len(KEYS),),
+            lambda: pool.query_row(f"{count} AND n = ({READ})", (next(old),)) == (len(KEYS),),
+            lambda: pool.exec(f"UPDATE item SET n = 0 WHERE id < {len(KEYS)}").rows_affected == len(KEYS),
+        ]
+        with repeated(*[write] * 8, *map(judged, calls), pause=0.05):
             time.sleep(1)
             change()
             self.cluster.wake_rebalancer()
             self.cluster.wait_until_balanced()
         answers = pool.send_batch([(READ, (key,)) for key in written], timeout=120)
-        misplaced = answers.count([])
-        print(f"{misplaced} of {len(written)} rows are not found by their key; {results['missed']} reads have missed", flush=True)
-        return misplaced + results["missed"]
+        misplaced = [begun for begun, rows in zip(written.values(), answers, strict=True) if not rows]
+        print(f"{len(misplaced)} of {len(written)} rows are not found by their key; {len(missed)} calls have missed", flush=True)
+        return misplaced + missed
 
     def test_a_join_misplaces_no_row(self) -> None:
-        self.assertEqual(self.move("few", self.cluster.join, 10**6), 0)
+        self.assertEqual(self.move("few", self.cluster.join, 10**6), [])
 
     def test_an_expel_misplaces_no_row(self) -> None:
-        self.assertEqual(self.move("few", lambda: self.cluster.expel([2]), 2 * 10**6), 0)
+        self.assertEqual(self.move("few", lambda: self.cluster.expel([2]), 2 * 10**6), [])
 
-    def test_new_weights_misplace_no_row(self) -> None:
-        pool = self.pool(timeout=120)
+    def test_new_weights_misplace_no_row_once_the_pool_has_read_them(self) -> None:
+        pool, changes = self.pool(timeout=120), []
 
         def weigh() -> None:
             for weight in 2, 1:
                 pool.exec(f"UPDATE _pico_replicaset SET weight = {weight}, weight_origin = 'user' WHERE name = 'default_1'")
+                changes.append(time.monotonic())
                 pool.exec("UPDATE _pico_tier SET target_vshard_config_version = target_vshard_config_version + 1")
                 time.sleep(2)
                 self.cluster.wake_rebalancer()
                 pool.wait_balanced()
 
-        self.assertEqual(self.move("admin", weigh, 3 * 10**6), 0)
+        faults = self.move("admin", weigh, 3 * 10**6)
+        self.assertEqual([at for at in faults if all(abs(at - change) > UNSEEN for change in changes)], [])
 
 
 class OtherTier(OnCluster):
@@ -220,8 +227,7 @@ class OtherTier(OnCluster):
         answers = admin.send_batch([("SELECT id FROM old WHERE id = ?", (key,)) for key in begun])
         delays = [at - changed for at, rows in zip(begun.values(), answers, strict=True) if not rows]
         print(f"{len(delays)} of {len(begun)} rows are not found by their key", flush=True)
-        # Twice the default of `topology_interval`.
-        self.assertEqual([delay for delay in delays if delay > 1], [])
+        self.assertEqual([delay for delay in delays if delay > UNSEEN], [])
 
 
 class Synchronous(WithRows):

@@ -236,20 +236,26 @@ impl Probes<'_> {
                 Some((choice, own[choice.repeated(&all).unwrap_or(at)]?))
             });
             let casts: Vec<_> = casts.collect();
-            let with_casts = |has_doubles: bool| {
+            // A decimal cannot be assigned to a narrower column. There 0.5 is a double, and a sum needs no fraction.
+            let ways = [(false, false), (true, false), (false, true), (true, true)];
+            let mut texts = Vec::new();
+            for (has_doubles, spares_sums) in ways {
                 let mut added = Insertions::default();
-                for (choice, kind) in &casts {
+                for (choice, kind) in casts
+                    .iter()
+                    .filter(|(one, _)| !(spares_sums && one.has_sum))
+                {
                     let is_double = has_doubles && choice.has_literal_fraction;
                     choice.add_cast(if is_double { "double" } else { kind }, &mut added);
                 }
-                added.apply(&text)
+                texts.extend(Some(added.apply(&text)).filter(|new| !texts.contains(new)));
+            }
+            let accepted = match texts.len() {
+                1 => None,
+                _ => self.describe(&texts)?.iter().position(Option::is_some),
             };
-            // A probe takes 0.5 for a decimal, which cannot be stored in a column of doubles.
-            let both = [false, true].map(with_casts);
-            let has_doubles =
-                both[0] != both[1] && matches!(self.describe(&both)?[..], [None, Some(_)]);
+            text = texts.swap_remove(accepted.unwrap_or(0));
             let count = own.iter().flatten().count();
-            text = both[usize::from(has_doubles)].clone();
             // A column of a subquery has a new type now, which may change that of another choice.
             if count == 0 || count == open.len() {
                 break;

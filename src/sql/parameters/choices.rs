@@ -17,8 +17,6 @@ pub(crate) struct Choice {
     bytes: Range<usize>,
     /// The result whose type the server gives to the whole.
     deciding: Range<usize>,
-    /// The offsets of the results that are a `sum`.
-    sums: Vec<usize>,
     /// The offset of its SELECT, and that behind the GROUP BY that it belongs to.
     select: Option<usize>,
     grouping: Option<usize>,
@@ -28,6 +26,8 @@ pub(crate) struct Choice {
     pub(crate) is_settled: bool,
     /// Whether a result is a literal with a fraction, which the server would take for a double if the place needed one.
     pub(crate) has_literal_fraction: bool,
+    /// Whether a result is a sum, which counts as a decimal even for integers.
+    pub(crate) has_sum: bool,
     /// Whether its statement has a division.
     pub(crate) may_be_divided: bool,
 }
@@ -52,11 +52,7 @@ impl Choice {
     /// Adds the parameters `$number`, which gets its true type, and the next one, which gets the type that the server takes.
     pub(crate) fn add_probe(&self, sql: &str, number: usize, added: &mut Insertions) {
         let text = |bytes: &Range<usize>| sql.get(bytes.clone()).unwrap_or_default();
-        let (mut whole, deciding) = (text(&self.bytes).to_owned(), text(&self.deciding));
-        // A sum of integers counts as a decimal, but has no fraction to lose.
-        for at in self.sums.iter().map(|at| at - self.bytes.start) {
-            whole.replace_range(at..at + "sum".len(), "max");
-        }
+        let (whole, deciding) = (text(&self.bytes), text(&self.deciding));
         let test = format!("{whole} = ${number} AND ({deciding}) = ${}", number + 1);
         match self.grouping {
             Some(at) => added.insert(at, format!(" {test},")),
@@ -169,15 +165,6 @@ impl Terms<'_> {
             return None;
         }
         inner.extend(own);
-        let is_sum = |result: &&Range<usize>| {
-            self.is_word(result.start, &["sum"])
-                && self.close_of(result.start + 1).is_some_and(|close| {
-                    close + 1 == result.end || self.is_word(close + 1, &["over"])
-                })
-                && self
-                    .term_at(result.start)
-                    .is_some_and(|one| one.arithmetic.is_empty())
-        };
         let is_fraction =
             |at: usize| self.kind(at) == Some(TokenKind::Number) && self.text(at).contains('.');
         let start_of = |at: usize| Some(self.tokens.get(at)?.start);
@@ -185,11 +172,6 @@ impl Terms<'_> {
         Some(Choice {
             bytes: self.bytes(first, close)?,
             deciding: self.bytes(deciding.start, deciding.end - 1)?,
-            sums: Vec::from_iter(
-                all.iter()
-                    .filter(is_sum)
-                    .filter_map(|one| start_of(one.start)),
-            ),
             select: select.and_then(start_of),
             grouping,
             words: [true, false].map(|has_tables| self.words(first..close + 1, has_tables)),
@@ -197,6 +179,7 @@ impl Terms<'_> {
             has_literal_fraction: all
                 .iter()
                 .any(|one| one.clone().take(MOST).any(is_fraction)),
+            has_sum: all.iter().any(|one| self.is_word(one.start, &["sum"])),
             may_be_divided: false,
         })
     }
@@ -264,7 +247,7 @@ mod tests {
         let mut added = Insertions::default();
         all[0].add_probe(sql, 1, &mut added);
         let whole = &sql["SELECT ".len()..];
-        let test = format!("{} = $1 AND (0) = $2", whole.replace("sum", "max"));
+        let test = format!("{whole} = $1 AND (0) = $2");
         assert_eq!(
             added.apply(sql),
             format!("SELECT CASE WHEN {test} THEN {whole} END")
