@@ -25,8 +25,8 @@ class DiskNodes(Nodes):
     def options(self, index):
         return [*super().options(index), *self.arguments, *["--storage", self.modes[index]] * bool(self.modes[index])]
 
-    def connect(self, name="test"):
-        return closing(quorate.connect(self.url(name), autocommit=True, timeout=120))
+    def connect(self, name="test", **options):
+        return closing(quorate.connect(self.url(name), autocommit=True, timeout=120, **options))
 
     def figure(self, index, name):
         return metric(self.host_of(index), f"quorate_{name}")

@@ -152,7 +152,8 @@ def test_a_restarted_leader_needs_a_follower_that_is_far_behind(tmp_path, limit)
             nodes.kill(index)
         for index in leader, behind:
             nodes.launch(index)
-        with nodes.connect() as db:
+        # The leader opens its port only when it has read its log.
+        with nodes.connect(acquire_timeout=120) as db:
             fill(db, 1)
             assert count_right(db) == 160 * 1024
 
