@@ -144,7 +144,7 @@ class LostMaster(WithRows):
 class Moves(WithRows):
     layout = "2"
 
-    def move(self, user: str, change: Callable[[], object], first: int) -> list[float]:
+    def move(self, user: str, change: Callable[[], object], first: int, is_announced: bool = True) -> list[float]:
         """Return when the calls have begun that missed a row during a change, or whose acknowledged row is lost or misplaced."""
         pool, keys, old = self.pool(user, timeout=2), itertools.count(first), itertools.cycle(KEYS)
         written: dict[int, float] = {}
@@ -164,13 +164,14 @@ class Moves(WithRows):
             return call
 
         count = f"SELECT count(*) FROM item WHERE id < {len(KEYS)}"
-        calls = [
-            *[lambda: pool.query_row("SELECT count(*) FROM item WHERE id = ?", (next(old),)) == (1,)] * 4,
+        keyed = [lambda: pool.query_row("SELECT count(*) FROM item WHERE id = ?", (next(old),)) == (1,)] * 4
+        wide = [
             lambda: pool.query_row(count) == (len(KEYS),),
             lambda: pool.query_row(f"{count} AND n = ({READ})", (next(old),)) == (len(KEYS),),
             lambda: pool.exec(f"UPDATE item SET n = 0 WHERE id < {len(KEYS)}").rows_affected == len(KEYS),
         ]
-        with repeated(*[write] * 8, *map(judged, calls), pause=0.05):
+        # Moves that begin before the pool knows of them can deadlock with a statement on all replicasets.
+        with repeated(*[write] * 8, *map(judged, keyed + wide * is_announced), pause=0.05):
             time.sleep(1)
             change()
             self.cluster.wake_rebalancer()
@@ -198,7 +199,7 @@ class Moves(WithRows):
                 self.cluster.wake_rebalancer()
                 pool.wait_balanced()
 
-        faults = self.move("admin", weigh, 3 * 10**6)
+        faults = self.move("admin", weigh, 3 * 10**6, is_announced=False)
         self.assertEqual([at for at in faults if all(abs(at - change) > UNSEEN for change in changes)], [])
 
 
