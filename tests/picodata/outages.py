@@ -95,7 +95,10 @@ class Offline(WithRows):
         self.stop(1)
         self.addCleanup(self.start, 1)
         for key in range(6):
-            for sql, parameters in ("SELECT k FROM price WHERE k = ?", (Decimal(key),)), (f"DELETE FROM price WHERE k = {key}.0", ()):
+            for sql, *parameters in [
+                ("SELECT k FROM price WHERE k = ?", Decimal(key)),
+                (f"DELETE FROM price WHERE k = {key}.0",),
+            ]:
                 with self.assertRaisesRegex(quorate.Error, "default_2 has no instance online"):
                     pool.exec(sql, parameters, timeout=2)
 
@@ -145,7 +148,7 @@ class Moves(WithRows):
     layout = "2"
 
     def move(self, user: str, change: Callable[[], object], first: int, is_announced: bool = True) -> list[float]:
-        """Return when the calls have begun that missed a row during a change, or whose acknowledged row is lost or misplaced."""
+        """Return when the calls began that have missed a row during a change, or have lost or misplaced their own."""
         pool, keys, old = self.pool(user, timeout=2), itertools.count(first), itertools.cycle(KEYS)
         written: dict[int, float] = {}
         missed: list[float] = []
@@ -178,7 +181,7 @@ class Moves(WithRows):
             self.cluster.wait_until_balanced()
         answers = pool.send_batch([(READ, (key,)) for key in written], timeout=120)
         misplaced = [begun for begun, rows in zip(written.values(), answers, strict=True) if not rows]
-        print(f"{len(misplaced)} of {len(written)} rows are not found by their key; {len(missed)} calls have missed", flush=True)
+        print(f"{len(misplaced)} of {len(written)} rows are not found by their key; {len(missed)} calls missed", flush=True)
         return misplaced + missed
 
     def test_a_join_misplaces_no_row(self) -> None:
