@@ -121,7 +121,8 @@ fn a_stale_statement_is_prepared_again_unless_a_part_may_have_run() {
         (write, &[Reply::Done, DROPPED, Reply::Done], true, 2),
         // A single row belongs to one replicaset. Of several rows, another replicaset may have stored its own.
         (write, &[Reply::Done, STALE, Reply::Done], true, 2),
-        (writes, &[Reply::Done, STALE, Reply::Done], false, 1),
+        // The question for their buckets is described and then run, and has no answer here.
+        (writes, &[Reply::Done, STALE, Reply::Done], false, 3),
         (writes, &[Reply::Done, INVALIDATED, Reply::Done], true, 2),
         (writes, &[Reply::Done, GONE, Reply::Done], true, 2),
         // The statement is prepared again only once.
