@@ -116,14 +116,15 @@ impl World {
 
     /// Returns the fault that a test has set for a statement, if any.
     pub fn fault(&mut self, node: usize, sql: &str) -> Option<Fault> {
-        // It reaches no storage.
-        if sql.starts_with("EXPLAIN") && !sql.starts_with("EXPLAIN (CONTEXT)") {
-            return None;
-        }
+        // It reaches no storage, but needs the rights of its statement.
+        let is_plan = sql.starts_with("EXPLAIN") && !sql.starts_with("EXPLAIN (CONTEXT)");
+        let applies = |fault: &Fault| {
+            !is_plan || matches!(fault, Fault::Refuse(_, text) if text.contains("AccessDenied"))
+        };
         let faults = &mut self.nodes[node].faults;
         let found = faults
             .iter_mut()
-            .find(|(text, _, left)| *left > 0 && sql.contains(&**text))?;
+            .find(|(text, fault, left)| *left > 0 && sql.contains(&**text) && applies(fault))?;
         found.2 -= 1;
         Some(found.1.clone())
     }
