@@ -203,7 +203,7 @@ impl Terms<'_> {
             if self.is_word(at, &["select"]) {
                 select = Some(at);
             } else if self.is_word(at, &["by"]) {
-                by = Some(at).filter(|_| self.is_word(at.wrapping_sub(1), &["group"]));
+                by = self.is_word(at.wrapping_sub(1), &["group"]).then_some(at);
             }
         }
         let by = by.filter(|_| term.clause == Clause::By);
