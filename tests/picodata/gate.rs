@@ -345,9 +345,7 @@ fn a_statement_waits_while_its_bucket_may_be_moving() {
                 is_held(reason, || pool.within(BRIEFLY).exec(sql, ()));
             }
             is_held(reason, || {
-                (pool.within(BRIEFLY).acquire()?)
-                    .exec_many(INSERT, (0..100).map(|id| (id,)))
-                    .map_err(Error::from)
+                (pool.within(BRIEFLY).acquire()?).exec_many(INSERT, (0..100).map(|id| (id,)))
             });
             pool.exec(SELECT, (later,)).unwrap();
             pool.exec(UPDATE, (staying,)).unwrap();
