@@ -99,7 +99,7 @@ mod tests {
         for (line, span) in [
             ("buckets = any", Some(Span::Nothing)),
             ("buckets = []", Some(Span::Nothing)),
-            ("buckets = [1]", keys(&[1..=1])),
+            ("buckets = [1]", keys(&[RangeInclusive::new(1, 1)])),
             ("buckets <= [3,10-12]", keys(&[3..=3, 10..=12])),
             ("buckets <= [1-3000]", Some(Span::All)),
             ("buckets = [1-3000]", Some(Span::All)),

@@ -125,8 +125,8 @@ fn a_stale_statement_is_prepared_again_unless_a_part_may_have_run() {
         (writes, &[Reply::Done, STALE, Reply::Done], false, 3),
         (writes, &[Reply::Done, INVALIDATED, Reply::Done], true, 2),
         (writes, &[Reply::Done, GONE, Reply::Done], true, 2),
-        // The statement is prepared again only once.
-        (read, &[Reply::Done, STALE, STALE, Reply::Done], false, 2),
+        // The schema has changed once more.
+        (read, &[Reply::Done, STALE, STALE, Reply::Done], true, 3),
     ] {
         let (address, server) = serve(replies);
         let mut session = open_at(&address);
