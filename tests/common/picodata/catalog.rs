@@ -217,6 +217,29 @@ impl Catalog {
                     &tier.bucket_count,
                 ],
             );
+        }
+        for set in &self.replicasets {
+            engine.write(
+                "INSERT OR REPLACE INTO _pico_replicaset \
+                 VALUES (?1, ?2, ?3, ?3, ?4, ?5, 'auto', 'ready', 1, 1, '{}')",
+                &[
+                    &set.name,
+                    &set.uuid,
+                    &self.instances[set.master].name,
+                    &set.tier,
+                    &f64::from(set.weight),
+                ],
+            );
+        }
+        self.publish_owners(engine);
+    }
+
+    /// Tells the engine who has which buckets. It writes no row, so a change among thousands of instances stays cheap.
+    pub fn publish_owners(&self, engine: &Engine) {
+        if self.frozen {
+            return;
+        }
+        for tier in &self.tiers {
             let mut facts = engine.facts();
             facts.counts.insert(tier.name.clone(), tier.bucket_count);
             if tier.bucket_count > 0 {
@@ -244,20 +267,6 @@ impl Catalog {
         let mut facts = engine.facts();
         (facts.stored, facts.mastered, facts.unrouted) = (stored, mastered, unrouted);
         facts.changes += 1;
-        drop(facts);
-        for set in &self.replicasets {
-            engine.write(
-                "INSERT OR REPLACE INTO _pico_replicaset \
-                 VALUES (?1, ?2, ?3, ?3, ?4, ?5, 'auto', 'ready', 1, 1, '{}')",
-                &[
-                    &set.name,
-                    &set.uuid,
-                    &self.instances[set.master].name,
-                    &set.tier,
-                    &f64::from(set.weight),
-                ],
-            );
-        }
     }
 
     fn online_sets(&self) -> HashSet<usize> {

@@ -59,7 +59,7 @@ impl PicodataCluster {
         self.server.call(move |world| {
             edit(&mut world.catalog.instances[index]);
             world.catalog.publish(&world.engine, index);
-            world.catalog.publish_sets(&world.engine);
+            world.catalog.publish_owners(&world.engine);
         });
     }
 
