@@ -17,6 +17,9 @@ pub(crate) struct Status {
     /// The index of raft's log that it has applied.
     pub(super) applied: Option<u64>,
     pub(super) stored: Option<Stored>,
+    /// Whether its master confirms transactions with a majority. That then owns the queue of those that wait, and no instance
+    /// complains of it. Unlike the tables of the cluster, this needs no right.
+    pub(crate) is_synchronous: Option<bool>,
 }
 
 /// The buckets that an instance stores. Unlike its map, this is never behind.
@@ -39,7 +42,9 @@ impl Status {
         call: &Call<'_>,
     ) -> Result<Status> {
         let mut status = Status::default();
-        if release(&instance.version) >= (26, 2) {
+        if release(&instance.version) < (26, 2) {
+            status.is_synchronous = Some(false);
+        } else {
             optional(read_rows(session, STATUS, call, |row| {
                 status = Status::parse(&row.first().and_then(text).unwrap_or_default());
             }))?;
@@ -66,7 +71,14 @@ impl Status {
             counts.try_fold(0_u64, |sum, count| sum.checked_add(count?))
         };
         let counts = sum(&["active", "pinned"]).zip(sum(&["sending", "receiving", "garbage"]));
+        let mut issues = status["issues"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Json::as_str);
+        let complains = issues.any(|issue| issue.contains("limbo"));
         Status {
+            is_synchronous: (status["limboOwner"].as_u64()).map(|owner| owner != 0 && !complains),
             applied: status["raft"]["appliedIndex"].as_u64(),
             stored: counts.map(|(at_rest, moving)| Stored { at_rest, moving }),
         }

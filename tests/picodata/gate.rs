@@ -423,6 +423,90 @@ fn a_write_that_is_routed_to_a_former_master_goes_to_the_new_one() {
     }
 }
 
+/// Returns the instances that run `sql` during some calls.
+fn places(cluster: &PicodataCluster, sql: &str, mut call: impl FnMut()) -> Vec<usize> {
+    let before = runs(cluster, sql);
+    (0..12).for_each(|_| call());
+    let after = runs(cluster, sql);
+    Vec::from_iter((0..after.len()).filter(|index| after[*index] > before[*index]))
+}
+
+#[test]
+fn queries_follow_a_refused_write_to_the_new_master_of_a_synchronous_tier() {
+    for user in [ADMIN, FEW] {
+        let cluster = newest(3).replication_factor(3).start();
+        cluster.replicate_synchronously();
+        drop(prepare(&cluster));
+        let pool = pool(&cluster, user, "");
+        for master in [1, 2] {
+            cluster.change_master(0, master);
+            let refusal = SWITCHOVER.replace("7f45", &cluster.replicasets()[0].uuid);
+            for index in 0..3 {
+                cluster.clear_faults(index);
+                if index != master {
+                    cluster.inject(
+                        index,
+                        "UPDATE item",
+                        Fault::Refuse("XX000", refusal.clone()),
+                        usize::MAX,
+                    );
+                }
+            }
+            (0..3).for_each(|_| drop(pool.exec(UPDATE, (1,)).unwrap()));
+            let keyed = || drop(pool.exec(SELECT, (1,)).unwrap());
+            assert_eq!(places(&cluster, SELECT, keyed), [master], "{user}");
+            let wide = || drop(pool.exec(COUNT, ()).unwrap());
+            assert_eq!(places(&cluster, COUNT, wide), [master], "{user}");
+        }
+    }
+}
+
+#[test]
+fn queries_go_to_the_new_masters_of_a_synchronous_tier_until_those_are_announced() {
+    for is_synchronous in [true, false] {
+        let cluster = newest(4).replication_factor(2).start();
+        if is_synchronous {
+            cluster.replicate_synchronously();
+        }
+        let key = prepare(&cluster);
+        let keys = [key(1, 1500), key(1501, 3000)];
+        let pool = pool(&cluster, ADMIN, "");
+        read_again(&pool, 1);
+        let masters = [0, 1].map(|set| {
+            let replica = (0..4)
+                .rfind(|index| cluster.instance(*index).replicaset == set)
+                .unwrap();
+            cluster.change_master(set, replica);
+            replica
+        });
+        read_again(&pool, 3);
+        let of = |key: i64| {
+            places(&cluster, SELECT, || {
+                drop(pool.exec(SELECT, (key,)).unwrap())
+            })
+        };
+        let together = |keys: &[i64]| {
+            places(&cluster, SELECT, || {
+                drop(
+                    pool.send_batch(&batch(SELECT, keys))
+                        .unwrap()
+                        .exec()
+                        .unwrap(),
+                )
+            })
+        };
+        if is_synchronous {
+            assert_eq!(keys.map(of), masters.map(|master| vec![master]));
+            assert_eq!(together(&[keys[1], keys[1]]), [masters[1]]);
+            assert!(together(&keys).iter().all(|place| masters.contains(place)));
+            pool.exec(COUNT, ()).unwrap();
+            cluster.announce_masters();
+            read_again(&pool, 3);
+        }
+        assert_eq!(of(keys[0]), [0, 1, 2, 3]);
+    }
+}
+
 #[test]
 fn a_statement_is_sent_again_however_often_the_schema_changes() {
     let on_storage = SWITCHOVER.replace(

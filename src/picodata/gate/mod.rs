@@ -5,6 +5,7 @@
 //! | A replicaset has no instance online. | It leaves the rows out of a statement on all replicasets, and retries one that names their keys for minutes (`bucket_into_rs` in `sql/lua.rs`). | whatever needs that replicaset |
 //! | A master may be lost, and is still listed as online. | It waits for *all* masters before it forwards anything (`sql/dispatch.lua`). | whatever is forwarded; the rest goes to its master |
 //! | Buckets move. | It routes by a map that is up to ten seconds old, and no replicaset checks that a row is its own. | whatever needs a bucket that may be moving |
+//! | A synchronous replicaset has a new master. | It forwards to the former one. | nothing; what needs only that replicaset goes to its master |
 //! | The pool has left many statements running. | Each keeps one of the instance's `sql_runtime_concurrency_max` slots. | whatever that instance would forward, and at last everything |
 //!
 //! The error of a statement that is held back has a [`Detour`]. `connection/recovery` follows that, or waits without a connection.
@@ -14,11 +15,13 @@
 //! | `losses` | the masters that may be lost |
 //! | `moves` | the buckets that may be moving |
 //! | `running` | the statements that still run although their calls have ended |
+//! | `switches` | the masters that the other instances may not know |
 //! | `tiers` | the replicasets, as the cluster's tables list them |
 
 mod losses;
 mod moves;
 mod running;
+mod switches;
 mod tiers;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -36,14 +39,15 @@ use crate::net::socket::Raw;
 use crate::picodata::gate::losses::Losses;
 use crate::picodata::gate::moves::{Counts, Stage, View};
 use crate::picodata::gate::running::{CROWDED, FULL, Running};
+use crate::picodata::gate::switches::Switches;
 use crate::picodata::gate::tiers::{Replicaset, Tier};
 use crate::picodata::rights::Rights;
 use crate::picodata::sharding::{BucketMap, Plan};
 use crate::picodata::status::Status;
 use crate::pool::cluster::Cluster;
-use crate::postgres::picodata::gate::{Gate, Pass};
+use crate::postgres::picodata::gate::{Gate, Pass, Place};
 use crate::postgres::picodata::needs::{Needs, Span};
-use crate::postgres::picodata::outcome::is_change_of_master;
+use crate::postgres::picodata::outcome::{is_change_of_master, is_for_lack_of_master};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::system;
@@ -79,6 +83,7 @@ struct State {
     counts: HashMap<Arc<str>, (Instant, Counts)>,
     losses: Losses,
     running: Running,
+    switches: Switches,
     /// The reasons for which statements have waited since the replicasets last changed.
     explained: HashSet<String>,
 }
@@ -93,6 +98,8 @@ struct Obstacles {
     /// The last view with a map.
     mapped: Option<Arc<View>>,
     running: usize,
+    /// Whether the instance may forward to a former master.
+    is_misled: bool,
 }
 
 impl Obstacles {
@@ -101,6 +108,7 @@ impl Obstacles {
             && self.lost.is_none()
             && self.moving.is_none()
             && self.running < CROWDED
+            && !self.is_misled
     }
 
     fn map(&self) -> Option<&BucketMap> {
@@ -225,6 +233,7 @@ impl ClusterGate {
             mapped: view.clone().filter(|view| view.map.is_some()).or(last),
             moving: view.filter(|view| view.stage == Stage::Moving),
             running: state.running.count(&own),
+            is_misled: state.switches.mislead(tier, &own),
         })
     }
 
@@ -295,10 +304,12 @@ impl ClusterGate {
         masters
     }
 
-    /// Like [`masters_of`](Self::masters_of), for the replicaset that has refused a write. After a switch in a synchronous tier, the
-    /// other instances go on routing to the former master (`governor/replication.rs`).
+    /// Like [`masters_of`](Self::masters_of), for the replicaset that has refused a write. Later statements follow it there.
     pub(super) fn masters_for(&self, refusal: &Error) -> Vec<Arc<str>> {
         let text = refusal.detail().unwrap_or(refusal.message());
+        if is_for_lack_of_master(refusal) {
+            self.note_former_master(text);
+        }
         let is_named =
             |one: &Instance| !one.replicaset.is_empty() && text.contains(&*one.replicaset);
         match is_change_of_master(refusal) {
@@ -313,7 +324,7 @@ impl ClusterGate {
         (run, needs): (&Run<'_>, &Needs),
         session: &mut PostgresSession,
         call: &Call<'_>,
-    ) -> Result<()> {
+    ) -> Result<Place> {
         let obstacles = self.obstacles(tier, session, call)?;
         let all = || tier.replicasets.iter();
         // The replicasets of the statement, if they are known.
@@ -334,11 +345,28 @@ impl ClusterGate {
         if let Some(view) = &obstacles.moving {
             self.admit_beside_moves(view, (run, needs), session, call)?;
         }
+        let owners = owners.as_deref();
+        self.admit_beside_losses(tier, (&obstacles, owners), run, session, call)?;
+        match owners {
+            Some([only]) => self.place_for(only, (run, needs), session, call),
+            _ => Ok(Place::Any),
+        }
+    }
+
+    /// Fails if a statement would wait for a lost master, or behind statements that do. `owners` are its replicasets, if known.
+    fn admit_beside_losses(
+        &self,
+        tier: &Tier,
+        (obstacles, owners): (&Obstacles, Option<&[&Replicaset]>),
+        run: &Run<'_>,
+        session: &mut PostgresSession,
+        call: &Call<'_>,
+    ) -> Result<()> {
         let lost = (obstacles.lost.as_ref()).filter(|_| owners.is_some() && !session.is_on_trial());
         if lost.is_none() && obstacles.running < CROWDED {
             return Ok(());
         }
-        let only = match owners.as_deref() {
+        let only = match owners {
             Some([only]) => Some(*only),
             _ => None,
         };
@@ -468,13 +496,14 @@ impl Gate for ClusterGate {
         statement @ (_, needs): (&Run<'_>, &Needs),
         session: &mut PostgresSession,
         call: &Call<'_>,
-    ) -> Result<()> {
+    ) -> Result<Place> {
         if needs.span == Span::Nothing {
-            return Ok(());
+            return Ok(Place::Any);
         }
         let tiers = self.tiers(needs.tier.as_ref());
-        let admitted =
-            (tiers.iter()).try_for_each(|tier| self.admit_to(tier, statement, session, call));
+        let admitted = (tiers.iter()).try_fold(Place::Any, |place, tier| {
+            Ok(place.and(self.admit_to(tier, statement, session, call)?))
+        });
         admitted.inspect_err(|error| {
             // A program without a deadline would seem to hang.
             let waits = Detour::of(error).is_some_and(|one| one.to.is_empty() && !one.is_brief);

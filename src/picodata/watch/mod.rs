@@ -5,7 +5,7 @@
 //! | --- | --- |
 //! | `sources` | finds an instance that tells the topology |
 //! | `doubts` | looks for a better one if that may be cut off, and finds the instances that are |
-//! | `replicasets` | tells the gate the replicasets, their masters' signs of life, and their buckets |
+//! | `replicasets` | tells the gate the replicasets, their masters' signs of life, their buckets, and their routes |
 //! | `buckets` | finds the tiers without buckets, and compares the maps of the others |
 
 mod buckets;
@@ -257,6 +257,7 @@ impl Watch {
         self.find_arbiters(&source, memory, call);
         self.members.set_arbiters(&memory.arbiters);
         let has_changed = self.apply(memory);
+        self.follow_switches(&source, call);
         // Callers wait for the first reading.
         if !is_first {
             self.check_suspects(call);

@@ -1,17 +1,23 @@
-//! Finds out what the [gate](crate::picodata::gate) needs: the replicasets, whether a suspect answers, and the buckets that the
-//! masters have.
+//! Finds out what the [gate](crate::picodata::gate) needs: the replicasets, whether a suspect answers, the buckets that the
+//! masters have, and whether a new master has been announced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind};
 use crate::net::call::Call;
+use crate::picodata::discovery::text;
 use crate::picodata::sharding::Plan;
 use crate::picodata::status::Status;
 use crate::picodata::watch::{Memory, Watch};
 use crate::pool::driver::Session;
 use crate::postgres::liveness::is_silence;
 use crate::system;
+use crate::topology::Instance;
+use crate::value::ValueRef;
+
+/// The version of each tier's routes that all instances have.
+const ROUTES: &str = "SELECT name, current_vshard_config_version FROM _pico_tier";
 
 impl Watch {
     /// Reads the replicasets, unless raft's log shows that they are the same. `status` is that of the source, whose uuid is `own`.
@@ -30,6 +36,9 @@ impl Watch {
             });
             plan = read.ok();
             memory.planned = status.applied.filter(|_| plan.is_some());
+        }
+        if let Some(instance) = own.as_ref().and_then(|uuid| self.members.instance(uuid)) {
+            self.note_mode(&instance, status);
         }
         let now = own.zip(status.stored);
         let before = std::mem::replace(&mut memory.stored, now.clone());
@@ -84,26 +93,69 @@ impl Watch {
         for (tier, replicasets) in self.gate.to_be_counted() {
             let (began, mut stored) = (system::now(), BTreeMap::new());
             for replicaset in replicasets {
-                let master = self.cluster.usable_master(&replicaset);
-                let Some(address) = master.or_else(|| self.cluster.usable_member(&replicaset))
-                else {
-                    continue;
-                };
-                let told = self.ask(&address, "its buckets", call, |visit, call| {
-                    // A load balancer leads to any instance.
-                    let Some(one) = visit
-                        .uuid
-                        .as_ref()
-                        .and_then(|uuid| self.members.instance(uuid))
-                    else {
-                        return Ok(None);
-                    };
-                    let status = Status::read(&one, &mut visit.session, call)?;
-                    Ok(status.stored.map(|stored| (one.replicaset, stored)))
-                });
-                stored.extend(told.ok().flatten());
+                let told = self.status_in(&replicaset, "its buckets", call);
+                stored
+                    .extend(told.and_then(|(one, status)| Some((one.replicaset, status.stored?))));
             }
             self.gate.note_counts(tier, began, stored);
         }
+    }
+
+    /// Finds out whether the instances know the masters that are new.
+    pub(super) fn follow_switches(&self, source: &Arc<str>, call: &Call<'_>) {
+        self.gate.note_masters();
+        for replicaset in self
+            .gate
+            .switched()
+            .iter()
+            .filter_map(|(_, unasked)| unasked.as_ref())
+        {
+            if let Some((instance, status)) = self.status_in(replicaset, "its mode", call) {
+                self.note_mode(&instance, status);
+            }
+        }
+        let (tiers, mut versions) = (self.gate.switched(), BTreeMap::new());
+        if tiers.is_empty() {
+            return;
+        }
+        let read = self.ask(source, "the routes", call, |visit, call| {
+            (self.rights_at(source)).read(&mut visit.session, ROUTES, call, |row| {
+                if let [name, ValueRef::Int(version)] = row {
+                    versions.extend(text(name).map(|name| (name.into_owned(), *version)));
+                }
+            })
+        });
+        // An error is logged, and the next reading tries again.
+        if read.is_ok() {
+            for (tier, _) in tiers {
+                self.gate.note_routes(&tier, versions.get(&*tier).copied());
+            }
+        }
+    }
+
+    fn note_mode(&self, instance: &Instance, status: Status) {
+        if let Some(is_synchronous) = status.is_synchronous {
+            self.gate.note_mode(&instance.tier, is_synchronous);
+        }
+    }
+
+    /// Asks the master of a replicaset for its status, or else another member. A load balancer leads to any instance.
+    fn status_in(
+        &self,
+        replicaset: &str,
+        what: &str,
+        call: &Call<'_>,
+    ) -> Option<(Instance, Status)> {
+        let master = self.cluster.usable_master(replicaset);
+        let address = master.or_else(|| self.cluster.usable_member(replicaset))?;
+        let told = self.ask(&address, what, call, |visit, call| {
+            let Some(one) = (visit.uuid.as_ref()).and_then(|uuid| self.members.instance(uuid))
+            else {
+                return Ok(None);
+            };
+            let status = Status::read(&one, &mut visit.session, call)?;
+            Ok(Some((one, status)))
+        });
+        told.ok().flatten()
     }
 }

@@ -38,13 +38,13 @@ pub(crate) trait Gate: Send + Sync {
         call: &Call<'_>,
     ) -> Result<()>;
 
-    /// Fails if a statement must wait, or go to another instance.
+    /// Fails if a statement must wait, or go to another instance. Otherwise returns where it is best run.
     fn admit(
         &self,
         statement: (&Run<'_>, &Needs),
         session: &mut PostgresSession,
         call: &Call<'_>,
-    ) -> Result<()>;
+    ) -> Result<Place>;
 
     /// Records the answer to a statement that `admit` has made [a trial](PostgresSession::begin_trial). Never blocks.
     fn end_trial(&self, tier: &Arc<str>, has_succeeded: bool);
@@ -66,6 +66,30 @@ pub(crate) enum Pass {
     /// Those that name their buckets. A replicaset could drop out of the others before the pool sees it.
     Keyed,
     All,
+}
+
+/// The instance on which statements that could be sent now get current rows.
+pub(crate) enum Place {
+    Any,
+    /// The error leads there.
+    Elsewhere(Error),
+    Here,
+}
+
+impl Place {
+    /// Returns the place for two statements that are sent together. They stay where one of them belongs, or they would never arrive.
+    pub(crate) fn and(self, other: Place) -> Place {
+        match (self, other) {
+            (Place::Any, place) | (_, place @ Place::Here) | (place, _) => place,
+        }
+    }
+
+    fn check(self) -> Result<()> {
+        match self {
+            Place::Elsewhere(detour) => Err(detour),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// The gate of a session, and the passes that it has given in one epoch.
@@ -153,10 +177,13 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<()> {
         self.end_trial(false);
-        let passed = self.show(run, kind, prepared, call).and_then(|is_wide| {
-            let tier = prepared.and_then(|known| known.tier.as_ref());
-            self.confirm(is_wide.then_some(tier), call)
-        });
+        let passed = self
+            .show(run, kind, prepared, call)
+            .and_then(|(is_wide, place)| {
+                place.check()?;
+                let tier = prepared.and_then(|known| known.tier.as_ref());
+                self.confirm(is_wide.then_some(tier), call)
+            });
         passed.map_err(|error| self.held_back(error))
     }
 
@@ -170,7 +197,7 @@ impl PostgresSession {
         call: &Call<'_>,
     ) -> Result<()> {
         self.end_trial(false);
-        let (mut wide, mut has_defined) = (Vec::new(), false);
+        let (mut wide, mut has_defined, mut place) = (Vec::new(), false, Place::Any);
         for equal in items.chunk_by(|(one, _), (other, _)| Arc::ptr_eq(&one.sql, &other.sql)) {
             let (sql, kind) = (&Text::new(&equal[0].0.sql), &equal[0].1);
             let known = find(self, sql);
@@ -192,13 +219,14 @@ impl PostgresSession {
                 });
                 (self.resumption, self.batch) = batch;
                 let tier = known.as_ref().and_then(|known| known.tier.clone());
-                match shown {
-                    Ok(true) if !wide.contains(&tier) => wide.push(tier),
-                    Ok(_) => {}
-                    Err(error) => return Err(self.held_back(error)),
+                let (is_wide, its_place) = shown.map_err(|error| self.held_back(error))?;
+                place = place.and(its_place);
+                if is_wide && !wide.contains(&tier) {
+                    wide.push(tier);
                 }
             }
         }
+        place.check().map_err(|error| self.held_back(error))?;
         for tier in wide {
             self.confirm(Some(tier.as_ref()), call)
                 .map_err(|error| self.held_back(error))?;
@@ -211,26 +239,26 @@ impl PostgresSession {
         error.with_outcome(Outcome::NotSent)
     }
 
-    /// Has the gate judge a statement. Returns true if it may run on all replicasets.
+    /// Has the gate judge a statement. Returns whether it may run on all replicasets, and its place.
     fn show(
         &mut self,
         run: &Run<'_>,
         kind: &Kind,
         prepared: Option<&Prepared>,
         call: &Call<'_>,
-    ) -> Result<bool> {
+    ) -> Result<(bool, Place)> {
         let tier = prepared.and_then(|known| known.tier.as_ref());
         let pass = self.pass_for(tier, call)?;
         let Some(gate) = self.gate().filter(|_| pass != Pass::All) else {
-            return Ok(false);
+            return Ok((false, Place::Any));
         };
         if pass == Pass::None {
             let needs = self.needs_of(run, kind, tier, call)?;
-            gate.admit((run, &needs), self, call)?;
-            return Ok(needs.span == Span::All);
+            let place = gate.admit((run, &needs), self, call)?;
+            return Ok((needs.span == Span::All, place));
         }
         let Some(known) = prepared else {
-            return Ok(!is_keyed_by_form(run.sql, kind));
+            return Ok((!is_keyed_by_form(run.sql, kind), Place::Any));
         };
         match known.spread.get() {
             Spread::UNUSED => known.spread.set(Spread::USED),
@@ -245,7 +273,7 @@ impl PostgresSession {
             }
             _ => {}
         }
-        Ok(known.spread.get() != Spread::KEYED)
+        Ok((known.spread.get() != Spread::KEYED, Place::Any))
     }
 
     /// Has the instance confirm that it would reach every replicaset of a tier, if one is given.

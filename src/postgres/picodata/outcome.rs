@@ -211,9 +211,10 @@ const NOT_BEGUN: &[&str] = &[
     NO_OWN_REFERENCE[0],
     NO_OWN_REFERENCE[1],
     "vshard storage is not configured",
-    "instance is read-only: ",
-    "retry is required: ",
+    NOT_MASTER[0],
+    NOT_MASTER[1],
 ];
+const NOT_MASTER: [&str; 2] = ["instance is read-only: ", "retry is required: "];
 
 const TOO_MANY_STEPS: &str = "Reached a limit on max executed vdbe opcodes";
 const TOO_MANY_ROWS: &str = "Exceeded maximum number of rows ";
@@ -379,6 +380,14 @@ pub(crate) fn is_change_of_master(error: &Error) -> bool {
     error.sqlstate() == Some(INTERNAL_ERROR)
         && is_about_master(&told.text)
         && text_proves(told, Reach::OneRow)
+}
+
+/// Reports whether the reason is that the instance has found no master of the replicaset, or has taken a replica for it.
+pub(crate) fn is_for_lack_of_master(error: &Error) -> bool {
+    let text = Unwrapped::of(error.detail().unwrap_or(error.message())).text;
+    let reason = text.strip_prefix(message::ROLLED_BACK).unwrap_or(&text);
+    is_change_of_master(error)
+        && (begins(reason, &NOT_MASTER) || begins(reason, &[READ_ONLY, NO_MASTER]))
 }
 
 /// Reports whether an instance has refused a statement, or its part of one, because the schema has changed since it was prepared.

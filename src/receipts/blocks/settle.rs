@@ -1,10 +1,9 @@
 //! Settles a write on Picodata whose answer was lost.
 
-use serde_json::Value as Json;
-
 use crate::config::Config;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
+use crate::picodata::status::Status;
 use crate::pool::driver::{Backend, Session, read_rows, read_with};
 use crate::receipts::blocks::table::{BLOCK, Table, is_missing};
 use crate::receipts::blocks::token::BlockToken;
@@ -86,27 +85,18 @@ fn ask(session: &mut dyn Session, token: &BlockToken, call: &Call<'_>) -> Result
     ))
 }
 
-/// Reports whether the master of a receipt confirms its transactions with a majority. It then owns the queue of those that wait,
-/// and does not complain of that (`http_server/health.rs`). Unlike the tables of the cluster, this needs no right.
+/// Reports whether the master of a receipt confirms its transactions with a majority.
 /// `query` is that for its [status](Table::status).
 pub(super) fn is_synchronous(
     session: &mut dyn Session,
     query: &str,
     call: &Call<'_>,
 ) -> Result<bool> {
-    let mut status = Json::Null;
+    let mut status = Status::default();
     read_rows(session, query, call, |row| {
         if let [ValueRef::Json(text)] = row {
-            status = serde_json::from_str(text).unwrap_or_default();
+            status = Status::parse(text);
         }
     })?;
-    let mut issues = status["issues"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Json::as_str);
-    Ok(status["limboOwner"]
-        .as_u64()
-        .is_some_and(|owner| owner != 0)
-        && !issues.any(|issue| issue.contains("limbo")))
+    Ok(status.is_synchronous == Some(true))
 }

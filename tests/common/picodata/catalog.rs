@@ -64,6 +64,8 @@ pub struct Tier {
 
 #[derive(Default)]
 pub struct Catalog {
+    /// How often the version of the tiers' routes has been raised.
+    pub announcements: u32,
     /// The first digits of all its uuids, which differ from those of other clusters.
     pub number: u32,
     pub instances: Vec<Instance>,
@@ -209,12 +211,13 @@ impl Catalog {
         engine.write("DELETE FROM _pico_tier", &[]);
         for tier in &self.tiers {
             engine.write(
-                "INSERT INTO _pico_tier VALUES (?1, ?2, ?3, 1, 1, 1, ?4)",
+                "INSERT INTO _pico_tier VALUES (?1, ?2, ?3, ?5 + 1, ?5 + 1, 1, ?4)",
                 &[
                     &tier.name,
                     &tier.replication_factor,
                     &tier.can_vote,
                     &tier.bucket_count,
+                    &self.announcements,
                 ],
             );
         }

@@ -95,6 +95,14 @@ impl PicodataCluster {
         });
     }
 
+    /// Raises the version of the routes, by which the instances learn the masters.
+    pub fn announce_masters(&self) {
+        self.server.call(|world| {
+            world.catalog.announcements += 1;
+            world.catalog.publish_sets(&world.engine);
+        });
+    }
+
     /// Moves the buckets of a tier. Each range has the index of the replicaset that now owns it.
     pub fn move_buckets(&self, tier: &str, ranges: &[(u64, u64, usize)]) {
         let (tier, ranges) = (tier.to_owned(), ranges.to_vec());
