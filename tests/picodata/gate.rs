@@ -111,6 +111,20 @@ fn a_statement_that_needs_an_offline_replicaset_is_not_sent() {
 }
 
 #[test]
+fn a_statement_is_held_back_although_the_first_reading_of_the_replicasets_has_failed() {
+    let cluster = newest(2).start();
+    drop(prepare(&cluster));
+    cluster.terminate(1);
+    cluster.inject(0, "SELECT r.uuid, r.weight", Fault::Close, 1);
+    let pool = pool(&cluster, ADMIN, "topology_interval=1h&wait_for_cluster=off");
+    let error = pool.exec(COUNT, ()).unwrap_err();
+    assert!(
+        error.message().contains("has no instance online"),
+        "{error}"
+    );
+}
+
+#[test]
 fn a_statement_is_held_back_whatever_the_cache_has_of_it() {
     let cluster = newest(2).start();
     let here = prepare(&cluster)(1, 1500);

@@ -248,6 +248,20 @@ class Synchronous(WithRows):
                 pool.send_batch([("UPDATE item SET n = n + 1 WHERE id = ?", (1,))] * 2)
         self.assertEqual(self.pool(role="master").query_row(READ, (1,)), (24,))
 
+    def test_queries_follow_a_switch(self) -> None:
+        writers, reader = [self.pool(user) for user in ("admin", "few")], self.pool()
+        reader.query_row(READ, (2,))
+        self.cluster.make_master(2)
+        self.cluster.wait_for("the switch", lambda: self.cluster.masters() == [2] or None)
+        time.sleep(UNSEEN)
+        stale = []
+        for number, writer in enumerate(writers * 150, 1):
+            writer.exec("UPDATE item SET n = ? WHERE id = ?", (number, 2))
+            for pool in writer, reader:
+                read = pool.query_row(READ, (2,)), pool.query_row("SELECT sum(n) FROM item WHERE id + 0 = 2")
+                stale += [number for (value,) in read if value != number]
+        self.assertEqual(stale, [])
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -71,6 +71,8 @@ pub(super) struct ClusterGate {
 
 #[derive(Default)]
 struct State {
+    /// Whether `tiers` has been read.
+    has_plan: bool,
     tiers: Vec<Arc<Tier>>,
     /// How often buckets were seen to move, whatever the tables say.
     stirs: u64,
@@ -181,6 +183,7 @@ impl ClusterGate {
     /// buckets than the last time.
     pub(super) fn learn(&self, plan: Option<&Plan>, has_stirred: bool) {
         let mut state = self.state.lock();
+        state.has_plan |= plan.is_some();
         let tiers = plan.map(Tier::all_of).filter(|new| *new != state.tiers);
         let has_changed = tiers.is_some();
         if let Some(tiers) = tiers {
@@ -458,6 +461,13 @@ impl Gate for ClusterGate {
         session: &mut PostgresSession,
         call: &Call<'_>,
     ) -> Result<Pass> {
+        // The first reading may have run out of time, and without the replicasets everything would pass.
+        if !self.state.lock().has_plan {
+            let plan = Plan::read(session, &self.rights, call)?;
+            if !self.state.lock().has_plan {
+                self.learn(Some(&plan), false);
+            }
+        }
         let (own, mut pass) = (instance_of(session), Pass::All);
         for tier in self.tiers(tier) {
             if !self.obstacles(&tier, session, call)?.are_none() {
