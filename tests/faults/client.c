@@ -185,6 +185,10 @@ static void read_count(void)
 
 static void sum(void)
 {
+    if (getenv("QUORATE_FAULTS_KEYED")) {
+        read_count();
+        return;
+    }
     number("sum", "SELECT CAST(sum(amount) AS BIGINT) FROM account", NULL, 0);
 }
 

@@ -114,7 +114,7 @@ def main():
     url, name, seconds, journal = sys.argv[1:]
     client = Client(url, name, journal)
     work = [client.insert, client.count, client.read, client.transaction, client.insert, client.batch, client.transfer]
-    work += [client.many, client.count, client.sum]
+    work += [client.many, client.count, client.read if "QUORATE_FAULTS_KEYED" in os.environ else client.sum]
     if name == "global":
         work = [client.count, client.read, client.read]
     end = time.monotonic() + float(seconds)

@@ -170,6 +170,9 @@ impl Client {
     }
 
     fn sum(&mut self) {
+        if std::env::var_os("QUORATE_FAULTS_KEYED").is_some() {
+            return self.read();
+        }
         self.number("sum", |pool, _| {
             let sql = "SELECT CAST(sum(amount) AS BIGINT) FROM account";
             pool.query_row::<(i64,)>(sql, ()).map(|row| row.0)

@@ -36,7 +36,8 @@ On the engine, each fault waits for a moment at which several writes are open, a
 
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
 
-With `--linearizable` the clients have `consistency=linearizable`.
+With `--linearizable` the clients have `consistency=linearizable`. On Picodata that refuses a query of several buckets, so they
+read their counters in place of the sum of the accounts.
 
 With `--multiplexing` the clients have `multiplexing=on` and two connections to a server, and that in Rust has more threads.
 
@@ -94,6 +95,8 @@ def environment(arguments: argparse.Namespace) -> dict[str, str]:
     found["QUORATE_FAULTS_TIMEOUT"] = str(arguments.timeout)
     if arguments.repeat_unknown:
         found["QUORATE_FAULTS_REPEAT"] = "1"
+    if arguments.linearizable and arguments.database == "picodata":
+        found["QUORATE_FAULTS_KEYED"] = "1"
     return found
 
 
