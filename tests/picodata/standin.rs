@@ -1072,7 +1072,7 @@ fn a_statement_is_refused_stalls_or_loses_its_connection() {
 }
 
 #[test]
-fn timed_thousands_of_virtual_instances() {
+fn thousands_of_virtual_instances() {
     let cluster = PicodataCluster::start(1);
     let answering = cluster.add_virtual(1000, Addresses::Answering);
     assert_eq!(answering, 1..1001);
@@ -1098,14 +1098,12 @@ fn timed_thousands_of_virtual_instances() {
     cluster.remove(701);
     assert_eq!(discover(&mut raw).len(), 2000);
     assert_eq!(states(&mut raw, &cluster, 700), ["[\"Offline\",1]"]);
-    let start = Instant::now();
+    let before = cluster.rows_written();
     for change in 0..200 {
         cluster.set_state(1 + change * 7, [State::Offline, State::Online][change % 2]);
     }
-    assert!(
-        start.elapsed() < Duration::from_secs(5),
-        "a change is cheap"
-    );
+    let written = cluster.rows_written() - before;
+    assert!(written <= 200 * 10, "200 changes wrote {written} rows");
 }
 
 #[test]

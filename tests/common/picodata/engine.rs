@@ -179,6 +179,10 @@ impl Engine {
             .unwrap();
     }
 
+    pub fn rows_written(&self) -> u64 {
+        self.db.total_changes()
+    }
+
     /// Checks that SQLite can prepare a statement.
     pub fn check(&self, sql: &str) -> Result<(), PgError> {
         self.db

@@ -295,6 +295,11 @@ impl PicodataCluster {
             .call(move |world| world.engine.facts().opcode_max = Some(most));
     }
 
+    /// Returns how many rows have changed in all tables, those of the cluster too.
+    pub fn rows_written(&self) -> u64 {
+        self.server.call(|world| world.engine.rows_written())
+    }
+
     pub fn is_blocked(&self, user: &str) -> bool {
         let user = user.to_owned();
         self.server
