@@ -325,7 +325,11 @@ impl Instances for PicodataBackend {
             return Some(untried(detour.to.clone()));
         }
         if error.outcome() == Outcome::Rejected {
-            let masters = self.watch.gate.masters_for(error);
+            let own = refused_by
+                .last()
+                .and_then(|address| self.cluster.at(address));
+            let own = own.map(|one| Arc::clone(&one.uuid)).unwrap_or_default();
+            let masters = self.watch.gate.masters_for(error, &own);
             if masters.iter().any(|one| Some(one) != refused_by.last()) {
                 return Some(untried(masters));
             }

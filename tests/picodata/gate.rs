@@ -438,9 +438,9 @@ fn a_write_that_is_routed_to_a_former_master_goes_to_the_new_one() {
 }
 
 /// Returns the instances that run `sql` during some calls.
-fn places(cluster: &PicodataCluster, sql: &str, mut call: impl FnMut()) -> Vec<usize> {
+fn places<T>(cluster: &PicodataCluster, sql: &str, mut call: impl FnMut() -> T) -> Vec<usize> {
     let before = runs(cluster, sql);
-    (0..12).for_each(|_| call());
+    (0..12).for_each(|_| drop(call()));
     let after = runs(cluster, sql);
     Vec::from_iter((0..after.len()).filter(|index| after[*index] > before[*index]))
 }
@@ -466,12 +466,45 @@ fn queries_follow_a_refused_write_to_the_new_master_of_a_synchronous_tier() {
                     );
                 }
             }
-            (0..3).for_each(|_| drop(pool.exec(UPDATE, (1,)).unwrap()));
-            let keyed = || drop(pool.exec(SELECT, (1,)).unwrap());
+            for _ in 0..3 {
+                pool.exec(UPDATE, (1,)).unwrap();
+            }
+            let keyed = || pool.exec(SELECT, (1,)).unwrap();
             assert_eq!(places(&cluster, SELECT, keyed), [master], "{user}");
-            let wide = || drop(pool.exec(COUNT, ()).unwrap());
+            let wide = || pool.exec(COUNT, ()).unwrap();
             assert_eq!(places(&cluster, COUNT, wide), [master], "{user}");
         }
+    }
+}
+
+#[test]
+fn queries_go_on_while_the_new_master_of_a_synchronous_tier_is_out_of_reach() {
+    for user in [ADMIN, FEW] {
+        let cluster = newest(3).replication_factor(3).start();
+        cluster.replicate_synchronously();
+        drop(prepare(&cluster));
+        let (pool, warnings) = open(&url(user, &cluster.address(0), ""));
+        read_again(&pool, 1);
+        cluster.change_master(0, 1);
+        let refusal = SWITCHOVER.replace("7f45", &cluster.replicasets()[0].uuid);
+        for index in [0, 2] {
+            cluster.inject(
+                index,
+                "UPDATE item",
+                Fault::Refuse("XX000", refusal.clone()),
+                usize::MAX,
+            );
+        }
+        pool.exec(UPDATE, (1,)).unwrap();
+        cluster.kill(1);
+        read_again(&pool, 3);
+        pool.within(BRIEFLY).exec(UPDATE, (1,)).unwrap_err();
+        for sql in [SELECT, "SELECT count(*) FROM item WHERE n = $1"] {
+            for _ in 0..6 {
+                pool.within(SOON).exec(sql, (1,)).unwrap();
+            }
+        }
+        assert!(warnings("queries may be stale") > 0, "{user}");
     }
 }
 
@@ -494,19 +527,13 @@ fn queries_go_to_the_new_masters_of_a_synchronous_tier_until_those_are_announced
             replica
         });
         read_again(&pool, 3);
-        let of = |key: i64| {
-            places(&cluster, SELECT, || {
-                drop(pool.exec(SELECT, (key,)).unwrap())
-            })
-        };
+        let of = |key: i64| places(&cluster, SELECT, || pool.exec(SELECT, (key,)).unwrap());
         let together = |keys: &[i64]| {
             places(&cluster, SELECT, || {
-                drop(
-                    pool.send_batch(&batch(SELECT, keys))
-                        .unwrap()
-                        .exec()
-                        .unwrap(),
-                )
+                pool.send_batch(&batch(SELECT, keys))
+                    .unwrap()
+                    .exec()
+                    .unwrap()
             })
         };
         if is_synchronous {

@@ -307,11 +307,11 @@ impl ClusterGate {
         masters
     }
 
-    /// Like [`masters_of`](Self::masters_of), for the replicaset that has refused a write. Later statements follow it there.
-    pub(super) fn masters_for(&self, refusal: &Error) -> Vec<Arc<str>> {
+    /// Like [`masters_of`](Self::masters_of), for the replicaset that has refused a write sent to `own`. Later statements follow it there.
+    pub(super) fn masters_for(&self, refusal: &Error, own: &Arc<str>) -> Vec<Arc<str>> {
         let text = refusal.detail().unwrap_or(refusal.message());
         if is_for_lack_of_master(refusal) {
-            self.note_former_master(text);
+            self.note_former_master(text, own);
         }
         let is_named =
             |one: &Instance| !one.replicaset.is_empty() && text.contains(&*one.replicaset);
@@ -536,13 +536,13 @@ impl Gate for ClusterGate {
         self.note_trial(tier, has_succeeded);
     }
 
-    fn has_master_for(&self, refusal: &Error, instance: &str) -> bool {
+    fn has_master_for(&self, refusal: &Error, instance: &Arc<str>) -> bool {
         let is_other = |address: &Arc<str>| {
             self.cluster
                 .at(address)
-                .is_some_and(|one| *one.uuid != *instance)
+                .is_some_and(|one| one.uuid != *instance)
         };
-        self.masters_for(refusal).iter().any(is_other)
+        self.masters_for(refusal, instance).iter().any(is_other)
     }
 
     fn has_one_replicaset(&self, tier: &str) -> bool {

@@ -4,22 +4,27 @@
 //! `handle_sync_master_election_promote` in `governor/replication.rs`). Until the next version, the instances forward to the former
 //! master, which refuses writes and answers queries from a copy that may lag. The new master runs its own statements itself.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::error::Result;
 use crate::net::call::Call;
 use crate::picodata::gate::tiers::{Replicaset, Tier};
-use crate::picodata::gate::{ClusterGate, held, instance_of};
+use crate::picodata::gate::{ClusterGate, State, held, instance_of};
+use crate::pool::driver::Session;
 use crate::postgres::picodata::gate::Place;
 use crate::postgres::picodata::needs::{Needs, Span};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 
+const CURE: &str = "raise target_vshard_config_version in _pico_tier";
+
 #[derive(Default)]
 pub(super) struct Switches {
     /// The uuid of the last known master, by that of its replicaset.
     masters: HashMap<Arc<str>, Arc<str>>,
+    /// For a user who may not read the masters: by the uuid of the replicaset, those of the instances that have shown to be none.
+    replicas: HashMap<Arc<str>, HashSet<Arc<str>>>,
     /// By the name of the tier.
     is_synchronous: HashMap<Arc<str>, bool>,
     /// By the uuid of the replicaset: the routes at the first reading after its switch.
@@ -74,18 +79,39 @@ impl ClusterGate {
         }
     }
 
-    /// Records that a replica has refused a write. `text` names its replicaset.
-    pub(super) fn note_former_master(&self, text: &str) {
-        let (instances, state) = (self.cluster.snapshot(), &mut *self.state.lock());
+    /// Records that a replica has refused a write which was sent to the instance `own`. `text` names its replicaset.
+    pub(super) fn note_former_master(&self, text: &str, own: &Arc<str>) {
+        let instances = self.cluster.snapshot();
+        let State {
+            tiers, switches, ..
+        } = &mut *self.state.lock();
         let named = (instances.iter())
-            .filter(|one| !one.replicaset.is_empty() && text.contains(&*one.replicaset));
-        for one in named {
-            if state.switches.begin(&state.tiers, &one.replicaset) {
-                if one.role().is_none() {
-                    state.switches.masters.remove(&one.replicaset);
-                }
-                self.withdraw_passes();
-            }
+            .find(|one| !one.replicaset.is_empty() && text.contains(&*one.replicaset));
+        let Some(member) = named.filter(|one| switches.begin(tiers, &one.replicaset)) else {
+            return;
+        };
+        self.withdraw_passes();
+        if member.role().is_some() {
+            return;
+        }
+        let replicas = (switches.replicas.entry(Arc::clone(&member.replicaset))).or_default();
+        if switches.masters.get(&member.replicaset) == Some(own) {
+            switches.masters.remove(&member.replicaset);
+            replicas.clear();
+        }
+        // A master forwards a write only if that concerns several replicasets.
+        if let Some([only]) =
+            (tiers.iter().find(|tier| tier.has(own))).map(|tier| &tier.replicasets[..])
+            && only.uuid == member.replicaset
+        {
+            replicas.insert(Arc::clone(own));
+        }
+        // Another switch has outdated them.
+        let mut members = instances
+            .iter()
+            .filter(|one| one.replicaset == member.replicaset);
+        if members.all(|one| replicas.contains(&one.uuid) || !one.is_online()) {
+            replicas.retain(|one| one == own);
         }
     }
 
@@ -97,6 +123,17 @@ impl ClusterGate {
         if !*known && let Some(tier) = state.tiers.iter().find(|tier| tier.name == *name) {
             state.switches.end(tier);
         }
+    }
+
+    /// Forgets the switches of a tier that does not look synchronous now. After its next one, it is asked again.
+    pub(in crate::picodata) fn end_switches(&self, name: &str) {
+        let State {
+            tiers, switches, ..
+        } = &mut *self.state.lock();
+        tiers
+            .iter()
+            .filter(|tier| *tier.name == *name)
+            .for_each(|tier| switches.end(tier));
     }
 
     /// Returns the tiers with a switch, each with the uuid of a replicaset to ask for its mode, if that is not known.
@@ -153,27 +190,46 @@ impl ClusterGate {
             }
             switches.masters.get(&replicaset.uuid).cloned()
         };
-        let to = match master {
-            Some(master) if master == own => return Ok(Place::Here),
-            Some(master) => self.masters_of(|one| one.uuid == master),
+        let is_master = match &master {
+            Some(master) => Some(*master == own),
             // Without the right to read the masters, only a statement with a key finds out.
-            None if !matches!(needs.span, Span::Keys(_)) => Vec::new(),
-            None if self.is_master(replicaset, run, session, call)? => {
-                let masters = &mut self.state.lock().switches.masters;
-                masters.insert(Arc::clone(&replicaset.uuid), own);
+            None if matches!(needs.span, Span::Keys(_)) => {
+                Some(self.is_master(replicaset, run, session, call)?)
+            }
+            None => None,
+        };
+        let replicas = {
+            let switches = &mut self.state.lock().switches;
+            if is_master == Some(true) {
+                (switches.masters.entry(Arc::clone(&replicaset.uuid))).or_insert(own);
                 return Ok(Place::Here);
             }
-            None => self.masters_of(|one| replicaset.has(&one.uuid) && one.uuid != own),
+            let replicas = (switches.replicas.entry(Arc::clone(&replicaset.uuid))).or_default();
+            replicas.extend(is_master.map(|_| Arc::clone(&own)));
+            replicas.clone()
         };
-        let reason = format!(
-            "the replicaset {} has a new master, which the other instances do not know, and which the pool cannot reach; \
-             raise target_vshard_config_version in _pico_tier",
-            replicaset.name
-        );
-        // A pool that is kept from the master has only the other instances.
-        Ok(match to.is_empty() {
-            true => Place::Any,
-            false => Place::Elsewhere(held(reason, to, true)),
-        })
+        if replicaset.has(&own) && !replicas.contains(&own) {
+            return Ok(Place::Any);
+        }
+        let to = self.masters_of(|one| match &master {
+            Some(master) => one.uuid == *master,
+            None => replicaset.has(&one.uuid) && !replicas.contains(&one.uuid),
+        });
+        let name = &replicaset.name;
+        let state =
+            format!("the other instances may not know the new master of the replicaset {name}");
+        // Behind a load balancer, an address does not choose the instance.
+        let is_direct = (session.node().and_then(|address| self.cluster.at(address)))
+            .is_some_and(|one| one.uuid == own);
+        if is_direct && !to.is_empty() {
+            let reason = format!("{state}, and the pool gets no connection to it; {CURE}");
+            return Ok(Place::Elsewhere(held(reason, to, true)));
+        }
+        if self.state.lock().explained.insert(state.clone()) {
+            (self.logger).warn(format_args!(
+                "{state}, and the pool does not reach it, so queries may be stale; {CURE}"
+            ));
+        }
+        Ok(Place::Any)
     }
 }

@@ -37,8 +37,9 @@ impl Watch {
             plan = read.ok();
             memory.planned = status.applied.filter(|_| plan.is_some());
         }
-        if let Some(instance) = own.as_ref().and_then(|uuid| self.members.instance(uuid)) {
-            self.note_mode(&instance, status);
+        let instance = own.as_ref().and_then(|uuid| self.members.instance(uuid));
+        if let Some((instance, is_synchronous)) = instance.zip(status.is_synchronous) {
+            self.gate.note_mode(&instance.tier, is_synchronous);
         }
         let now = own.zip(status.stored);
         let before = std::mem::replace(&mut memory.stored, now.clone());
@@ -110,8 +111,11 @@ impl Watch {
             .iter()
             .filter_map(|(_, unasked)| unasked.as_ref())
         {
-            if let Some((instance, status)) = self.status_in(replicaset, "its mode", call) {
-                self.note_mode(&instance, status);
+            let told = self.status_in(replicaset, "its mode", call);
+            match told.map(|(instance, status)| (instance.tier, status.is_synchronous)) {
+                Some((tier, Some(true))) => self.gate.note_mode(&tier, true),
+                Some((tier, Some(false))) => self.gate.end_switches(&tier),
+                _ => {}
             }
         }
         let (tiers, mut versions) = (self.gate.switched(), BTreeMap::new());
@@ -130,12 +134,6 @@ impl Watch {
             for (tier, _) in tiers {
                 self.gate.note_routes(&tier, versions.get(&*tier).copied());
             }
-        }
-    }
-
-    fn note_mode(&self, instance: &Instance, status: Status) {
-        if let Some(is_synchronous) = status.is_synchronous {
-            self.gate.note_mode(&instance.tier, is_synchronous);
         }
     }
 

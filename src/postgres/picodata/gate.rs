@@ -50,7 +50,7 @@ pub(crate) trait Gate: Send + Sync {
     fn end_trial(&self, tier: &Arc<str>, has_succeeded: bool);
 
     /// Reports whether a write that a replica has refused to `instance` can go to a master. Never blocks.
-    fn has_master_for(&self, refusal: &Error, instance: &str) -> bool;
+    fn has_master_for(&self, refusal: &Error, instance: &Arc<str>) -> bool;
 
     /// Reports whether a statement on this tier has one part at most. Never blocks.
     fn has_one_replicaset(&self, tier: &str) -> bool;
