@@ -68,7 +68,7 @@ func TestADriverOverEachKindOfStore(t *testing.T) {
 	stores := map[string]dqlite.ServerStore{"memory": inMemory, "sqlite": file, "yaml": yaml, "table": table}
 	for name, store := range stores {
 		var dials, messages int64
-		d, err := dqlite.NewDriver(store,
+		d, err := patientDriver(store,
 			dqlite.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
 				atomic.AddInt64(&dials, 1)
 				var dialer net.Dialer
@@ -100,7 +100,7 @@ func TestTimedErrorsMatchThoseOfTheOriginalDrivers(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: addresses(cluster.URL)[0]}}))
-	d, err := dqlite.NewDriver(store)
+	d, err := patientDriver(store)
 	must(t, err)
 	db := openDB(t, d, "app")
 	_, err = db.Exec("CREATE TABLE t (id INTEGER PRIMARY KEY)")
@@ -117,13 +117,13 @@ func TestTimedErrorsMatchThoseOfTheOriginalDrivers(t *testing.T) {
 			t.Fatal(name)
 		}
 	}
-	if _, err := dqlite.NewDriver(nil); err == nil {
+	if _, err := patientDriver(nil); err == nil {
 		t.Fatal("a driver without a store")
 	}
 
 	nobody := dqlite.NewInmemServerStore()
 	must(t, nobody.Set(context.Background(), []dqlite.ServerInfo{{Address: "127.0.0.1:1"}}))
-	alone, err := dqlite.NewDriver(nobody, dqlite.WithConnectionTimeout(300*time.Millisecond))
+	alone, err := patientDriver(nobody, dqlite.WithConnectionTimeout(300*time.Millisecond))
 	must(t, err)
 	lost := openDB(t, alone, "app")
 	start := time.Now()
@@ -185,7 +185,7 @@ func TestCustomServers(t *testing.T) {
 		t.Fatal(leader)
 	}
 
-	d, err := dqlite.NewDriver(store)
+	d, err := patientDriver(store)
 	must(t, err)
 	db := openDB(t, d, "app")
 	_, err = db.Exec("CREATE TABLE t (id INTEGER)")

@@ -4,9 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"net/url"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -58,8 +56,8 @@ func WithOption(name, value string) DriverOption {
 	return func(o *driverOptions) { o.set(name, value) }
 }
 
-// WithConnectionTimeout sets how long finding the leader and connecting to it may take. By default, or if it is 0, only
-// the call's own deadline applies.
+// WithConnectionTimeout sets how long finding the leader and connecting to it may take. The default is 5 seconds. If it is 0,
+// only the call's own deadline applies.
 func WithConnectionTimeout(timeout time.Duration) DriverOption {
 	return func(o *driverOptions) { o.set("acquire_timeout", timeout.String()) }
 }
@@ -97,8 +95,8 @@ func WithContext(ctx context.Context) DriverOption {
 	return func(o *driverOptions) { o.ctx = ctx }
 }
 
-// WithContextTimeout sets the timeout of calls whose context has no deadline. By default, or if it is 0, they have
-// none.
+// WithContextTimeout sets the timeout of calls whose context has no deadline. The default is 5 seconds. If it is 0,
+// they have none.
 func WithContextTimeout(timeout time.Duration) DriverOption {
 	return func(o *driverOptions) { o.limit = timeout }
 }
@@ -128,6 +126,9 @@ func WithTracing(level LogLevel) DriverOption {
 // closeTimeout is how long Close waits for connections in use.
 const closeTimeout = 5 * time.Second
 
+// defaultTimeout is that of connecting and of calls in go-dqlite before version 1.
+const defaultTimeout = 5 * time.Second
+
 // NewDriver returns a driver for database/sql. The driver looks for the leader among the servers in store, and keeps
 // store up to date with the servers of the cluster. If store is a table with columns other than the address, the driver
 // never writes to it.
@@ -138,10 +139,10 @@ func NewDriver(store ServerStore, options ...DriverOption) (*Driver, error) {
 	}
 	d := &Driver{
 		store:      native,
-		options:    driverOptions{ctx: context.Background(), tracing: LogNone},
+		options:    driverOptions{ctx: context.Background(), tracing: LogNone, limit: defaultTimeout},
 		connectors: make(map[*Connector]struct{}),
 	}
-	d.options.set("acquire_timeout", "0")
+	d.options.set("acquire_timeout", defaultTimeout.String())
 	d.options.set("pool_max_conns", sqldriver.MostConnections)
 	for _, option := range options {
 		option(&d.options)
@@ -158,30 +159,6 @@ func NewDriver(store ServerStore, options ...DriverOption) (*Driver, error) {
 		return nil, err
 	}
 	return d, nil
-}
-
-// locate returns the URL for a data source name: a database, which options may follow after a `?`.
-func locate(name string) (string, error) {
-	// A name that was read from a file may end with a line break.
-	file, options, _ := strings.Cut(strings.TrimSpace(name), "?")
-	if file == "" || strings.ContainsAny(file, "/\\") {
-		return "", capi.Errorf(capi.KindConfig,
-			"the database name is %q; it has to be a file name without a directory", file)
-	}
-	// Characters that join options belong after the question mark. Here they would become part of the name.
-	if at := strings.IndexAny(file, "&#;="); at >= 0 {
-		return "", capi.Errorf(capi.KindConfig,
-			"the database name has %q in it; options begin with `?` and are joined by `&`", file[at:at+1])
-	}
-	if options == "" {
-		return locateFile(file), nil
-	}
-	return locateFile(file) + "?" + options, nil
-}
-
-// locateFile returns the URL of a database. Its host is a placeholder for the store.
-func locateFile(file string) string {
-	return "dqlite://store:1/" + strings.ReplaceAll(url.QueryEscape(file), "+", "%20")
 }
 
 // config returns the configuration of the pool at the URL location. timeout is that of calls whose context has no deadline.
@@ -220,7 +197,8 @@ func (d *Driver) config(location string, timeout time.Duration) (*capi.Config, e
 }
 
 // Open opens a connection to the database name, a file name without a directory. Options of the library may follow
-// the name after a `?`. database/sql uses OpenConnector instead.
+// the name after a `?`, and so may the parameters of SQLite and go-sqlite3. Of those, mode=ro forbids writes, mode=memory is
+// an error, and the others have no effect. database/sql uses OpenConnector instead.
 func (d *Driver) Open(name string) (driver.Conn, error) {
 	location, err := locate(name)
 	if err != nil {

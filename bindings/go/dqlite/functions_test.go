@@ -52,7 +52,7 @@ func TestACallbackThatExitsItsGoroutineStopsNoCall(t *testing.T) {
 		leave := leave
 		t.Run(name, func(t *testing.T) {
 			var dials int32
-			d, err := dqlite.NewDriver(&rude{ServerStore: storeOf(t, cluster)},
+			d, err := patientDriver(&rude{ServerStore: storeOf(t, cluster)},
 				dqlite.WithLogFunc(func(dqlite.LogLevel, string, ...interface{}) { panic("no log today") }),
 				dqlite.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
 					if atomic.AddInt32(&dials, 1) == 1 {
@@ -75,7 +75,7 @@ func TestACallbackThatExitsItsGoroutineStopsNoCall(t *testing.T) {
 func TestAClosedDatabaseLeavesNoThreads(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
 	use := func() {
-		d, err := dqlite.NewDriver(storeOf(t, cluster))
+		d, err := patientDriver(storeOf(t, cluster))
 		must(t, err)
 		connector, err := d.OpenConnector("app")
 		must(t, err)
@@ -95,7 +95,7 @@ func TestAClosedDatabaseLeavesNoThreads(t *testing.T) {
 
 func TestTheTimeoutAppliesToEachRead(t *testing.T) {
 	cluster := testcluster.Dqlite(t)
-	d, err := dqlite.NewDriver(storeOf(t, cluster), dqlite.WithContextTimeout(500*time.Millisecond))
+	d, err := patientDriver(storeOf(t, cluster), dqlite.WithContextTimeout(500*time.Millisecond))
 	must(t, err)
 	db := openDB(t, d, "app")
 	rows, err := db.Query(
@@ -115,7 +115,7 @@ func TestTheTimeoutAppliesToEachRead(t *testing.T) {
 	}
 
 	// Options in the name of a database take precedence.
-	d, err = dqlite.NewDriver(storeOf(t, cluster), dqlite.WithContextTimeout(500*time.Millisecond))
+	d, err = patientDriver(storeOf(t, cluster), dqlite.WithContextTimeout(500*time.Millisecond))
 	must(t, err)
 	patient := openDB(t, d, "app?timeout=60s")
 	const slow = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 8000000) SELECT max(x) FROM c"
@@ -127,7 +127,7 @@ func TestTimedTheContextOfTheDriverEndsOpening(t *testing.T) {
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: "127.0.0.1:1"}}))
 	ctx, cancel := context.WithCancel(context.Background())
-	d, err := dqlite.NewDriver(store, dqlite.WithContext(ctx), dqlite.WithConnectionTimeout(20*time.Second))
+	d, err := patientDriver(store, dqlite.WithContext(ctx), dqlite.WithConnectionTimeout(20*time.Second))
 	must(t, err)
 	db := openDB(t, d, "app")
 	time.AfterFunc(100*time.Millisecond, cancel)
@@ -145,7 +145,7 @@ func TestTimedTheContextOfTheDriverEndsOpening(t *testing.T) {
 func TestADeadlineThatPassesWithoutALeaderIsFound(t *testing.T) {
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{Address: "127.0.0.1:1"}}))
-	d, err := dqlite.NewDriver(store)
+	d, err := patientDriver(store)
 	must(t, err)
 	db := openDB(t, d, "app")
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
@@ -185,7 +185,7 @@ func TestTimedADialFunctionGetsAContextThatEndsWithTheCall(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), key{}, "of the call"))
 	defer cancel()
 	var ended time.Time
-	d, err := dqlite.NewDriver(storeOf(t, cluster), dqlite.WithConnectionTimeout(20*time.Second),
+	d, err := patientDriver(storeOf(t, cluster), dqlite.WithConnectionTimeout(20*time.Second),
 		dqlite.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
 			if ctx.Value(key{}) == nil {
 				// The pool's own thread also looks for the leader, and the call may wait for its result.
@@ -230,7 +230,7 @@ func TestACallEndsOnceItsDialFunctionHasSeenItCancelled(t *testing.T) {
 	type key struct{}
 	call := unwatched{context.WithValue(context.Background(), key{}, "of the call"), make(chan struct{})}
 	var dials atomic.Int32
-	d, err := dqlite.NewDriver(storeOf(t, cluster), dqlite.WithConnectionTimeout(20*time.Second),
+	d, err := patientDriver(storeOf(t, cluster), dqlite.WithConnectionTimeout(20*time.Second),
 		dqlite.WithDialFunc(func(ctx context.Context, address string) (net.Conn, error) {
 			if ctx.Value(key{}) == nil || dials.Add(1) > 1 {
 				return tcp(ctx, address)
@@ -271,7 +271,7 @@ func TestACallEndsOnceItsStoreHasSeenItCancelled(t *testing.T) {
 	testcluster.Eventually(t, "a call that reads the store", func() bool {
 		call := unwatched{context.WithValue(context.Background(), key{}, "of the call"), make(chan struct{})}
 		var reads atomic.Int32
-		d, err := dqlite.NewDriver(storeWithGet{nodes, func(ctx context.Context) ([]dqlite.ServerInfo, error) {
+		d, err := patientDriver(storeWithGet{nodes, func(ctx context.Context) ([]dqlite.ServerInfo, error) {
 			if ctx.Value(key{}) == nil || reads.Add(1) > 1 {
 				return nodes.Get(context.Background())
 			}

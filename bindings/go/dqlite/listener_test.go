@@ -69,12 +69,12 @@ func TestServersBehindTLSListenersAdmitOnlyTLS(t *testing.T) {
 	must(t, two.Join(ctx, store, nil))
 
 	// With two voters, a commit needs the connections between them.
-	secure, err := dqlite.NewDriver(store, dqlite.WithDialFunc(dial))
+	secure, err := patientDriver(store, dqlite.WithDialFunc(dial))
 	must(t, err)
 	_, err = openDB(t, secure, "app").ExecContext(ctx, "CREATE TABLE t (n)")
 	must(t, err)
 
-	plain, err := dqlite.NewDriver(store)
+	plain, err := patientDriver(store)
 	must(t, err)
 	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
@@ -102,7 +102,7 @@ func TestAServerServesWhatAnyWrappingListenerAccepts(t *testing.T) {
 	if _, err := server.Cluster(); err != nil || atomic.LoadInt32(&accepted) != 0 {
 		t.Fatal("the server does not reach itself directly:", err)
 	}
-	d, err := dqlite.NewDriver(store)
+	d, err := patientDriver(store)
 	must(t, err)
 	_, err = openDB(t, d, "app").Exec("CREATE TABLE t (n)")
 	must(t, err)

@@ -2,11 +2,13 @@ package dqlite_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/bindings/go/dqlite"
+	"github.com/quorate/quorate/bindings/go/internal/testcluster"
 	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
@@ -22,6 +24,8 @@ func TestAnInvalidDatabaseNameIsRefused(t *testing.T) {
 		"app;timeout=5s":   "begin with `?`",
 		"a\nb":             "control character",
 		"app\r?timeout=5s": "control character",
+		"app?mode=memory":  "mode=memory",
+		"app?timeot=5s":    "timeot",
 		"dir/app":          "directory",
 		"app?timeout=x":    "timeout",
 	} {
@@ -34,6 +38,30 @@ func TestAnInvalidDatabaseNameIsRefused(t *testing.T) {
 	for _, name := range []string{"app", "app\n", " app\r\n", "my app", "app?timeout=5s\n"} {
 		if _, err := driver.OpenConnector(name); err != nil {
 			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
+
+func TestTheParametersOfSQLiteLeadToTheSameDatabase(t *testing.T) {
+	store := storeOf(t, testcluster.Dqlite(t))
+	open := func(name string) *sql.DB {
+		driver, err := patientDriver(store)
+		must(t, err)
+		return openDB(t, driver, name)
+	}
+	_, err := open("named").Exec("CREATE TABLE t (n)")
+	must(t, err)
+	for name, mayWrite := range map[string]bool{
+		"named?cache=shared&mode=rwc":               true,
+		"named?_foreign_keys=1&timeout=1m&vfs=unix": true,
+		"named?":                                 true,
+		"named?mode=ro":                          false,
+		"named?cache=private&mode=ro&timeout=1m": false,
+	} {
+		db := open(name)
+		must(t, db.QueryRow("SELECT count(*) FROM t").Scan(new(int)))
+		if _, err := db.Exec("INSERT INTO t VALUES (1)"); (err == nil) != mayWrite {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -109,7 +109,7 @@ func TestOptionsOfNodesAndDriversAreDistinguished(t *testing.T) {
 			t.Error("an option that a node cannot have was taken")
 		}
 	}
-	if _, err := dqlite.NewDriver(dqlite.NewInmemServerStore(), dqlite.WithFailureDomain(1)); err == nil ||
+	if _, err := patientDriver(dqlite.NewInmemServerStore(), dqlite.WithFailureDomain(1)); err == nil ||
 		!strings.Contains(err.Error(), "node") {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestTimedTheBusyTimeoutIsForNodesAndDrivers(t *testing.T) {
 	store := dqlite.NewInmemServerStore()
 	address, _, _ := strings.Cut(strings.TrimPrefix(cluster.URL, "dqlite://"), "/")
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{{ID: 1, Address: address}}))
-	d, err := dqlite.NewDriver(store, dqlite.WithBusyTimeout(100))
+	d, err := patientDriver(store, dqlite.WithBusyTimeout(100))
 	must(t, err)
 	connector, err := d.OpenConnector("app")
 	must(t, err)
@@ -180,7 +180,7 @@ func TestServersThatBeginAClusterTogether(t *testing.T) {
 	}
 	stranger, err := dqlite.NewServer(dqlite.ServerInfo{ID: 4, Address: freeAddress(t)}, t.TempDir())
 	must(t, err)
-	if err := stranger.Bootstrap(founders); !errors.Is(err, dqlite.ErrServerCantBootstrap) {
+	if err := stranger.Bootstrap(founders); err == nil || !strings.Contains(err.Error(), "lacks this server") {
 		t.Fatal(err)
 	}
 }

@@ -58,7 +58,7 @@ func TestATransactionThatHasLostItsLeaderIsABadConnection(t *testing.T) {
 	must(t, c.Add(ctx, client.NodeInfo{ID: 2, Address: follower.BindAddress()}))
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(ctx, []dqlite.ServerInfo{{Address: leader.BindAddress()}}))
-	made, err := dqlite.NewDriver(store, dqlite.WithOption("transaction_mode", "deferred"))
+	made, err := patientDriver(store, dqlite.WithOption("transaction_mode", "deferred"))
 	must(t, err)
 	connector, err := made.OpenDatabase("app?not=options")
 	must(t, err)

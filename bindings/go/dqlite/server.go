@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,7 +16,7 @@ import (
 	"github.com/quorate/quorate/bindings/go/internal/cluster"
 )
 
-// ErrServerCantBootstrap is returned by Server.Bootstrap if the server cannot start a cluster.
+// ErrServerCantBootstrap is returned by Server.Bootstrap if the server has a raft configuration already.
 var ErrServerCantBootstrap = errors.New("server can't bootstrap")
 
 // clusterTimeout is how long a method of Server that has no context waits for the cluster.
@@ -49,9 +50,8 @@ func WithServerLogFunc(log LogFunc) ServerOption {
 	return func(o *serverOptions) { o.log = log }
 }
 
-// WithServerDialFunc sets the function that opens connections when the server contacts its cluster as a client (Join,
-// Cluster, Leader, Dump). A server whose listener is more than a socket, such as one with TLS, also connects to the
-// other servers with it; see Server.Start.
+// WithServerDialFunc sets the function that opens connections to the other servers: those of raft, and those of Join,
+// Cluster, Leader and Dump.
 func WithServerDialFunc(dial DialFunc) ServerOption {
 	return func(o *serverOptions) { o.dial = dial }
 }
@@ -100,25 +100,28 @@ func NewServer(info ServerInfo, dir string, options ...ServerOption) (*Server, e
 // must include a server whose id is BootstrapID or 1. The cluster has a leader when the majority of its voters has
 // started. Servers that are not in the list join later.
 //
-// Bootstrap returns ErrServerCantBootstrap if the server's directory has data, or if the server is not in the list.
+// Bootstrap returns ErrServerCantBootstrap only if the server has a log already, or is about to write one. Programs take that
+// as leave to start it.
 func (s *Server) Bootstrap(servers []ServerInfo) error {
-	isListed, hasFirst := false, false
-	for _, server := range servers {
-		isListed = isListed || server.ID == s.info.ID && server.Address == s.info.Address
-		hasFirst = hasFirst || isFirst(server.ID)
-	}
-	if !isListed || !hasFirst {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.node != nil || s.founders != nil {
 		return ErrServerCantBootstrap
 	}
-	entries, err := os.ReadDir(s.dir)
+	last, err := ReadLastEntryInfo(s.dir)
 	if err != nil {
 		return err
 	}
-	if len(entries) > 0 {
+	if last != (LastEntryInfo{}) {
 		return ErrServerCantBootstrap
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if !slices.ContainsFunc(servers, func(one ServerInfo) bool { return one.ID == s.info.ID && one.Address == s.info.Address }) {
+		return capi.Errorf(capi.KindMisuse, "the list lacks this server, with the id %d and the address %q; add it, or call Join",
+			s.info.ID, s.info.Address)
+	}
+	if !slices.ContainsFunc(servers, func(one ServerInfo) bool { return isFirst(one.ID) }) {
+		return capi.Errorf(capi.KindMisuse, "no server of the list has the id 1 or BootstrapID; give one of them that id")
+	}
 	s.founders = append([]ServerInfo(nil), servers...)
 	return nil
 }
@@ -156,14 +159,12 @@ func (s *Server) writeInitialLog() error {
 // Start starts the server, which takes listener over. If listener is nil, the server listens at its own address.
 //
 // A *net.TCPListener or *net.UnixListener is closed, and the node opens its own socket at that address. Of any other
-// listener, such as one with TLS, the server serves the connections until Close, and opens no port itself. It then
-// connects to the other servers with the function of WithServerDialFunc, if there is one.
+// listener, such as one with TLS, the server serves the connections until Close, and opens no port itself.
 func (s *Server) Start(listener net.Listener) (err error) {
-	var options driverOptions
+	options := driverOptions{dial: s.options.dial}
 	isServed := listener != nil && !isBare(listener)
 	if isServed {
 		WithBindAddress("@")(&options)
-		options.dial = s.options.dial
 		defer func() {
 			if err != nil && atomic.LoadInt32(&s.running) == 0 {
 				_ = listener.Close()

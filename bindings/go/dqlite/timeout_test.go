@@ -2,20 +2,54 @@ package dqlite_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/bindings/go/dqlite"
+	"github.com/quorate/quorate/bindings/go/dqlite/driver"
 	"github.com/quorate/quorate/bindings/go/internal/testcluster"
+	"github.com/quorate/quorate/bindings/go/quorate"
 )
 
-// longer is longer than any timeout that a driver without options has ever had.
+// longer is longer than the timeouts of NewDriver.
 const longer = 6 * time.Second
 
+// patientDriver is NewDriver without its timeouts, which an election on a busy machine could outlast.
+func patientDriver(store dqlite.ServerStore, options ...dqlite.DriverOption) (*dqlite.Driver, error) {
+	unlimited := []dqlite.DriverOption{dqlite.WithConnectionTimeout(0), dqlite.WithContextTimeout(0)}
+	return dqlite.NewDriver(store, append(unlimited, options...)...)
+}
+
+func TestNewDriverGivesUpAfterFiveSeconds(t *testing.T) {
+	const endless = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c"
+	node, err := dqlite.New(1, "@go-endless", t.TempDir())
+	must(t, err)
+	must(t, node.Start())
+	defer node.Close()
+	for cause, address := range map[quorate.Kind]string{quorate.KindNoLeader: freeAddress(t), quorate.KindTimeout: "@go-endless"} {
+		store := dqlite.NewInmemServerStore()
+		must(t, store.Set(t.Context(), []dqlite.ServerInfo{{Address: address}}))
+		d, err := dqlite.NewDriver(store)
+		must(t, err)
+		db, begun, answer := openDB(t, d, "app"), time.Now(), make(chan error, 1)
+		go func() { answer <- db.QueryRow(endless).Scan(new(int)) }()
+		select {
+		case err := <-answer:
+			var failure *quorate.Error
+			if !errors.As(err, &failure) || failure.Kind != cause || time.Since(begun) < 4*time.Second {
+				t.Errorf("%v after %v", err, time.Since(begun))
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("the call still waits")
+		}
+	}
+}
+
 func TestACallWithoutADeadlineHasNone(t *testing.T) {
-	d, err := dqlite.NewDriver(storeOf(t, testcluster.Dqlite(t)))
+	d, err := driver.New(storeOf(t, testcluster.Dqlite(t)))
 	must(t, err)
 	db := openDB(t, d, "app")
 	const slow = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < ?) SELECT max(x) FROM c"
@@ -34,7 +68,7 @@ func TestAPingWaitsForALeader(t *testing.T) {
 	own := dqlite.ServerInfo{ID: dqlite.BootstrapID, Address: freeAddress(t)}
 	store := dqlite.NewInmemServerStore()
 	must(t, store.Set(context.Background(), []dqlite.ServerInfo{own}))
-	d, err := dqlite.NewDriver(store)
+	d, err := driver.New(store)
 	must(t, err)
 	db := openDB(t, d, "app")
 	begun, answer := time.Now(), make(chan error, 1)

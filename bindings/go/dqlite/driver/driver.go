@@ -114,5 +114,6 @@ func WithTracing(level client.LogLevel) Option { return dqlite.WithTracing(level
 // As in go-dqlite, the driver never writes to your own table (client.NewNodeStore) or to your own NodeStore
 // implementation; it keeps the leader's list of nodes in memory instead. It does update the in-memory and file stores.
 func New(store NodeStore, options ...Option) (*Driver, error) {
-	return dqlite.NewDriver(cluster.ReadOnly(store), options...)
+	unlimited := []Option{WithConnectionTimeout(0), WithContextTimeout(0)}
+	return dqlite.NewDriver(cluster.ReadOnly(store), append(unlimited, options...)...)
 }
