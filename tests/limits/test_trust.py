@@ -179,7 +179,8 @@ class Company:
 
     def list_of(self, issuer, revoked, more=""):
         settings = f"database=index\ndefault_md=sha256\ndefault_crl_days=30\ncertificate={issuer}.crt\nprivate_key={issuer}.key"
-        (self.folder / "settings").write_text(f"[ca]\ndefault_ca=c\n[c]\n{settings}\n[odd]\n1.2.3.4=critical,ASN1:NULL\n")
+        kinds = "[odd]\n1.2.3.4=critical,ASN1:NULL\n[delta]\n2.5.29.27=critical,ASN1:INTEGER:1\n"
+        (self.folder / "settings").write_text(f"[ca]\ndefault_ca=c\n[c]\n{settings}\n{kinds}")
         (self.folder / "index").write_text("")
         for name in revoked:
             self.run(f"ca -config settings -revoke {name}.crt")
@@ -234,15 +235,42 @@ def test_an_expired_list_stops_nobody_else_and_ends_open_connections(company):
     assert is_admitted(company.url("below")) and not is_admitted(company.url("direct"))
 
 
-@pytest.mark.parametrize("fault", ["unknown extension", "broken", "amid a line", "DER"])
-def test_a_list_that_is_not_honoured_is_named(company, fault):
-    lists = company.list_of("ca", ["direct"], "-crlexts odd" * (fault == "unknown extension"))
-    give(company, {"broken": lists.replace("\nMI", "\nAA", 1), "amid a line": f"list: {lists}"}.get(fault, lists))
-    if fault == "DER":
-        der = base64.b64decode("".join(lists.splitlines()[1:-1]))
-        (company.files.folder / "ca.crt").write_bytes((company.folder / "ca.crt").read_bytes() + der)
+@pytest.mark.parametrize("fault", ["unknown extension", "delta", "broken", "amid a line", "label", "DER", "UTF-16"])
+def test_a_list_that_is_not_honoured_is_refused(company, tmp_path, fault):
+    lists = company.list_of("ca", ["direct"], {"unknown extension": "-crlexts odd", "delta": "-crlexts delta"}.get(fault, ""))
+    saved = {
+        "broken": lists.replace("\nMI", "\nAA", 1).encode(),
+        "amid a line": f"list: {lists}".encode(),
+        "label": lists.replace("X509 CRL", "CRL").encode(),
+        "DER": base64.b64decode("".join(lists.splitlines()[1:-1])),
+        "UTF-16": lists.encode("utf-16"),
+    }.get(fault, lists.encode())
+    (company.files.folder / "ca.crt").write_bytes((company.folder / "ca.crt").read_bytes() + saved)
     ((key, text),) = findings(company.url("below")).items()
-    assert key[:2] == ("warning", "trust") and "is not honoured" in text and "is not honoured" in company.node.output()
+    assert key[:2] == ("problem", "reload") and "is not honoured" in text
+    start = "node", "--address", f"{host()}:9002", "--dir", tmp_path / "other", *company.files.of_node
+    assert "is not honoured" in cli(*start, status=1)
+
+
+def test_a_list_behind_a_last_line_without_its_break_is_honoured(company):
+    (company.files.folder / "ca.crt").write_text((company.folder / "ca.crt").read_text().rstrip() + company.list_of("ca", ["direct"]))
+    assert is_admitted(company.url("below")) and not is_admitted(company.url("direct"))
+
+
+@pytest.mark.parametrize("name", ["client", "leaked"])
+def test_a_node_refuses_the_certificate_of_a_client_as_its_own(tmp_path, tls, name):
+    files = "--ca", tls.folder / "ca.crt", "--cert", tls.folder / f"{name}.crt", "--key", tls.folder / f"{name}.key"
+    assert "is not for servers" in cli("node", "--address", f"{host()}:9001", "--dir", tmp_path / "data", *files, status=1)
+
+
+def test_check_names_a_node_without_the_issuer_that_no_node_has(tmp_path):
+    tls = Certificates(tmp_path / "tls")
+    with Machines(tmp_path, tls, 1) as nodes:
+        tls.issue("app", "read", "shop")
+        ((key, text),) = findings(nodes.as_()).items()
+        assert key == ("warning", "trust", nodes.address(0)) and "the issuer of roles" in text
+        nodes.send(0)
+        assert findings(nodes.as_()) == {}
 
 
 def test_check_misses_no_list_that_only_its_own_file_has(company):

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use rustls::{ServerConfig, ServerConnection};
+use rustls::pki_types::UnixTime;
+use rustls::{CertificateError, ServerConfig, ServerConnection};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
 use crate::net::tls::algorithms::provider;
 use crate::net::tls::chain::Trust;
 use crate::net::tls::connector::{ReloadedOnChange, given_roots, identity, versions};
-use crate::net::tls::contents::{self, Entry};
+use crate::net::tls::contents::{self, Entry, Kind};
 use crate::net::tls::recheck::Recheck;
 use crate::net::tls::session::TlsSession;
 use crate::net::tls::verifier::ClientVerifier;
@@ -31,7 +32,8 @@ impl TlsAcceptor {
     ///
     /// # Errors
     ///
-    /// Those of [`TlsConfig::build`]. The CA, the certificate and the key are all required.
+    /// Those of [`TlsConfig::build`]. The CA, the certificate and the key are all required. A certificate that has expired or is
+    /// not for servers is refused, and so is a CA file with a part that the node would not honour.
     pub(crate) fn new(options: &TlsConfig) -> Result<Self> {
         let acceptor = TlsAcceptor {
             files: ReloadedOnChange::new(options, server_config)?,
@@ -102,10 +104,27 @@ fn server_config(options: &TlsConfig) -> Result<Loaded> {
         .with_cert_resolver(identity(cert, key, "certificate")?);
     // As on the client side, each connection verifies its peer again.
     config.send_tls13_tickets = 0;
+    let own = trust.check_own(&cert.certificates("certificate")?[0], UnixTime::now());
+    own.map_err(|fault| {
+        let fault = match fault {
+            CertificateError::Other(unfit) => unfit.to_string(),
+            other => other.to_string(),
+        };
+        cert.error(
+            "certificate",
+            format_args!("would be refused by every peer: {fault}"),
+        )
+    })?;
     let entries = contents::of(roots)?;
     for entry in &entries {
         if let Some((fault, cure)) = &entry.fault {
             let title = entry.title();
+            if entry.kind == Kind::List {
+                return Err(roots.error(
+                    "ca",
+                    format_args!("may not revoke what it is meant to: {title} {fault}; {cure}"),
+                ));
+            }
             log::warn!(target: "quorate", "in the node's ca file, {title} {fault}: {cure}");
         }
     }

@@ -17,6 +17,7 @@
 //! would take it and fail: a CA may change its key and keep its name.
 
 use std::slice;
+use std::time::Duration;
 
 use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -138,6 +139,18 @@ impl Trust {
         };
         search.extend(&own, false)?;
         Ok(search.chain)
+    }
+
+    /// Fails if no client would accept a node's own certificate, whichever CAs it trusts.
+    pub(super) fn check_own(&self, own: &CertificateDer<'_>, now: UnixTime) -> Verdict {
+        let own = parse(own).ok_or(CertificateError::BadEncoding)?;
+        // A machine may start before its clock is set.
+        let begin = u64::try_from(own.validity().not_before.timestamp()).unwrap_or(0);
+        let now = now.max(UnixTime::since_unix_epoch(Duration::from_secs(begin)));
+        match own.is_ca() && self.contains(&own) {
+            true => fitness::check_dates(&own, now),
+            false => fitness::check(slice::from_ref(&own), Purpose::Server, false, now),
+        }
     }
 }
 

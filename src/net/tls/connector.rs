@@ -177,7 +177,7 @@ pub(super) fn given_roots(source: &Source, options: &TlsConfig) -> Result<Trust>
     }
     trust.revoked_keys = source.revoked_keys("ca")?;
     if !options.follows_libpq {
-        // A node warns of one that is broken.
+        // A node refuses one that is broken (`acceptor`).
         let lists = source.revocation_lists("ca")?;
         for list in lists.iter().filter_map(|der| RevocationList::parse(der)) {
             trust.add_own_list(list);

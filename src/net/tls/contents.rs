@@ -88,14 +88,14 @@ impl Entry {
     fn of_list(der: &[u8]) -> Entry {
         let list = RevocationList::parse(der);
         let problem = match &list {
-            None => Some("it is broken, or not in PEM"),
+            None => Some("it is broken"),
             Some(list) if !list.is_understood => Some(
                 "it is a delta or indirect list, is for some reasons only, or has an unknown critical extension",
             ),
             Some(_) => None,
         };
         let name = list.as_ref().map_or("?", |list| &list.issuer_name);
-        let cure = "replace it by a complete list in PEM, which begins on a line of its own";
+        let cure = "replace it by a complete list";
         Entry {
             kind: Kind::List,
             name: name.into(),
@@ -191,9 +191,15 @@ pub(super) fn of(source: &Source) -> Result<Vec<Entry>> {
     }
     let lists = source.revocation_lists("ca")?;
     entries.extend(lists.iter().map(|der| Entry::of_list(der)));
-    // The second is the tag of an identifier in DER, and in no text.
-    if source.count("ca", "-BEGIN X509 CRL-")? > lists.len() || source.count("ca", "\u{6}")? > 0 {
-        entries.push(Entry::of_list(&[]));
+    if let Some(line) = source.unread_line("ca")? {
+        let fault = format!(
+            "is not honoured, since line {line} is neither a comment nor in a section of PEM that a node knows"
+        );
+        let cure = "give it as CERTIFICATE or X509 CRL, from the beginning of a line (openssl crl -inform der converts DER), or remove it";
+        entries.push(Entry {
+            fault: Some((fault, cure.into())),
+            ..Entry::of_list(&[])
+        });
     }
     Ok(entries)
 }

@@ -18,6 +18,8 @@ use crate::net::tls::role::REVOKED;
 /// The size of the largest file that is read, in bytes. The bundle of a whole system
 /// has a quarter of a megabyte.
 const MAX_FILE: u64 = 16 << 20;
+/// The length of a full line of a section (RFC 7468).
+const PEM_LINE: usize = 64;
 
 /// PEM text and its origin.
 #[derive(Clone)]
@@ -73,10 +75,40 @@ impl Source {
             .map_err(|_| self.broken(what))
     }
 
-    /// Returns how often the text has these words.
-    pub(super) fn count(&self, what: &str, words: &str) -> Result<usize> {
+    /// Returns the number of the first line that may be meant as a certificate or a revocation, and that no function here reads.
+    pub(super) fn unread_line(&self, what: &str) -> Result<Option<usize>> {
         let pem = self.read(what, |_| Ok(()))?;
-        Ok(String::from_utf8_lossy(&pem).matches(words).count())
+        let mut is_in_section = false;
+        let mut is_unread = |line: &str| {
+            if let Some(label) = line.strip_prefix("-----BEGIN ") {
+                let label = label.trim_end().trim_end_matches('-');
+                // A file that all nodes share may have their key too.
+                let is_known = ["CERTIFICATE", "X509 CRL", REVOKED].contains(&label)
+                    || label.ends_with("PRIVATE KEY")
+                    || label.ends_with("PARAMETERS");
+                return std::mem::replace(&mut is_in_section, true) || !is_known;
+            }
+            if is_in_section {
+                is_in_section = !line.starts_with("-----END ");
+                return false;
+            }
+            // DER and UTF-16 have control characters.
+            let is_binary =
+                line.contains(|char: char| char.is_ascii_control() && !char.is_ascii_whitespace());
+            let (text, upper) = (line.trim(), line.to_ascii_uppercase());
+            let data = text.trim_end_matches('=');
+            let is_base64 = data.len() >= PEM_LINE
+                && data
+                    .chars()
+                    .all(|char| char.is_ascii_alphanumeric() || "+/".contains(char));
+            is_binary
+                || !text.starts_with('#')
+                    && (is_base64 || upper.contains("-BEGIN ") || upper.contains("-END "))
+        };
+        let place = String::from_utf8_lossy(&pem)
+            .lines()
+            .position(&mut is_unread);
+        Ok(place.map(|place| place + 1))
     }
 
     /// Reads the keys of the certificates that have the label [`REVOKED`].
@@ -141,7 +173,7 @@ impl Source {
 
     fn read(&self, what: &str, check: impl Fn(&File) -> Result<(), String>) -> Result<Arc<[u8]>> {
         match self {
-            Source::Bytes(bytes) => Ok(without_marks(bytes)),
+            Source::Bytes(bytes) => Ok(mended(bytes)),
             Source::Misplaced => Err(self.error(
                 what,
                 "is given as the content of a file, where its path is expected: write it to a file, and give the path",
@@ -159,7 +191,7 @@ impl Source {
                     self.error(what, format_args!("cannot be read: {error}"))
                         .with_source(error)
                 })?;
-                Ok(without_marks(&pem))
+                Ok(mended(&pem))
             }
         }
     }
@@ -191,11 +223,29 @@ fn is_content(path: &Path) -> bool {
     (is_der || is_pem) && !path.exists()
 }
 
-/// Removes the byte order marks that some editors write, also where files were joined. The section after one would be skipped.
-fn without_marks(pem: &[u8]) -> Arc<[u8]> {
-    let lines = pem.split_inclusive(|byte| *byte == b'\n');
-    let lines = lines.map(|line| line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line));
-    lines.collect::<Vec<_>>().concat().into()
+/// Mends the seams of files that were joined: a byte order mark, and a last line without its break. The section behind either
+/// would be skipped.
+fn mended(pem: &[u8]) -> Arc<[u8]> {
+    const DASHES: &[u8] = b"-----";
+    let mut whole = Vec::with_capacity(pem.len());
+    for line in pem.split_inclusive(|byte| *byte == b'\n') {
+        let mut line = without_mark(line);
+        if let Some(rest) = line.strip_prefix(b"-----END ")
+            && let Some(label) = rest.windows(DASHES.len()).position(|part| part == DASHES)
+            && let behind = rest[label + DASHES.len()..].trim_ascii_start()
+            && !behind.is_empty()
+        {
+            whole.extend(&line[..line.len() - behind.len()]);
+            whole.push(b'\n');
+            line = without_mark(behind);
+        }
+        whole.extend(line);
+    }
+    whole.into()
+}
+
+fn without_mark(line: &[u8]) -> &[u8] {
+    line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)
 }
 
 /// Opens a file without blocking, so that a named pipe is rejected later instead of waited for.
@@ -345,6 +395,59 @@ mod tests {
             assert!(!shown.contains("c2VjcmV0"), "{shown}");
             assert!(!shown.contains("115, 101"), "{shown}");
         }
+    }
+
+    #[test]
+    fn joined_files_lose_no_section_whatever_their_seam() {
+        let (mut random, one) = (fastrand::Rng::with_seed(131), Authority::new().pem);
+        let seams = [
+            "",
+            " ",
+            "\n",
+            "\r\n",
+            "\u{feff}",
+            "\n\u{feff}",
+            "# a note\n",
+            "\nsubject=CN = a\n====\n",
+        ];
+        for _ in 0..200 {
+            let count = random.usize(1..5);
+            let mut part = |_| format!("{}{}", one.trim_end(), seams[random.usize(..seams.len())]);
+            let source = Source::bytes((0..count).map(&mut part).collect::<String>());
+            assert_eq!(source.certificates("ca").unwrap().len(), count);
+            assert_eq!(source.unread_line("ca").unwrap(), None);
+        }
+    }
+
+    #[test]
+    fn what_may_be_meant_as_a_section_and_is_not_read_is_found() {
+        let one = Authority::new().pem;
+        let (next, lines) = (one.lines().count() + 1, Vec::from_iter(one.lines()));
+        let with = |more: &[u8]| {
+            Source::bytes([one.as_bytes(), more].concat())
+                .unread_line("ca")
+                .unwrap()
+        };
+        for unread in [
+            one.replace("CERTIFICATE", "CRL").into_bytes(),
+            one.replace("CERTIFICATE", "PKCS7").into_bytes(),
+            one.to_lowercase().into_bytes(),
+            format!("  {one}").into_bytes(),
+            lines[1..lines.len() - 1].concat().into_bytes(),
+            one.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            CertificateDer::from_pem_slice(one.as_bytes())
+                .unwrap()
+                .to_vec(),
+        ] {
+            assert_eq!(with(&unread), Some(next));
+        }
+        assert_eq!(with(format!("# a note{one}").as_bytes()), Some(next + 1));
+        let commented: String = lines.iter().map(|line| format!("# {line}\n")).collect();
+        assert_eq!(with(commented.as_bytes()), None);
+        assert_eq!(
+            with(Authority::new().client("app").key_pem.as_bytes()),
+            None
+        );
     }
 
     #[test]

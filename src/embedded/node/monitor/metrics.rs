@@ -118,8 +118,12 @@ fn trust(text: &mut Text, acceptor: &TlsAcceptor) {
     text.sample(name, &[("digest", &digest_of(&trust.entries))], 1);
     text.one(
         "quorate_tls_trust_faults",
-        trust.entries.iter().filter(|one| one.fault.is_some()).count(),
-        "The revocation lists in that file that are not honoured, and the issuers that are left over.",
+        trust
+            .entries
+            .iter()
+            .filter(|one| one.fault.is_some())
+            .count(),
+        "The issuers in that file that are left over.",
     );
     text.one(
         "quorate_tls_reload_failed",

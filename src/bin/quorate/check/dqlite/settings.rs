@@ -122,6 +122,18 @@ fn check_trust(config: &Config, nodes: &[Answer<'_>], report: &mut Report) {
     let files: Vec<_> = (own.iter().map(|(entries, path)| (&**path, &**entries)))
         .chain(of_nodes.clone())
         .collect();
+    for (entries, path) in own.iter() {
+        for entry in entries.iter().filter(|entry| entry.kind == Kind::List) {
+            if let Some((fault, cure)) = &entry.fault {
+                report.problem(
+                    "revocation",
+                    path,
+                    format!("{} {fault}", entry.title()),
+                    cure,
+                );
+            }
+        }
+    }
     let revokes = |(_, entries): &(&str, &[Entry])| entries.iter().any(has_effect);
     for (address, _) in nodes.iter().filter(|(_, facts)| trust_of(facts).is_none()) {
         if files.iter().any(revokes) {
@@ -152,6 +164,20 @@ fn check_trust(config: &Config, nodes: &[Answer<'_>], report: &mut Report) {
         if let Some(list) = revoked {
             let text = format!("it accepts what is revoked: its CA file lacks {list}");
             report.problem("revocation", address, text, COPY_IT);
+        }
+        // sslrootcert may still have an issuer that the nodes have given up for a later one, or with its CA.
+        let is_new_issuer = |entry: &Entry| {
+            let is_later = |one: &Entry| !is_revocation(one) && one.dates.0 > entry.dates.0;
+            let is_elsewhere = of_nodes.clone().any(|(_, entries)| entries.contains(entry));
+            entry.kind == Kind::RoleIssuer
+                && entry.fault.is_none()
+                && !is_elsewhere
+                && !trust.entries.iter().any(is_later)
+        };
+        let of_client = own.iter().map(|(entries, path)| (&**path, &**entries));
+        if let Some(list) = lacking(&trust.entries, of_client, is_new_issuer) {
+            let text = format!("it refuses certificates with a role: its CA file lacks {list}");
+            report.warning("trust", address, text, COPY_IT);
         }
         if let Some(ca) = former_ca(&trust.entries) {
             let text = format!(
