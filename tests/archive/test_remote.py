@@ -162,6 +162,17 @@ def test_the_remote_is_merged_and_expires_and_keeps_the_files_of_others(node, ar
     assert numbers(bucket.remote) == list(range(len(moments)))
 
 
+def test_an_expired_timeline_leaves_no_folder(node, bucket, tmp_path):
+    options = "--remote", bucket.remote, "--retention", "4s"
+    with Archiver(node.url(), tmp_path / "one", *options) as archiver:
+        write_until(node, archiver, lambda count: count == 2)
+        archiver.upload()
+    (first,) = bucket.path.iterdir()
+    with Archiver(node.url(), tmp_path / "two", *options) as archiver:
+        write_until(node, archiver, lambda _: not first.exists(), 2)
+        assert "is down" not in archiver.log.read_text()
+
+
 def test_older_files_are_uploaded_once_and_fetched_only_if_needed(node, archive, bucket):
     past = Past(archive, start := int(time.time()) // 300 * 300 - 3600)
     for _ in range(2):

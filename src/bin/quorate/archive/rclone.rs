@@ -199,6 +199,12 @@ impl Remote {
             .map(drop)
     }
 
+    /// Removes a folder and those in it, as far as they have no files. A remote of objects has no such folders.
+    pub(super) fn remove_empty(&self, folder: &Path) -> Result<(), Error> {
+        self.run("rmdirs", &[self.at(folder).as_ref()], "")
+            .map(drop)
+    }
+
     /// Ends the operations that run, and refuses further ones.
     pub(super) fn cancel(&self) {
         for mut child in self.running.lock().take().unwrap_or_default() {
@@ -237,6 +243,7 @@ impl Remote {
                 return Ok(output);
             }
             Ok((Some(0), output, _)) => return Ok(output),
+            Ok((Some(NO_FOLDER), output, _)) if words == "rmdirs" => return Ok(output),
             Ok((_, _, errors)) => {
                 // An error may have several lines, of which the first begins with the date.
                 let last = errors.rfind("\n2").unwrap_or(0);

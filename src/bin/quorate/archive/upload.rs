@@ -114,6 +114,8 @@ struct Backlog {
     /// The latest is the last.
     uploads: Vec<(PathBuf, Name)>,
     deletions: Vec<(PathBuf, Vec<Name>)>,
+    /// The timelines in which files expire. Their folders that are empty after all deletions are removed.
+    expiring: BTreeSet<PathBuf>,
 }
 
 impl Uploader {
@@ -421,6 +423,13 @@ impl Uploader {
             names
                 .iter()
                 .for_each(|name| inventory.remove(&timeline, name));
+            // The parts of a merged file leave that in their folder.
+            if names.iter().any(|name| name.kind == Kind::Base) {
+                backlog.expiring.insert(timeline);
+            }
+        } else if let Some(timeline) = backlog.expiring.pop_first() {
+            had_work = true;
+            self.remote.remove_empty(folder_of(&timeline))?;
         }
         Ok(had_work)
     }
@@ -484,6 +493,7 @@ impl Uploader {
             checked: listed,
             uploads: inventory.lacking(&local),
             deletions,
+            expiring: BTreeSet::new(),
         })
     }
 }
