@@ -486,7 +486,7 @@ fn what_only_the_sqlite_of_a_node_knows_is_no_damage() {
 }
 
 #[test]
-fn a_damaged_database_makes_no_backup() {
+fn a_damaged_database_alone_makes_no_backup() {
     let (cluster, directory) = (Cluster::start(1), TempDir::new());
     let source = url(&cluster, "app");
     let rows = "CREATE TABLE t (a, b); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1, 2)";
@@ -495,4 +495,96 @@ fn a_damaged_database_makes_no_backup() {
     sql(&source, &[rows, "PRAGMA writable_schema = ON", wrong]);
     refused(backup(&source, directory.path(), &[]), "is damaged");
     assert!(listed(directory.path()).is_empty());
+}
+
+#[test]
+fn a_damaged_database_costs_neither_the_others_nor_its_own_older_backup() {
+    let (cluster, directory, scratch) = (Cluster::start(1), TempDir::new(), TempDir::new());
+    let (folder, source) = (directory.path(), url(&cluster, "tenant"));
+    let index = |column: &str| {
+        let change = format!(
+            "UPDATE sqlite_master SET sql = 'CREATE INDEX i ON t ({column})' WHERE name = 'i'"
+        );
+        sql(&source, &["PRAGMA writable_schema = ON", &change]);
+    };
+    sql(
+        &url(&cluster, "shop"),
+        &["CREATE TABLE sale AS SELECT 7 AS n"],
+    );
+    sql(
+        &source,
+        &["CREATE TABLE t (a, b); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1, 2)"],
+    );
+    let whole = made(backup(&source, folder, &[]));
+    index("b");
+    for _ in 0..2 {
+        refused(
+            backup(&source, folder, &["--keep", "1"]),
+            "lacks what is damaged: tenant",
+        );
+    }
+    assert_eq!(listed(folder).len(), 3);
+    let latest = folder.join(listed(folder).pop().unwrap());
+    assert_eq!(listed(&latest), ["SHA256SUMS", "shop.sqlite"]);
+
+    let target = scratch.path().join("restored").display().to_string();
+    refused(restore(folder, &target, &[]), "not restored: tenant");
+    let shop = Pool::open(&format!("dqlite://{target}/shop")).unwrap();
+    assert_eq!(
+        shop.query_row::<(i64,)>("SELECT n FROM sale", ()).unwrap(),
+        (7,)
+    );
+    refused(
+        restore(folder, &target, &["--database", "tenant"]),
+        "not restored: tenant",
+    );
+
+    index("a");
+    made(backup(&source, folder, &["--keep", "2"]));
+    assert!(whole.exists());
+    made(backup(&source, folder, &["--keep", "2"]));
+    assert_eq!(listed(folder).len(), 2);
+}
+
+#[test]
+fn a_restore_makes_no_data_directory_inside_or_around_the_one_that_is_meant() {
+    let directory = TempDir::new();
+    let [data, folder] = ["data", "backups"].map(|name| directory.path().join(name));
+    let (top, data_text) = (directory.path().display(), data.display().to_string());
+    sql(
+        &format!("dqlite://{data_text}/main"),
+        &["CREATE TABLE t (n)"],
+    );
+    made(backup(&data_text, &folder, &[]));
+    refused(
+        restore(&folder, &format!("{data_text}/main"), &["--replace"]),
+        "inside the data directory",
+    );
+    assert!(!data.join("main").exists());
+    let around = restore(
+        &folder,
+        &format!("dqlite://{top}/restored"),
+        &["--database", "main"],
+    );
+    assert!(around.err.contains("add /main"), "{}", around.err);
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2);
+}
+
+#[test]
+fn a_value_that_would_crash_a_stock_node_is_not_restored_there() {
+    let (cluster, directory) = (Cluster::stock(), TempDir::new());
+    let (file, target) = (directory.path().join("old.db"), url(&cluster, "app"));
+    let rows = "CREATE TABLE t (paid BOOLEAN); INSERT INTO t VALUES (1), ('false')";
+    Connection::open(&file)
+        .unwrap()
+        .execute_batch(rows)
+        .unwrap();
+    refused(
+        restore(&file, &target, &[]),
+        "t.paid has values that are no BOOLEAN",
+    );
+    let tables = Pool::open(&target)
+        .unwrap()
+        .query_row::<(i64,)>("SELECT count(*) FROM sqlite_master", ());
+    assert_eq!(tables.unwrap(), (0,));
 }

@@ -261,16 +261,13 @@ fn values_that_do_not_match_their_declared_type_are_restored() {
     let cluster = Cluster::start(1);
     let own = format!("dqlite://{}/node/main", directory.path().display());
     let remote = format!("dqlite://{}/main", cluster.address(0));
-    for (url, types) in [
-        (own, "BOOLEAN,timestamp,DATE,"),
-        (remote, "BOOLEAN_ANY,timestamp_ANY,DATE,"),
-    ] {
+    for url in [own, remote] {
         succeeds(&["restore", &source.display().to_string(), &url]);
         let pool = Pool::open(&url).unwrap();
         let row: (String, f64) = pool.query_row("SELECT +boolean, +at FROM t", ()).unwrap();
         assert_eq!(row, ("t".into(), 1_700_000_000.25));
         let declared = pool.query_row("SELECT group_concat(type) FROM pragma_table_info('t')", ());
-        assert_eq!(declared.ok(), Some((types.to_owned(),)));
+        assert_eq!(declared.ok(), Some(("BOOLEAN,timestamp,DATE,".to_owned(),)));
     }
 }
 

@@ -20,7 +20,6 @@ use crate::api::restore::by_pages::ByPages;
 use crate::api::restore::pages::Pages;
 use crate::api::restore::source::{Object, Source, quoted};
 use crate::api::restore::staging::{Staging, begin, connect, rows};
-use crate::config::Config;
 use crate::connection::batch::Batch;
 use crate::connection::transaction::Transaction;
 use crate::dqlite::ClusterClient;
@@ -49,15 +48,14 @@ impl ClusterClient {
     /// restore is interrupted and cannot remove them, the next one does.
     ///
     /// A TEXT value in a BOOLEAN column, or a float in a TIMESTAMP column, crashes a node that is not run by this
-    /// library. So unless the target is an embedded database, a column with such values gets the type `BOOLEAN_ANY`,
-    /// `TIMESTAMP_ANY` and so on, with a warning.
+    /// library. So a file with such values is refused, unless all nodes run the engine.
     ///
     /// The deadline covers the whole restore. A large file needs a longer one than the configured timeout.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::Store`] if the file is not an SQLite database, or is corrupt.
-    /// [`ErrorKind::Misuse`] if the database `name` is not empty. Otherwise the error from
+    /// [`ErrorKind::Misuse`] if the database `name` is not empty. [`ErrorKind::Conversion`] for such values. Otherwise the error from
     /// the cluster.
     pub fn restore(
         &self,
@@ -88,10 +86,13 @@ impl ClusterClient {
         let mut config = self.config_of(name)?;
         // The file may have a table of receipts, and the steps of a large one tell by themselves what was committed.
         config.pool.exactly_once = false;
+        let objects = source.objects()?;
+        // The node of a directory is run by this library.
+        if !config.dqlite.has_own_node() {
+            check_values(&source, &objects, &client)?;
+        }
         let mut copy = Copy {
-            objects: objects(&source, &config, || {
-                Ok(how.is_backup && client.runs_only_engine()?)
-            })?,
+            objects,
             total: source.count()?,
             source: &source,
             done: 0,
@@ -106,7 +107,7 @@ impl ClusterClient {
                 None => bounded.acquire(),
             }
         };
-        let pages = Pages::of(&source, &copy.objects)?;
+        let pages = Pages::of(&source)?;
         let target = ByPages {
             client: &client,
             name,
@@ -151,33 +152,23 @@ impl ClusterClient {
     }
 }
 
-/// Returns the objects of the source, with declared types under which the target's nodes can send all values.
-fn objects(
-    source: &Source,
-    config: &Config,
-    is_exact: impl Fn() -> Result<bool>,
-) -> Result<Vec<Object>> {
-    let mut objects = source.objects()?;
-    // The node of a directory is run by this library. Those of a cluster do not tell who runs them.
-    if config.dqlite.has_own_node() {
-        return Ok(objects);
-    }
-    for table in objects.iter_mut().filter(|object| object.is_plain_table()) {
-        for (column, old) in source.odd_columns(&table.name)? {
-            if is_exact()? {
-                return source.objects();
-            }
-            // It has the same affinity.
-            let new = format!("{old}_ANY");
-            table.retype(&column, &old, &new)?;
-            config.logger.warn(format_args!(
-                "the column {}.{column} is declared {new}: as {old}, some of its values would crash a node that quorate \
-                 does not run",
-                table.name
-            ));
+/// Fails if the source has a value that a node of the cluster cannot send under the declared type of its column.
+fn check_values(source: &Source, objects: &[Object], client: &ClusterClient) -> Result<()> {
+    for table in objects.iter().filter(|object| object.is_plain_table()) {
+        let Some((column, declared)) = source.odd_columns(&table.name)?.into_iter().next() else {
+            continue;
+        };
+        if client.runs_only_engine()? {
+            return Ok(());
         }
+        let message = format!(
+            "the column {}.{column} has values that are no {declared}, and would crash a node that does not run the engine: \
+             convert them in the file (typeof() finds them), or run the engine on all nodes",
+            table.name
+        );
+        return Err(Error::new(ErrorKind::Conversion, message).with_outcome(Outcome::NotSent));
     }
-    Ok(objects)
+    Ok(())
 }
 
 /// The table in which SQLite keeps the counters of AUTOINCREMENT. It is copied last, because rows change it.

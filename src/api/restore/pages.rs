@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use rusqlite::Connection as Sqlite;
 use rusqlite::backup::{Backup, StepResult};
 
-use crate::api::restore::source::{Object, Source};
+use crate::api::restore::source::Source;
 use crate::dqlite::copies::integrity::broken;
 use crate::dqlite::copies::load::{PAGE_SIZE, Page};
 use crate::error::{Error, ErrorKind, Result};
@@ -23,34 +23,28 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Returns the pages of the source with `objects` as its schema, if they have dqlite's size.
-    pub(super) fn of(source: &Source, objects: &[Object]) -> Result<Option<Pages>> {
+    /// Returns the pages of the source, if they have dqlite's size.
+    pub(super) fn of(source: &Source) -> Result<Option<Pages>> {
         let Some(path) = source.database.path().filter(|path| !path.is_empty()) else {
             return Ok(None);
         };
         if source.setting("page_count")? == 0 || source.setting("page_size")? != PAGE_SIZE as i64 {
             return Ok(None);
         }
-        let stored = source.objects()?;
-        let changed = objects
-            .iter()
-            .zip(&stored)
-            .filter(|(new, old)| new.sql != old.sql);
-        let changed: Vec<_> = changed.map(|(new, _)| new).collect();
         // A transaction that has begun without a write-ahead log keeps checkpoints from changing the file.
         let has_log = match fs::metadata(format!("{path}-wal")) {
             Ok(log) => log.len() > 0,
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         };
-        if has_log || !changed.is_empty() {
-            return Pages::of_copy(source, &changed).map(Some);
+        if has_log {
+            return Pages::of_copy(source).map(Some);
         }
         let (path, count) = (PathBuf::from(path), source.setting("page_count")? as u32);
         let file = File::open(&path).map_err(|error| failed(&path, error))?;
         Ok(Some(Pages { file, path, count }))
     }
 
-    fn of_copy(source: &Source, changed: &[&Object]) -> Result<Pages> {
+    fn of_copy(source: &Source) -> Result<Pages> {
         let path = std::env::temp_dir().join(format!("quorate-restore-{:016x}", fastrand::u64(..)));
         let mut options = File::options();
         options.read(true).write(true).create_new(true).mode(0o600);
@@ -64,11 +58,7 @@ impl Pages {
                     None,
                 ));
             }
-            copy.execute_batch("SELECT 1 FROM sqlite_master; PRAGMA journal_mode = DELETE; PRAGMA writable_schema = ON")?;
-            for table in changed {
-                let sql = "UPDATE sqlite_master SET sql = ? WHERE type = 'table' AND name = ?";
-                copy.execute(sql, (&table.sql, &table.name))?;
-            }
+            copy.execute_batch("SELECT 1 FROM sqlite_master; PRAGMA journal_mode = DELETE")?;
             copy.query_row("PRAGMA page_count", (), |row| row.get(0))
         };
         let count = write().map_err(|error| {

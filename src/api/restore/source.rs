@@ -7,7 +7,7 @@ use rusqlite::{Connection as Sqlite, OpenFlags, Row};
 
 use crate::connection::batch::Batch;
 use crate::dqlite::copies::integrity::{HasExtensions, broken, check_integrity};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::Result;
 use crate::value::Value;
 
 /// The number of rows sent at once.
@@ -204,40 +204,7 @@ impl Source {
     }
 }
 
-impl Object {
-    /// Changes the declared type of a column of this table from `old` to `new`.
-    ///
-    /// The word may be in the statement many times. SQLite tells which of them is the type of the column.
-    pub(super) fn retype(&mut self, column: &str, old: &str, new: &str) -> Result<()> {
-        let has_new_type = |sql: &String| {
-            let trial = Sqlite::open_in_memory().and_then(|trial| {
-                // Unlike CREATE TABLE, this needs no function or collation of the application.
-                trial.execute_batch("CREATE TABLE t (a); PRAGMA writable_schema = ON")?;
-                trial.execute(
-                    "UPDATE sqlite_master SET name = ?1, tbl_name = ?1, sql = ?2",
-                    (&self.name, sql),
-                )?;
-                trial.execute_batch("PRAGMA writable_schema = RESET")?;
-                declared_types(&trial, &self.name)
-            });
-            trial.is_ok_and(|types| types.contains(&(column.to_owned(), new.to_owned())))
-        };
-        let (sql, word) = (self.sql.to_ascii_uppercase(), old.to_ascii_uppercase());
-        let mut changed = sql.match_indices(&word).map(|(place, _)| {
-            let mut sql = self.sql.clone();
-            sql.replace_range(place..place + word.len(), new);
-            sql
-        });
-        self.sql = changed.find(has_new_type).ok_or_else(|| {
-            let message = format!(
-                "the column {}.{column} has values that crash a dqlite node under the type {old}: declare it {new}",
-                self.name
-            );
-            Error::new(ErrorKind::Conversion, message)
-        })?;
-        Ok(())
-    }
-}
+impl Object {}
 
 /// Returns the name and the declared type of each column of a table.
 fn declared_types(database: &Sqlite, table: &str) -> rusqlite::Result<Vec<(String, String)>> {

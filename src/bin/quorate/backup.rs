@@ -34,8 +34,9 @@ or a data directory, which may be in use or on read-only media. A database name
 in the connection string is ignored; use --database to select databases.
 
 Each file is a consistent snapshot of its database, and has passed SQLite's
-integrity check. The folder gets its final name only when the whole backup is on
-disk. Only its owner can read it.
+integrity check. If one fails it, the others are saved, no older backup is
+deleted, and the exit status is 1. The folder gets its final name only when all
+its files are on disk. Only its owner can read it.
 
 With --follow, takes a base backup and then archives each commit to DIR, until
 it is stopped. It goes on through failovers and restarts. Such an archive can be
@@ -136,11 +137,20 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
             Err(stop) => return Err(stop),
         }
     };
-    let mut entries = Vec::new();
+    let (mut entries, mut damaged) = (Vec::new(), Vec::new());
     for name in names {
-        entries.extend(verified(&source, &origin, name, partial.path())?);
+        match verified(&source, &origin, &name, partial.path())? {
+            Copy::Sound(entry) => entries.push(entry),
+            Copy::Damaged => damaged.push(name),
+            Copy::Empty => {}
+        }
     }
-    let is_missing = |name: &&String| entries.iter().all(|entry| entry.name != **name);
+    if entries.is_empty() && !damaged.is_empty() {
+        return Err(place::refused("no database is sound, so no backup is made"));
+    }
+    let is_missing = |name: &&String| {
+        !damaged.contains(name) && entries.iter().all(|entry| entry.name != **name)
+    };
     if let Some(name) = chosen.iter().find(is_missing) {
         let message = format!("the source has no database {name}, or it is empty");
         return Err(place::refused(message));
@@ -153,9 +163,15 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     // Copies of a directory have the same ID, so its path names it.
     let cluster = cluster.filter(|_| source.config.directory().is_none());
     let source = Source::new(&source.label()?, &chosen, cluster);
-    let manifest = Manifest::new(&source.to_string(), entries);
+    let manifest = Manifest::new(&source.to_string(), entries, damaged);
     let made = partial.complete(&manifest)?;
     say(&made.display().to_string())?;
+    if !manifest.left_out.is_empty() {
+        return Err(place::refused(format!(
+            "the backup lacks what is damaged: {}; repair that, or restore it from an older backup, of which none is deleted until then",
+            manifest.left_out.join(", ")
+        )));
+    }
     match options.keep {
         Some(count) => folder.keep_last(count.get(), source),
         None => Ok(()),
@@ -337,21 +353,31 @@ fn has_extensions(source: &Place, origin: &Origin<'_>, name: &str) -> Result<boo
         .is_some_and(|list| !list.is_empty()))
 }
 
-/// Checks the copy of a database in `folder`. Removes an empty one.
-fn verified(
-    source: &Place,
-    origin: &Origin<'_>,
-    name: String,
-    folder: &Path,
-) -> Result<Option<Entry>, Stop> {
-    let path = folder.join(file_name(&name));
-    if !verify(&name, &path, &|| has_extensions(source, origin, &name))? {
-        fs::remove_file(&path).map_err(place::cannot("remove", &path))?;
-        return Ok(None);
-    }
-    let (sha256, size) = manifest::checksum(&path)?;
-    tell(&format!("{name}: {size} bytes"));
-    Ok(Some(Entry { name, sha256 }))
+enum Copy {
+    Sound(Entry),
+    Empty,
+    Damaged,
+}
+
+/// Checks the copy of a database in `folder`. Removes one that is empty or damaged.
+fn verified(source: &Place, origin: &Origin<'_>, name: &str, folder: &Path) -> Result<Copy, Stop> {
+    let path = folder.join(file_name(name));
+    let unwanted = match verify(name, &path, &|| has_extensions(source, origin, name)) {
+        Ok(true) => {
+            let (sha256, size) = manifest::checksum(&path)?;
+            tell(&format!("{name}: {size} bytes"));
+            let name = name.to_owned();
+            return Ok(Copy::Sound(Entry { name, sha256 }));
+        }
+        Ok(false) => Copy::Empty,
+        Err(Stop::Failure(error)) if error.kind() == ErrorKind::Store => {
+            tell(&format!("quorate: {name}: {}", error.message()));
+            Copy::Damaged
+        }
+        Err(stop) => return Err(stop),
+    };
+    fs::remove_file(&path).map_err(place::cannot("remove", &path))?;
+    Ok(unwanted)
 }
 
 /// Returns a line of progress, which draws nothing if standard error is not a terminal.

@@ -56,7 +56,7 @@ const ATTEMPTS: u32 = 3;
 pub struct Restoring {
     /// Whether it takes the place of what the database has.
     pub replaces: bool,
-    /// Whether it is a copy of a database of dqlite, and no import. The engine then gets it unchanged.
+    /// Whether it is a copy of a database of dqlite, and no import. The engine then gets it in its own encoding.
     pub is_backup: bool,
 }
 

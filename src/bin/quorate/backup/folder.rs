@@ -129,8 +129,8 @@ impl Folder {
                 .collect();
             let found = names(&path)?;
             if kept < count {
-                // One that has lost a file takes no place of those that are whole.
-                kept += usize::from(found.is_superset(&own));
+                // One that lacks a database takes no place of those that are whole.
+                kept += usize::from(found.is_superset(&own) && manifest.left_out.is_empty());
             } else if let Some(file) = found.difference(&own).next() {
                 let (path, file) = (path.display(), file.display());
                 tell(&format!(

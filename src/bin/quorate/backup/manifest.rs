@@ -1,5 +1,5 @@
 //! The file `SHA256SUMS` of a backup: its databases with their checksums, in the format that `sha256sum --check` reads.
-//! The first line, a comment there, has their number and their source.
+//! The first line, a comment there, has their number and their source. Further comments name the databases that were damaged.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -15,6 +15,7 @@ use crate::sql::output::text::escape;
 
 pub(crate) const NAME: &str = "SHA256SUMS";
 const HEAD: &str = "# quorate backup, databases: ";
+const LEFT_OUT: &str = "# damaged, and left out: ";
 const SOURCE: &str = ", source: ";
 /// With it, no database has the name of the manifest, or of the journal of another one.
 const ENDING: &str = ".sqlite";
@@ -30,6 +31,8 @@ pub(crate) struct Entry {
 pub(crate) struct Manifest {
     pub(crate) source: String,
     pub(crate) entries: Vec<Entry>,
+    /// The names of the databases that were damaged.
+    pub(crate) left_out: Vec<String>,
 }
 
 /// Returns the name of the file for a database. Other clients may give a database any name, also one with a `/`.
@@ -77,9 +80,13 @@ pub(crate) fn checksum(path: &Path) -> Result<(String, u64), Stop> {
 }
 
 impl Manifest {
-    pub(crate) fn new(source: &str, entries: Vec<Entry>) -> Manifest {
+    pub(crate) fn new(source: &str, entries: Vec<Entry>, left_out: Vec<String>) -> Manifest {
         let source = escape(source);
-        Manifest { source, entries }
+        Manifest {
+            source,
+            entries,
+            left_out,
+        }
     }
 
     /// Reads the manifest of a folder. Returns `None` if that is not a backup.
@@ -105,25 +112,38 @@ impl Manifest {
     fn parse(text: &str) -> Option<Manifest> {
         let mut lines = text.lines().filter(|line| !line.trim().is_empty());
         let (count, source) = lines.next()?.split_once(SOURCE)?;
-        let entry = |line: &str| {
-            let (sha256, file) = line.split_once("  ")?;
+        let name_in = |file: &str| {
             let name = percent_decode_str(file.strip_suffix(ENDING)?)
                 .decode_utf8()
                 .ok()?;
-            (file_name(&name) == file).then(|| Entry {
-                name: name.into_owned(),
-                sha256: sha256.to_owned(),
-            })
+            (file_name(&name) == file).then(|| name.into_owned())
         };
-        let entries: Vec<_> = lines.map(entry).collect::<Option<_>>()?;
+        let (mut entries, mut left_out) = (Vec::new(), Vec::new());
+        for line in lines {
+            if let Some(file) = line.strip_prefix(LEFT_OUT) {
+                left_out.push(name_in(file)?);
+            } else {
+                let (sha256, file) = line.split_once("  ")?;
+                let (name, sha256) = (name_in(file)?, sha256.to_owned());
+                entries.push(Entry { name, sha256 });
+            }
+        }
         let source = source.to_owned();
-        (count.parse() == Ok(entries.len())).then_some(Manifest { source, entries })
+        (count.parse() == Ok(entries.len())).then_some(Manifest {
+            source,
+            entries,
+            left_out,
+        })
     }
 
     pub(crate) fn text(&self) -> String {
         let mut text = format!("{HEAD}{}{SOURCE}{}\n", self.entries.len(), self.source);
-        for entry in &self.entries {
+        // They come first, so that a file that is cut loses none of them unnoticed.
+        for name in &self.left_out {
             // Writing to a string never fails.
+            let _ = writeln!(text, "{LEFT_OUT}{}", file_name(name));
+        }
+        for entry in &self.entries {
             let _ = writeln!(text, "{}  {}", entry.sha256, file_name(&entry.name));
         }
         text
@@ -141,7 +161,7 @@ mod tests {
             "a", "/", ".", "..", "%", "%2F", " ", "\n", "\r", "\\", "ё", "\u{2028}", ENDING,
         ];
         for _ in 0..500 {
-            let count = random.usize(1..4);
+            let (count, damaged) = (random.usize(1..4), random.usize(..3));
             let mut name = || {
                 (0..random.usize(..5))
                     .map(|_| parts[random.usize(..parts.len())])
@@ -153,7 +173,8 @@ mod tests {
                     sha256: "0".repeat(64),
                 })
                 .collect();
-            let manifest = Manifest::new(&name(), entries);
+            let left_out = (0..damaged).map(|_| name()).collect();
+            let manifest = Manifest::new(&name(), entries, left_out);
             for entry in &manifest.entries {
                 assert!(
                     !file_name(&entry.name).contains(['/', '\\', '\n', ' ']),

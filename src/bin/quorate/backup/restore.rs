@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::Restoring;
+use quorate::dqlite::node::check_directory;
 use quorate::dqlite::node::copy::network_address;
 use quorate::{Config, Deadline, ErrorKind};
 
@@ -127,6 +128,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     {
         check_stands_alone(directory)?;
     }
+    check_directory_is_meant(&target)?;
     let store = archive_in(from, moment.is_some(), options.at)?;
     let only = target.has_name.then(|| target.config.name()).or(database);
     let mut note = Unfinished::new(&target.config, only, if_exists);
@@ -170,6 +172,26 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         true => say(&format!("{name}: skipped")),
         false => target.load(&path, &name).and_then(|()| note.strike(&name)),
     }
+}
+
+/// Refuses to make a data directory of a folder with other files, as `dqlite://./restored` would of the working directory.
+fn check_directory_is_meant(target: &Place) -> Result<(), Stop> {
+    let name = target.config.name();
+    let Some(directory) = (target.config.directory()).filter(|_| target.has_name && name != "main")
+    else {
+        return Ok(());
+    };
+    // The library judges a folder that is missing or cannot be read.
+    let mut files = directory.read_dir().into_iter().flatten().flatten();
+    if check_directory(directory).is_ok() || files.all(|file| file.file_name() == "lost+found") {
+        return Ok(());
+    }
+    Err(Stop::Usage(format!(
+        "the last part of a connection string is the name of a database, so {0} would become a data directory, although it has \
+         other files: for the data directory {1}, add /main or another name, or give only its path",
+        directory.display(),
+        directory.join(name).display()
+    )))
 }
 
 /// Refuses a directory with an address. Its node may join others, also from a copy that was made for a rehearsal.
@@ -272,6 +294,9 @@ fn file_of(from: &Path, name: &str) -> Result<PathBuf, Stop> {
     let Some(backup) = backup else {
         return Ok(dump);
     };
+    if backup.manifest.left_out.iter().any(|one| one == name) {
+        return Err(was_damaged(name));
+    }
     let entries = &backup.manifest.entries;
     const ALL: &str = "to restore all databases, omit the database name: dqlite://host:port, or the path of a directory";
     let Some(entry) = entries.iter().find(|entry| entry.name == name) else {
@@ -306,7 +331,17 @@ fn restore_all(
         files.push((entry.name.clone(), backup.checked(entry)?));
     }
     let origin = Origin::of_backup(&backup.path)?;
-    load_all(files, config, if_exists, Some((note, origin))).map(drop)
+    load_all(files, config, if_exists, Some((note, origin)))?;
+    match &backup.manifest.left_out[..] {
+        [] => Ok(()),
+        names => Err(was_damaged(&names.join(", "))),
+    }
+}
+
+fn was_damaged(names: &str) -> Stop {
+    refused(format!(
+        "not restored: {names}, which the backup has left out as damaged; give an older backup, with --database"
+    ))
 }
 
 /// Loads each file as the database of its name, and returns how many were skipped.
@@ -443,7 +478,7 @@ impl Target {
         let warnings = Warnings::of(&mut config, |_| {});
         let client = ClusterClient::with_config(config)?;
         let replaces = if_exists == IfExists::Replace;
-        // Running programs keep the types that they know, also from a file of `quorate dump`.
+        // Running programs keep the encoding that they know, also from a file of `quorate dump`.
         let how = Restoring {
             replaces,
             is_backup: is_backup || replaces,

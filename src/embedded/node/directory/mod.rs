@@ -116,6 +116,7 @@ impl Directory {
             );
             return Err(Error::new(ErrorKind::Config, text));
         }
+        check_not_nested(path)?;
         if path.exists() && !path.is_dir() {
             return Err(failed(
                 "cannot use",
@@ -271,6 +272,27 @@ fn entries(folder: &Path) -> io::Result<Vec<(PathBuf, u32)>> {
     fs::read_dir(folder)?
         .map(|entry| with_owner(entry?))
         .collect()
+}
+
+/// Fails for a new directory in a data directory. Its path is that of a database, as `data/main` in `dqlite://./data/main`.
+fn check_not_nested(path: &Path) -> Result<()> {
+    let absolute = std::path::absolute(path).map_err(|error| failed("cannot open", path, error))?;
+    let is_data_directory = |parent: &&Path| identity::check_directory(parent).is_ok();
+    match (absolute.parent())
+        .filter(|_| !path.exists())
+        .filter(is_data_directory)
+    {
+        None => Ok(()),
+        Some(parent) => Err(Error::new(
+            ErrorKind::Config,
+            format!(
+                "{} would be a new, empty data directory inside the data directory {1}: give {1} itself, or \
+                 dqlite://{1}/NAME for one of its databases. If you want it there, create its folder first",
+                path.display(),
+                parent.display()
+            ),
+        )),
+    }
 }
 
 fn failed(what: &str, path: &Path, error: io::Error) -> Error {
