@@ -7,7 +7,7 @@ use crate::net::call::Call;
 use crate::picodata::discovery::{optional, release, text};
 use crate::pool::driver::{Session, read_rows};
 use crate::postgres::session::PostgresSession;
-use crate::topology::Instance;
+use crate::topology::{Instance, replication};
 
 const STATUS: &str = "SELECT pico_instance_health_status(pico_instance_uuid())";
 
@@ -17,9 +17,8 @@ pub(crate) struct Status {
     /// The index of raft's log that it has applied.
     pub(super) applied: Option<u64>,
     pub(super) stored: Option<Stored>,
-    /// Whether its master confirms transactions with a majority. That then owns the queue of those that wait, and no instance
-    /// complains of it. Unlike the tables of the cluster, this needs no right.
-    pub(crate) is_synchronous: Option<bool>,
+    /// Whether its tier is synchronous.
+    pub(super) is_synchronous: Option<bool>,
 }
 
 /// The buckets that an instance stores. Unlike its map, this is never behind.
@@ -71,14 +70,8 @@ impl Status {
             counts.try_fold(0_u64, |sum, count| sum.checked_add(count?))
         };
         let counts = sum(&["active", "pinned"]).zip(sum(&["sending", "receiving", "garbage"]));
-        let mut issues = status["issues"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Json::as_str);
-        let complains = issues.any(|issue| issue.contains("limbo"));
         Status {
-            is_synchronous: (status["limboOwner"].as_u64()).map(|owner| owner != 0 && !complains),
+            is_synchronous: replication::is_synchronous(&status),
             applied: status["raft"]["appliedIndex"].as_u64(),
             stored: counts.map(|(at_rest, moving)| Stored { at_rest, moving }),
         }

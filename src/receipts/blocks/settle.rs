@@ -1,14 +1,16 @@
 //! Settles a write on Picodata whose answer was lost.
 
+use serde_json::Value as Json;
+
 use crate::config::Config;
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::call::Call;
-use crate::picodata::status::Status;
 use crate::pool::driver::{Backend, Session, read_rows, read_with};
 use crate::receipts::blocks::table::{BLOCK, Table, is_missing};
 use crate::receipts::blocks::token::BlockToken;
 use crate::receipts::settle::{expired, until_told};
 use crate::sql::Text;
+use crate::topology::replication;
 use crate::value::ValueRef;
 
 /// Reports whether the write of a token was applied. The errors are those of [`settle`].
@@ -92,11 +94,11 @@ pub(super) fn is_synchronous(
     query: &str,
     call: &Call<'_>,
 ) -> Result<bool> {
-    let mut status = Status::default();
+    let mut status = Json::Null;
     read_rows(session, query, call, |row| {
         if let [ValueRef::Json(text)] = row {
-            status = Status::parse(text);
+            status = serde_json::from_str(text).unwrap_or_default();
         }
     })?;
-    Ok(status.is_synchronous == Some(true))
+    Ok(replication::is_synchronous(&status) == Some(true))
 }
