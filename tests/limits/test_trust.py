@@ -253,7 +253,8 @@ def test_a_list_that_is_not_honoured_is_refused(company, tmp_path, fault):
 
 
 def test_a_list_behind_a_last_line_without_its_break_is_honoured(company):
-    (company.files.folder / "ca.crt").write_text((company.folder / "ca.crt").read_text().rstrip() + company.list_of("ca", ["direct"]))
+    ca = (company.folder / "ca.crt").read_text().rstrip()
+    (company.files.folder / "ca.crt").write_text(ca + company.list_of("ca", ["direct"]))
     assert is_admitted(company.url("below")) and not is_admitted(company.url("direct"))
 
 
