@@ -197,8 +197,8 @@ func (d *Driver) config(location string, timeout time.Duration) (*capi.Config, e
 }
 
 // Open opens a connection to the database name, a file name without a directory. Options of the library may follow
-// the name after a `?`, and so may the parameters of SQLite and go-sqlite3. Of those, mode=ro forbids writes, mode=memory is
-// an error, and the others have no effect. database/sql uses OpenConnector instead.
+// the name after a `?`, and so may the parameters of SQLite and go-sqlite3. Of those, mode=ro, immutable and _query_only forbid
+// writes, mode=memory is an error, and the others have no effect. database/sql uses OpenConnector instead.
 func (d *Driver) Open(name string) (driver.Conn, error) {
 	location, err := locate(name)
 	if err != nil {

@@ -19,15 +19,16 @@ func TestAnInvalidDatabaseNameIsRefused(t *testing.T) {
 	must(t, err)
 	defer driver.Close()
 	for name, part := range map[string]string{
-		"app&timeout=5s":   "begin with `?`",
-		"app#x":            "begin with `?`",
-		"app;timeout=5s":   "begin with `?`",
-		"a\nb":             "control character",
-		"app\r?timeout=5s": "control character",
-		"app?mode=memory":  "mode=memory",
-		"app?timeot=5s":    "timeot",
-		"dir/app":          "directory",
-		"app?timeout=x":    "timeout",
+		"app&timeout=5s":           "begin with `?`",
+		"app#x":                    "begin with `?`",
+		"app;timeout=5s":           "begin with `?`",
+		"a\nb":                     "control character",
+		"app\r?timeout=5s":         "control character",
+		"app?mode=ro&on_connect=x": "query_only",
+		"app?mode=memory":          "mode=memory",
+		"app?timeot=5s":            "timeot",
+		"dir/app":                  "directory",
+		"app?timeout=x":            "timeout",
 	} {
 		_, err := driver.OpenConnector(name)
 		var fault *quorate.Error
@@ -55,6 +56,9 @@ func TestTheParametersOfSQLiteLeadToTheSameDatabase(t *testing.T) {
 		"named?cache=shared&mode=rwc":               true,
 		"named?_foreign_keys=1&timeout=1m&vfs=unix": true,
 		"named?":                                 true,
+		"named?_query_only=0&immutable=off":      true,
+		"named?_query_only=true":                 false,
+		"named?immutable=1&mode=ro":              false,
 		"named?mode=ro":                          false,
 		"named?cache=private&mode=ro&timeout=1m": false,
 	} {

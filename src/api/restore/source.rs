@@ -204,8 +204,6 @@ impl Source {
     }
 }
 
-impl Object {}
-
 /// Returns the name and the declared type of each column of a table.
 fn declared_types(database: &Sqlite, table: &str) -> rusqlite::Result<Vec<(String, String)>> {
     let mut statement = database.prepare("SELECT name, type FROM pragma_table_xinfo(?)")?;
