@@ -201,6 +201,7 @@ impl Backend for PicodataBackend {
         let choose = || {
             self.cluster.choose(target, |snapshot| {
                 nearest(&self.sharding, target, snapshot, &is_lost)
+                    .or_else(|| self.watch.gate.sole_master(snapshot))
             })
         };
         let mut chosen = choose();

@@ -42,11 +42,13 @@ impl Filter {
     }
 
     pub(crate) fn admits_in_any_role(&self, instance: &Instance) -> bool {
+        instance.is_online() && !instance.is_avoided && self.admits_tier_of(instance)
+    }
+
+    pub(crate) fn admits_tier_of(&self, instance: &Instance) -> bool {
         let is_its = |tier: &String| **tier == *instance.tier;
         let may_be_its = |tier: &String| is_its(tier) || instance.tier.is_empty();
-        instance.is_online()
-            && !instance.is_avoided
-            && (self.tiers.is_empty() || self.tiers.iter().any(is_its))
+        (self.tiers.is_empty() || self.tiers.iter().any(is_its))
             && !self.forbidden_tiers.iter().any(may_be_its)
     }
 

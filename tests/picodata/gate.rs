@@ -478,13 +478,13 @@ fn queries_follow_a_refused_write_to_the_new_master_of_a_synchronous_tier() {
 }
 
 #[test]
-fn queries_go_on_while_the_new_master_of_a_synchronous_tier_is_out_of_reach() {
+fn queries_wait_while_the_new_master_of_a_synchronous_tier_is_out_of_reach() {
     for user in [ADMIN, FEW] {
         let cluster = newest(3).replication_factor(3).start();
         cluster.replicate_synchronously();
         drop(prepare(&cluster));
-        let (pool, warnings) = open(&url(user, &cluster.address(0), ""));
-        read_again(&pool, 1);
+        let pool = pool(&cluster, user, "");
+        pool.exec(UPDATE, (1,)).unwrap();
         cluster.change_master(0, 1);
         let refusal = SWITCHOVER.replace("7f45", &cluster.replicasets()[0].uuid);
         for index in [0, 2] {
@@ -500,11 +500,33 @@ fn queries_go_on_while_the_new_master_of_a_synchronous_tier_is_out_of_reach() {
         read_again(&pool, 3);
         pool.within(BRIEFLY).exec(UPDATE, (1,)).unwrap_err();
         for sql in [SELECT, "SELECT count(*) FROM item WHERE n = $1"] {
-            for _ in 0..6 {
-                pool.within(SOON).exec(sql, (1,)).unwrap();
+            let before = runs(&cluster, sql);
+            for _ in 0..3 {
+                let error = pool.within(BRIEFLY).exec(sql, (1,)).unwrap_err();
+                assert_eq!(error.outcome(), Outcome::NotSent, "{user}: {error}");
             }
+            assert_eq!(runs(&cluster, sql), before, "{user}");
         }
-        assert!(warnings("queries may be stale") > 0, "{user}");
+    }
+}
+
+#[test]
+fn queries_on_the_only_replicaset_of_a_synchronous_tier_are_never_forwarded() {
+    for user in [ADMIN, FEW] {
+        let cluster = newest(3).replication_factor(3).start();
+        cluster.replicate_synchronously();
+        drop(prepare(&cluster));
+        // The first switch is older than the pool, and no write is refused.
+        cluster.change_master(0, 2);
+        let pool = pool(&cluster, user, "");
+        for master in [2, 1, 0, 2] {
+            cluster.change_master(0, master);
+            read_again(&pool, 3);
+            let keyed = || pool.exec(SELECT, (1,)).unwrap();
+            assert_eq!(places(&cluster, SELECT, keyed), [master], "{user}");
+            let wide = || pool.exec(COUNT, ()).unwrap();
+            assert_eq!(places(&cluster, COUNT, wide), [master], "{user}");
+        }
     }
 }
 

@@ -251,10 +251,17 @@ fn a_failed_write_is_rejected_for_one_row_and_unknown_for_more() {
     let values: Vec<_> = (10..40).map(|id| format!("({id}, 2)")).collect();
     let many = format!("INSERT INTO {{t}} VALUES {}", values.join(", "));
     let error = cluster.exec(&many, ()).unwrap_err();
-    is(&error, ErrorKind::Constraint, Outcome::Unknown);
-    // Some rows may have been written if there is more than one replicaset, which makes the outcome unknown.
     let written = cluster.number("SELECT count(*) FROM {t} WHERE n = 2");
-    assert!((0..29).contains(&written), "{written}");
+    // Each replicaset writes all of its rows or none. A master that has run the statement itself was the only one.
+    let replicasets = cluster.number("SELECT count(*) FROM _pico_replicaset");
+    if replicasets > 1 || error.outcome() != Outcome::Rejected {
+        is(&error, ErrorKind::Constraint, Outcome::Unknown);
+    }
+    assert_eq!(error.kind(), ErrorKind::Constraint);
+    assert!(
+        written < 29 && (replicasets > 1 || written == 0),
+        "{written}"
+    );
 
     for sql in [
         "INSERT INTO {t} VALUES ($1, NULL)",

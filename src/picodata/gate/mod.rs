@@ -5,7 +5,7 @@
 //! | A replicaset has no instance online. | It leaves the rows out of a statement on all replicasets, and retries one that names their keys for minutes (`bucket_into_rs` in `sql/lua.rs`). | whatever needs that replicaset |
 //! | A master may be lost, and is still listed as online. | It waits for *all* masters before it forwards anything (`sql/dispatch.lua`). | whatever is forwarded; the rest goes to its master |
 //! | Buckets move. | It routes by a map that is up to ten seconds old, and no replicaset checks that a row is its own. | whatever needs a bucket that may be moving |
-//! | A synchronous replicaset has a new master. | It forwards to the former one. | nothing; what needs only that replicaset goes to its master |
+//! | A synchronous replicaset has a new master. | It forwards to the former one. | what needs only that replicaset, until it can go to that master |
 //! | The pool has left many statements running. | Each keeps one of the instance's `sql_runtime_concurrency_max` slots. | whatever that instance would forward, and at last everything |
 //!
 //! The error of a statement that is held back has a [`Detour`]. `connection/recovery` follows that, or waits without a connection.
@@ -28,7 +28,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -51,7 +51,7 @@ use crate::postgres::picodata::outcome::{is_change_of_master, is_for_lack_of_mas
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
 use crate::system;
-use crate::topology::Instance;
+use crate::topology::{Filter, Instance};
 
 pub(super) use crate::picodata::gate::losses::CHECK_TIME;
 pub(super) use crate::picodata::gate::running::SERVER_TIMEOUT;
@@ -61,7 +61,10 @@ const COUNTED_FOR: Duration = Duration::from_secs(5);
 
 pub(super) struct ClusterGate {
     cluster: Arc<Cluster>,
+    filter: Filter,
     epoch: AtomicU64,
+    /// Whether a tier is known to be synchronous.
+    has_synchronous: AtomicBool,
     /// How long buckets must have stood still before they count as not moving.
     delay: Duration,
     rights: Rights,
@@ -164,10 +167,17 @@ fn offline(replicaset: &Replicaset, is_news: bool) -> Error {
 }
 
 impl ClusterGate {
-    pub(super) fn new(cluster: Arc<Cluster>, delay: Duration, logger: Logger) -> Self {
+    pub(super) fn new(
+        cluster: Arc<Cluster>,
+        filter: Filter,
+        delay: Duration,
+        logger: Logger,
+    ) -> Self {
         ClusterGate {
             cluster,
+            filter,
             epoch: AtomicU64::new(0),
+            has_synchronous: AtomicBool::new(false),
             delay,
             rights: Rights::default(),
             logger,
@@ -201,7 +211,8 @@ impl ClusterGate {
             state.counts.clear();
         }
         let is_paused = state.views.values().any(|view| view.stage == Stage::Paused);
-        if has_changed || has_stirred || is_paused {
+        let is_doubted = plan.is_some() && state.switches.doubt();
+        if has_changed || has_stirred || is_paused || is_doubted {
             self.withdraw_passes();
         }
     }
@@ -227,6 +238,7 @@ impl ClusterGate {
         let may_have_buckets =
             |one: &&Replicaset| view.as_ref().is_none_or(|view| view.may_have(one));
         let offline = tier.offline().filter(may_have_buckets).cloned().collect();
+        let is_misled = self.is_misled(tier, session);
         let mut state = self.state.lock();
         let last = state.maps.get(&tier.name);
         let last = last.filter(|last| last.tier.has_shares_of(tier)).cloned();
@@ -236,7 +248,7 @@ impl ClusterGate {
             mapped: view.clone().filter(|view| view.map.is_some()).or(last),
             moving: view.filter(|view| view.stage == Stage::Moving),
             running: state.running.count(&own),
-            is_misled: state.switches.mislead(tier, &own),
+            is_misled,
         })
     }
 
@@ -351,7 +363,7 @@ impl ClusterGate {
         let owners = owners.as_deref();
         self.admit_beside_losses(tier, (&obstacles, owners), run, session, call)?;
         match owners {
-            Some([only]) => self.place_for(only, (run, needs), session, call),
+            Some([only]) => self.place_for((tier, only), (run, needs), session, call),
             _ => Ok(Place::Any),
         }
     }

@@ -3,9 +3,13 @@
 //! The governor announces a new master by a new version of the tier's routes, but not in a synchronous tier (26.2,
 //! `handle_sync_master_election_promote` in `governor/replication.rs`). Until the next version, the instances forward to the former
 //! master, which refuses writes and answers queries from a copy that may lag. The new master runs its own statements itself.
+//!
+//! No table tells where the instances route to, and a pool sees a switch only afterwards. So the members of a tier's only replicaset
+//! are never left to forward: the master takes no write once it is replaced, and so has all that the pool has written.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::error::Result;
 use crate::net::call::Call;
@@ -16,6 +20,7 @@ use crate::postgres::picodata::gate::Place;
 use crate::postgres::picodata::needs::{Needs, Span};
 use crate::postgres::session::PostgresSession;
 use crate::postgres::session::run::Run;
+use crate::topology::{Instance, RoleFilter, Snapshot};
 
 const CURE: &str = "raise target_vshard_config_version in _pico_tier";
 
@@ -25,6 +30,8 @@ pub(super) struct Switches {
     masters: HashMap<Arc<str>, Arc<str>>,
     /// For a user who may not read the masters: by the uuid of the replicaset, those of the instances that have shown to be none.
     replicas: HashMap<Arc<str>, HashSet<Arc<str>>>,
+    /// For such a user: the replicasets whose master has shown itself, and whether that was since raft's log last grew.
+    is_proven: HashMap<Arc<str>, bool>,
     /// By the name of the tier.
     is_synchronous: HashMap<Arc<str>, bool>,
     /// By the uuid of the replicaset: the routes at the first reading after its switch.
@@ -56,15 +63,88 @@ impl Switches {
         }
     }
 
-    /// Reports whether `own` may forward a statement on a tier to a former master.
-    pub(super) fn mislead(&self, tier: &Tier, own: &Arc<str>) -> bool {
-        let mut switched =
-            (tier.replicasets.iter()).filter(|one| self.unannounced.contains_key(&one.uuid));
-        switched.any(|one| self.masters.get(&one.uuid) != Some(own))
+    /// Has each master show itself again, since raft's log has grown. Returns whether that is news.
+    pub(super) fn doubt(&mut self) -> bool {
+        (self.is_proven.values_mut()).fold(false, |is_news, one| std::mem::take(one) || is_news)
+    }
+
+    /// Returns the replicaset of a synchronous tier that has only one.
+    fn sole<'t>(&self, tier: &'t Tier) -> Option<&'t Replicaset> {
+        match &tier.replicasets[..] {
+            [only] if self.is_synchronous.get(&tier.name) == Some(&true) => Some(only),
+            _ => None,
+        }
+    }
+
+    /// Returns the uuid of a replicaset's master, unless that is `own` and has to show it again.
+    fn master_for(&self, replicaset: &str, own: &Arc<str>) -> Option<&Arc<str>> {
+        let is_doubted = self.is_proven.get(replicaset) == Some(&false);
+        (self.masters.get(replicaset)).filter(|master| *master != own || !is_doubted)
+    }
+
+    /// Records what `own` has shown to a user who may not read the masters. Returns whether it has been replaced.
+    fn note_role(&mut self, replicaset: &Replicaset, own: &Arc<str>, is_master: bool) -> bool {
+        let uuid = &replicaset.uuid;
+        let replicas = self.replicas.entry(Arc::clone(uuid)).or_default();
+        if is_master {
+            replicas.clear();
+            self.masters.insert(Arc::clone(uuid), Arc::clone(own));
+            self.is_proven.insert(Arc::clone(uuid), true);
+            return false;
+        }
+        let is_replaced = self.masters.get(uuid) == Some(own);
+        if is_replaced {
+            self.masters.remove(uuid);
+        }
+        // Another switch has outdated them.
+        if is_replaced
+            || (replicaset.present.iter()).all(|one| one == own || replicas.contains(one))
+        {
+            replicas.clear();
+        }
+        replicas.insert(Arc::clone(own));
+        is_replaced
     }
 }
 
 impl ClusterGate {
+    /// Reports whether the instance of a session may forward a statement on a tier to a former master.
+    pub(super) fn is_misled(&self, tier: &Tier, session: &mut PostgresSession) -> bool {
+        let (own, is_chosen) = (instance_of(session), self.is_chosen(session));
+        let switches = &self.state.lock().switches;
+        let sole = (switches.sole(tier)).filter(|only| is_chosen && only.has(&own));
+        let switched =
+            (tier.replicasets.iter()).filter(|one| switches.unannounced.contains_key(&one.uuid));
+        (switched.chain(sole)).any(|one| switches.master_for(&one.uuid, &own) != Some(&own))
+    }
+
+    /// Reports whether the pool has chosen the instance of a session, and could choose its master in its place. Behind a load
+    /// balancer, an address does not choose the instance.
+    fn is_chosen(&self, session: &mut PostgresSession) -> bool {
+        let listed = session.node().and_then(|address| self.cluster.at(address));
+        self.filter.role != RoleFilter::Replica
+            && listed.is_some_and(|one| one.uuid == instance_of(session))
+    }
+
+    /// Returns the master to which the gate would send each statement on a sharded table anyway. Never blocks.
+    #[inline]
+    pub(in crate::picodata) fn sole_master<'s>(
+        &self,
+        snapshot: &'s Snapshot,
+    ) -> Option<&'s Arc<Instance>> {
+        if !self.has_synchronous.load(Ordering::Relaxed) {
+            return None;
+        }
+        let mut admitted = (snapshot.instances().iter()).filter(|one| self.filter.admits(one));
+        let State {
+            tiers, switches, ..
+        } = &*self.state.lock();
+        let only = (tiers.iter().filter_map(|tier| switches.sole(tier)))
+            .find(|only| admitted.clone().all(|one| one.replicaset == only.uuid))?;
+        let master = switches.masters.get(&only.uuid)?;
+        admitted.find(|one| one.uuid == *master)
+    }
+
     /// Compares the masters that the cluster lists with those of the last reading.
     pub(in crate::picodata) fn note_masters(&self) {
         let (instances, state) = (self.cluster.snapshot(), &mut *self.state.lock());
@@ -94,24 +174,17 @@ impl ClusterGate {
         if member.role().is_some() {
             return;
         }
-        let replicas = (switches.replicas.entry(Arc::clone(&member.replicaset))).or_default();
-        if switches.masters.get(&member.replicaset) == Some(own) {
-            switches.masters.remove(&member.replicaset);
-            replicas.clear();
-        }
         // A master forwards a write only if that concerns several replicasets.
-        if let Some([only]) =
-            (tiers.iter().find(|tier| tier.has(own))).map(|tier| &tier.replicasets[..])
-            && only.uuid == member.replicaset
-        {
-            replicas.insert(Arc::clone(own));
-        }
-        // Another switch has outdated them.
-        let mut members = instances
+        let was_master = switches.masters.get(&member.replicaset) == Some(own);
+        for tier in tiers
             .iter()
-            .filter(|one| one.replicaset == member.replicaset);
-        if members.all(|one| replicas.contains(&one.uuid) || !one.is_online()) {
-            replicas.retain(|one| one == own);
+            .filter(|tier| was_master || tier.replicasets.len() == 1)
+        {
+            let its =
+                (tier.replicasets.iter()).find(|one| one.uuid == member.replicaset && one.has(own));
+            if let Some(replicaset) = its {
+                switches.note_role(replicaset, own, false);
+            }
         }
     }
 
@@ -119,7 +192,10 @@ impl ClusterGate {
     pub(in crate::picodata) fn note_mode(&self, name: &Arc<str>, is_synchronous: bool) {
         let state = &mut *self.state.lock();
         let known = (state.switches.is_synchronous.entry(Arc::clone(name))).or_default();
-        *known |= is_synchronous;
+        if is_synchronous && !std::mem::replace(known, true) {
+            self.has_synchronous.store(true, Ordering::Relaxed);
+            self.withdraw_passes();
+        }
         if !*known && let Some(tier) = state.tiers.iter().find(|tier| tier.name == *name) {
             state.switches.end(tier);
         }
@@ -177,57 +253,67 @@ impl ClusterGate {
     /// Returns where a statement is to run whose buckets are all in one replicaset.
     pub(super) fn place_for(
         &self,
-        replicaset: &Replicaset,
+        (tier, replicaset): (&Tier, &Replicaset),
         (run, needs): (&Run<'_>, &Needs),
         session: &mut PostgresSession,
         call: &Call<'_>,
     ) -> Result<Place> {
-        let own = instance_of(session);
-        let master = {
+        let (own, is_chosen) = (instance_of(session), self.is_chosen(session));
+        let is_open = {
             let switches = &self.state.lock().switches;
-            if !switches.unannounced.contains_key(&replicaset.uuid) {
+            let is_sole = is_chosen && replicaset.has(&own) && switches.sole(tier).is_some();
+            if !is_sole && !switches.unannounced.contains_key(&replicaset.uuid) {
                 return Ok(Place::Any);
             }
-            switches.masters.get(&replicaset.uuid).cloned()
+            switches.master_for(&replicaset.uuid, &own).is_none()
         };
-        let is_master = match &master {
-            Some(master) => Some(*master == own),
-            // Without the right to read the masters, only a statement with a key finds out.
-            None if matches!(needs.span, Span::Keys(_)) => {
-                Some(self.is_master(replicaset, run, session, call)?)
+        // Without the right to read the masters, only a statement with a key finds out.
+        if is_open && replicaset.has(&own) && matches!(needs.span, Span::Keys(_)) {
+            let is_master = self.is_master(replicaset, run, session, call)?;
+            let State {
+                tiers, switches, ..
+            } = &mut *self.state.lock();
+            if switches.note_role(replicaset, &own, is_master)
+                && switches.begin(tiers, &replicaset.uuid)
+            {
+                self.withdraw_passes();
             }
-            None => None,
-        };
-        let replicas = {
-            let switches = &mut self.state.lock().switches;
-            if is_master == Some(true) {
-                (switches.masters.entry(Arc::clone(&replicaset.uuid))).or_insert(own);
-                return Ok(Place::Here);
-            }
-            let replicas = (switches.replicas.entry(Arc::clone(&replicaset.uuid))).or_default();
-            replicas.extend(is_master.map(|_| Arc::clone(&own)));
-            replicas.clone()
-        };
-        if replicaset.has(&own) && !replicas.contains(&own) {
-            return Ok(Place::Any);
         }
-        let to = self.masters_of(|one| match &master {
-            Some(master) => one.uuid == *master,
-            None => replicaset.has(&one.uuid) && !replicas.contains(&one.uuid),
-        });
+        let (master, replicas, has_switched) = {
+            let switches = &self.state.lock().switches;
+            (
+                switches.masters.get(&replicaset.uuid).cloned(),
+                (switches.replicas.get(&replicaset.uuid).cloned()).unwrap_or_default(),
+                switches.unannounced.contains_key(&replicaset.uuid),
+            )
+        };
+        let may_be_master = |uuid: &Arc<str>| match &master {
+            Some(master) => uuid == master,
+            None => replicaset.has(uuid) && !replicas.contains(uuid),
+        };
+        if may_be_master(&own) {
+            return Ok(if master.is_some() {
+                Place::Here
+            } else {
+                Place::Any
+            });
+        }
+        let to = self.masters_of(|one| may_be_master(&one.uuid));
         let name = &replicaset.name;
         let state =
             format!("the other instances may not know the new master of the replicaset {name}");
-        // Behind a load balancer, an address does not choose the instance.
-        let is_direct = (session.node().and_then(|address| self.cluster.at(address)))
-            .is_some_and(|one| one.uuid == own);
-        if is_direct && !to.is_empty() {
+        let is_permitted =
+            |one: &Arc<Instance>| may_be_master(&one.uuid) && self.filter.admits_tier_of(one);
+        if is_chosen
+            && (!to.is_empty() || has_switched && self.cluster.snapshot().iter().any(is_permitted))
+        {
             let reason = format!("{state}, and the pool gets no connection to it; {CURE}");
-            return Ok(Place::Elsewhere(held(reason, to, true)));
+            let is_brief = !to.is_empty();
+            return Ok(Place::Elsewhere(held(reason, to, is_brief)));
         }
-        if self.state.lock().explained.insert(state.clone()) {
+        if has_switched && self.state.lock().explained.insert(state.clone()) {
             (self.logger).warn(format_args!(
-                "{state}, and the pool does not reach it, so queries may be stale; {CURE}"
+                "{state}, and the pool cannot choose it, so queries may be stale; {CURE}"
             ));
         }
         Ok(Place::Any)

@@ -146,6 +146,7 @@ impl Watch {
             masters: Arc::clone(masters),
             gate: Arc::new(ClusterGate::new(
                 Arc::clone(cluster),
+                config.postgres.filter.clone(),
                 config.postgres.sharding_delay,
                 config.logger.clone(),
             )),

@@ -91,6 +91,7 @@ impl PicodataCluster {
             let set = world.catalog.instances[index].replicaset;
             assert_eq!(set, replicaset, "instance {index} is of replicaset {set}");
             world.catalog.replicasets[replicaset].master = index;
+            world.raft_index += 1;
             world.catalog.publish_sets(&world.engine);
         });
     }
