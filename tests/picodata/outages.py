@@ -14,7 +14,7 @@ from decimal import Decimal
 from layouts import OnCluster, quorate
 
 KEYS = range(60)
-# The seconds for which a pool may not know of new weights: twice the default of `topology_interval`.
+# The seconds for which a pool may not know of new weights or an expel: twice the default of `topology_interval`.
 UNSEEN = 1
 READ = "SELECT n FROM item WHERE id = ?"
 
@@ -187,8 +187,16 @@ class Moves(WithRows):
     def test_a_join_misplaces_no_row(self) -> None:
         self.assertEqual(self.move("few", self.cluster.join, 10**6), [])
 
-    def test_an_expel_misplaces_no_row(self) -> None:
-        self.assertEqual(self.move("few", lambda: self.cluster.expel([2]), 2 * 10**6), [])
+    def test_an_expel_misplaces_no_row_once_the_pool_has_read_it(self) -> None:
+        accepted = []
+
+        def expel() -> None:
+            self.cluster.expel([2])
+            accepted.append(time.monotonic())
+
+        delays = [at - accepted[0] for at in self.move("few", expel, 2 * 10**6)]
+        print("seconds after the expel:", delays, flush=True)
+        self.assertEqual([delay for delay in delays if abs(delay) > UNSEEN], [])
 
     def test_new_weights_misplace_no_row_once_the_pool_has_read_them(self) -> None:
         pool, changes = self.pool(timeout=120), []
