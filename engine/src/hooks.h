@@ -347,10 +347,8 @@ bool quorate_link_is_needless(const struct link *link);
 /* engine/changes/peers.change. A message of the peer has arrived. */
 void quorate_tell_links(struct raft_io *io, uint64_t id, bool is_answer, uint64_t start);
 
-/* elections.c. The first returns false if the node may not become a candidate now. */
-bool quorate_begin_term_alone(struct raft *raft);
-/* For a node that has become the leader. */
-void quorate_note_own_term(struct raft *raft);
+/* elections.c. The first returns a code of raft. */
+int quorate_begin_term_alone(struct raft *raft);
 /* A candidate sees the request of another. Returns a code of raft. */
 int quorate_note_rival(struct raft *raft, uint64_t id, const struct raft_request_vote *request);
 /* Reports whether it has dealt with the answer, with the result `code`. */
@@ -362,6 +360,14 @@ void quorate_return_to_pre_vote(struct raft *raft);
 void quorate_update_time(struct raft *raft);
 /* Does so for a candidate that has been storing its term and its vote since `began`. */
 void quorate_await_voters(struct raft *raft, uint64_t began);
+/* For a node that has been granting a request since `began`. */
+void quorate_await_candidate(struct raft *raft, const struct raft_request_vote *request, uint64_t began);
+/* Reports whether an election may still be decided, so that this node is to begin none. */
+bool quorate_awaits_election(struct raft *raft);
+/* replication.c. Has a node with the whole log sent a message. Returns true if its promotion waits for the answer. */
+bool quorate_asks_promotee(struct raft *raft, unsigned index);
+/* Reports whether a successful answer is that of a node which is to be promoted, and may end its round of catching up. */
+bool quorate_is_fit_to_vote(const struct raft *raft, uint64_t id, const struct raft_append_entries_result *answer);
 
 /* replication.c. Returns how many entries of a message are to be sent to the member at `index`. `request` is only compared. */
 unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_append_entries *message, const void *request);

@@ -162,8 +162,7 @@ void quorate_take_advance(struct patches *patches)
 {
 	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
 	struct raft *raft = &patches->node->raft;
-	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches) &&
-	    (raft->state != RAFT_CANDIDATE || raft->io->time(raft->io) >= patches->advance.not_before)) {
+	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches) && !quorate_awaits_election(raft)) {
 		patches->lead += milliseconds;
 	}
 }

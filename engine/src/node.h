@@ -25,11 +25,16 @@ struct patches {
 	/* What another thread wants added to that, and the lease's `heard` before it decided so. */
 	struct {
 		_Atomic uint64_t milliseconds, heard;
-		/* For the loop: a candidate takes none before this time of raft. */
-		uint64_t not_before;
 	} advance;
-	/* elections.c: the last term in which the node has led since its start. */
-	raft_term led_term;
+	/* elections.c. The times are those of raft. */
+	struct {
+		/* The node begins no election before this. */
+		raft_time not_before;
+		/* How long it has last taken to store a term or a vote. */
+		raft_time sync;
+		/* The last term for whose candidate it has waited after a pre-vote. */
+		raft_term awaited;
+	} elections;
 	/* The function of raft_io that was replaced. */
 	__typeof__(((struct raft_io *)0)->time) time;
 	struct filter filter;

@@ -108,6 +108,28 @@ fn a_suspended_promotion_ends_with_another_change_of_its_node_or_with_the_leader
 }
 
 /// These apps take a role only at their start.
+#[test]
+fn a_node_that_had_the_whole_log_is_promoted_only_after_an_answer() {
+    let mut cluster = patient_node();
+    let node = cluster.add();
+    let id = cluster.id(node);
+    change(&cluster, |leader| leader.add(id, cluster.address(node)));
+    change(&cluster, |leader| leader.assign(id, STANDBY));
+    wait_for("the stand-by has the whole log", DEADLINE, || {
+        let members = Raw::connect(cluster.address(node)).ok()?.cluster().ok()?;
+        members.iter().any(|one| one.role == STANDBY).then_some(())
+    });
+    cluster.stop(node);
+    let mut leader = Raw::connect(cluster.address(0)).unwrap();
+    leader.set_timeout(Duration::from_secs(1));
+    assert!(leader.assign(id, VOTER).is_err());
+    assert_eq!(role(&cluster, node), STANDBY);
+    cluster.cont(node);
+    wait_for("the promotion", DEADLINE, || {
+        (role(&cluster, node) == VOTER).then_some(())
+    });
+}
+
 fn app(site: &Site, node: u16) -> AppBuilder {
     let app = site.app(node).roles_interval(Duration::from_secs(3600));
     app.early_standby(false)

@@ -43,7 +43,7 @@ static int set_vote(struct raft_io *io, raft_id vote)
 
 static int set_term(struct raft_io *io, raft_term term)
 {
-	if (disk_of(io)->is_full && process_of(io)->node.running) {
+	if (disk_of(io)->is_full) {
 		counts->failed_terms++;
 		return RAFT_IOERR;
 	}

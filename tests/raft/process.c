@@ -204,29 +204,17 @@ static int random_between(struct raft_io *io, int least, int end)
 	return (int)between((uint64_t)least, (uint64_t)end - 1);
 }
 
-/* As `prepare_to_lead` in lifecycle/startup.rs. */
-static void raise_term_of_lone_voter(struct machine *machine)
-{
-	struct disk *disk = &machine->disk;
-	struct raft_configuration members = disk->snapshot.configuration;
-	for (raft_index index = disk->snapshot.index + 1; index <= disk->last; index++) {
-		if (disk->entries[index].type == RAFT_CHANGE) {
-			configurationDecode(&disk->entries[index].buf, &members);
-		}
-	}
-	if (members.n > 1 && configurationVoterCount(&members) == 1 && configurationIndexOfVoter(&members, machine->id) == 0) {
-		disk->term++;
-	}
-}
-
 static void boot(struct process *process, void *argument)
 {
 	struct raft *raft = &process->node.raft;
 	quorate_lease_begin(&process->patches);
 	quorate_engine_set_filter(&process->patches, library->calls, process->rust);
-	raise_term_of_lone_voter(process->machine);
 	if (raft_start(raft) != 0) {
-		violated("a node does not start: %s", raft->errmsg);
+		if (!process->machine->disk.is_full) {
+			violated("a node does not start: %s", raft->errmsg);
+		}
+		counts->failed_starts++;
+		return crash(process->machine);
 	}
 	process->node.running = true;
 	if (has_fast_elections) {

@@ -5,9 +5,7 @@
 #define WRITE_LIMIT 25000
 #define CATCH_UP_LIMIT 20000
 #define FAILOVER_LIMIT 2500
-/* A rival may begin its own election during the two syncs of a candidate. So slow disks split the votes at random, any number of times:
- * a known issue in docs/reliability.md. That elects nobody, so few leaders may come and go before a write. */
-#define SYNCS_OF_RECOVERY 100
+#define SYNCS_OF_RECOVERY 25
 #define MOST_LEADERS 4
 
 static uint64_t slowest_sync;
@@ -203,8 +201,8 @@ static void await_replicas(void)
 
 static void await_recovery(void)
 {
-	uint64_t elections = counts->elections, syncs = slowest_sync < 100 ? 25 : SYNCS_OF_RECOVERY;
-	uint64_t outage = await_write(WRITE_LIMIT + syncs * slowest_sync, "a majority takes no write");
+	uint64_t elections = counts->elections;
+	uint64_t outage = await_write(WRITE_LIMIT + SYNCS_OF_RECOVERY * slowest_sync, "a majority takes no write");
 	if (counts->elections - elections > MOST_LEADERS) {
 		violated("each new leader is deposed");
 	}
@@ -353,7 +351,7 @@ static void leave(struct process *process, void *nothing)
 	}
 }
 
-/* The leader of two removes itself, and the other cannot store a new term. It must not lead in that of the first. */
+/* The leader of two removes itself, and the other cannot store a new term, neither before nor after a restart. It must not lead in that of the first. */
 static void leave_to_full_disk(void)
 {
 	slowest_sync = 10;
@@ -372,9 +370,13 @@ static void leave_to_full_disk(void)
 	}
 	uint64_t failed = counts->failed_terms;
 	machines[1].disk.is_full = true;
+	serve(one_in(2) ? 10000 : 0);
+	crash(machines + 1);
+	start(machines + 1);
 	serve(10000);
 	counts->full_survivors += counts->failed_terms > failed;
 	heal();
+	start(machines + 1);
 	await_recovery();
 }
 

@@ -89,7 +89,7 @@ struct process {
 
 /* What the runs have reached; tests/raft/README.md. */
 #define COUNTS(X) X(writes) X(reads) X(elections) X(early_elections) X(role_changes) X(transfers) X(handovers) X(crashes) \
-	X(installed_snapshots) X(truncations) X(failed_writes) X(failed_installs) X(failed_terms) X(stuck_leaders) \
+	X(installed_snapshots) X(truncations) X(failed_writes) X(failed_installs) X(failed_terms) X(failed_starts) X(stuck_leaders) \
 	X(partial_majorities) X(failovers) X(outdated_decisions) X(deposed_heartbeats) X(late_transfers) X(full_survivors)
 #define FIELD(name) uint64_t name;
 struct counts {

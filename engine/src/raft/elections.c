@@ -6,10 +6,13 @@
 
 #include "src/raft/configuration.h"
 #include "src/raft/convert.h"
+#include "src/raft/err.h"
 #include "src/raft/log.h"
 #include "src/raft/membership.h"
 #include "src/raft/recv.h"
 #include "src/raft/replication.h"
+
+#define MOST_DOUBLINGS 3
 
 static bool votes_in(const struct raft_configuration *members, raft_id id)
 {
@@ -42,29 +45,19 @@ bool quorate_may_campaign(struct raft *raft)
 
 /* A lone voter leads without an election, and so in the term that it had. It would give an index and a term to an entry which
  * another node has for a different one: its stand-by after a failed write, or the leader that has just left. */
-bool quorate_begin_term_alone(struct raft *raft)
+int quorate_begin_term_alone(struct raft *raft)
 {
-	struct patches *patches = raft->patches;
-	bool is_alone = raft->configuration.n == 1;
-	/* With other members, the first term after a start is new already (src/embedded/node/lifecycle/startup.rs). */
-	if (patches != NULL && quorate_is_only_voter(raft, raft->id) && (patches->node->running || (is_alone && former_voters(raft) > 1))) {
-		if (raft->io->set_term(raft->io, raft->current_term + 1) == 0) {
-			raft->current_term++;
-			raft->voted_for = 0;
-		} else if (!is_alone || (patches->node->running && patches->led_term != raft->current_term)) {
-			/* The next tick tries again. A node by itself serves reads from a full disk, in a term that is its own.
-			 * At a start, dqlite asserts that it leads. */
-			return false;
-		}
+	if (raft->patches == NULL || !quorate_is_only_voter(raft, raft->id)) {
+		return 0;
 	}
-	return true;
-}
-
-void quorate_note_own_term(struct raft *raft)
-{
-	if (raft->patches != NULL) {
-		raft->patches->led_term = raft->current_term;
+	int code = raft->io->set_term(raft->io, raft->current_term + 1);
+	if (code != 0) {
+		ErrMsgTransfer(raft->io->errmsg, raft->errmsg, "cannot store a new term");
+		return code;
 	}
+	raft->current_term++;
+	raft->voted_for = 0;
+	return 0;
 }
 
 void quorate_update_time(struct raft *raft)
@@ -74,16 +67,51 @@ void quorate_update_time(struct raft *raft)
 	}
 }
 
-/* The voters need about as long to store their votes as the candidate did, and may first have to finish one for a rival. An early
- * election before that would begin the next term, and so depose the winner of this one. */
+/* Waits for the `syncs` that the election of this term still needs, since another would depose its winner. A random time follows,
+ * whose range doubles with each term that has had no leader: those are the ones behind the log's last (3.4). */
+static void await_election(struct raft *raft, unsigned syncs)
+{
+	raft_term failed = raft->current_term - logLastTerm(raft->log);
+	raft_time sync = raft->patches->elections.sync, range = sync << (failed < MOST_DOUBLINGS ? failed : MOST_DOUBLINGS);
+	raft_time spread = (raft_time)raft->io->random(raft->io, 0, (int)range + 1);
+	raft->patches->elections.not_before = raft->io->time(raft->io) + syncs * sync + spread;
+}
+
+/* After a stall of the machine, the waits must not outlast many elections. */
+static void note_sync(struct raft *raft, raft_time taken)
+{
+	raft->patches->elections.sync = taken < raft->election_timeout ? taken : raft->election_timeout;
+}
+
+/* The voters need about as long to store their terms and votes as the candidate did, and may first have to finish those for a rival. */
 void quorate_await_voters(struct raft *raft, uint64_t began)
 {
 	quorate_update_time(raft);
 	if (raft->patches != NULL) {
-		raft_time now = raft->io->time(raft->io), taken = now - began;
-		/* After a stall, the wait must not outlast this election. */
-		raft->patches->advance.not_before = now + 2 * (taken < raft->election_timeout ? taken : raft->election_timeout);
+		note_sync(raft, (raft->io->time(raft->io) - began) / 2);
+		await_election(raft, 3);
 	}
+}
+
+/* A candidate that wins its pre-vote is silent until it has stored its term and its vote, and a rival that began meanwhile would split
+ * the votes. One that hears no answer asks for ever, so it is waited for once in a term. */
+void quorate_await_candidate(struct raft *raft, const struct raft_request_vote *request, uint64_t began)
+{
+	if (raft->patches == NULL) {
+		return;
+	}
+	if (!request->pre_vote) {
+		note_sync(raft, raft->io->time(raft->io) - began);
+		await_election(raft, 1);
+	} else if (raft->patches->elections.awaited != raft->current_term + 1) {
+		raft->patches->elections.awaited = raft->current_term + 1;
+		await_election(raft, 3);
+	}
+}
+
+bool quorate_awaits_election(struct raft *raft)
+{
+	return raft->patches != NULL && raft->state != RAFT_LEADER && raft->io->time(raft->io) < raft->patches->elections.not_before;
 }
 
 /* Behind its votes, a candidate has those of the election of its term, if it `has_begun` that one. */
@@ -132,10 +160,14 @@ int quorate_note_rival(struct raft *raft, uint64_t id, const struct raft_request
 {
 	int code = 0;
 	if (raft->state == RAFT_CANDIDATE && request->pre_vote && votes_in(&raft->configuration, id)) {
-		/* Two equal candidates that ask at once would grant each other's pre-vote, and split the votes. Nodes that have started
+		/* Two candidates that ask at once may both win their pre-votes, and then split the votes. Nodes that have started
 		 * together do so each time. */
-		if (id < raft->id && request->term == raft->current_term + 1 && request->last_log_term == logLastTerm(raft->log) &&
-		    request->last_log_index == logLastIndex(raft->log)) {
+		raft_term term = logLastTerm(raft->log);
+		raft_index end = logLastIndex(raft->log);
+		bool is_better = request->last_log_term != term   ? request->last_log_term > term
+				 : request->last_log_index != end ? request->last_log_index > end
+								  : id < raft->id;
+		if (is_better && request->term == raft->current_term + 1) {
 			raft->candidate_state.yields = true;
 		}
 		/* dqlite refuses a pre-vote whose term is too low without telling its own. If that candidate has the newest log, nobody is

@@ -80,21 +80,19 @@ void quorate_note_sent(struct raft *raft, uint64_t id, const void *request, int 
 	}
 }
 
-/* A voter that ABSTAINS makes the majority larger and is no part of it. If the leader stopped then, the others might elect nobody, and
- * so nobody would send it the rest. Another round of catching up follows, as far as raft allows rounds.
- * Raft makes no round for a node that it remembers as complete: a known issue in docs/reliability.md. */
-static void defer_promotion(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
+/* What the leader remembers of a node does not hold if that has since lost entries, or has stopped. */
+bool quorate_asks_promotee(struct raft *raft, unsigned index)
 {
-	raft_index stored = answer->last_log_index, end = logLastIndex(raft->log);
-	bool ends_round = raft->leader_state.promotee_id == raft->configuration.servers[index].id && answer->rejected == 0 &&
-			  stored >= raft->leader_state.round_index;
-	/* With the whole log stored, no later answer would confirm more, so another round would never end. */
-	if (ends_round && (answer->features & ABSTAINS) != 0 && stored < end &&
-	    raft->leader_state.round_number < raft->max_catch_up_rounds) {
-		raft->leader_state.round_number++;
-		raft->leader_state.round_index = end;
-		raft->leader_state.round_start = raft->io->time(raft->io);
-	}
+	raft->leader_state.progress[index].last_send = raft->io->time(raft->io) - raft->heartbeat_timeout;
+	return raft->patches != NULL;
+}
+
+/* A voter that ABSTAINS makes the majority larger and is no part of it. If the leader stopped then, the others might elect nobody, and
+ * so nobody would send it the rest. */
+bool quorate_is_fit_to_vote(const struct raft *raft, uint64_t id, const struct raft_append_entries_result *answer)
+{
+	return raft->leader_state.promotee_id == id && (answer->features & ABSTAINS) == 0 &&
+	       answer->last_log_index >= raft->leader_state.round_index;
 }
 
 bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_append_entries_result *answer)
@@ -102,7 +100,6 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 	struct raft_progress *follower = &raft->leader_state.progress[index];
 	raft_time time = raft->io->time(raft->io);
 	raft_index end = logLastIndex(raft->log);
-	defer_promotion(raft, index, answer);
 	if (quorate_is_busy(follower)) {
 		follower->snapshot_last_send = time;
 		if (answer->last_log_index == 0) {

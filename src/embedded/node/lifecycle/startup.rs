@@ -299,18 +299,16 @@ fn prepare_to_lead(directory: &Path, survey: &mut Survey) -> Result<()> {
         return Err(has_lost_entries(directory, why));
     }
     repair::remove(directory, BEHIND)?;
-    if survey.members.len() == 1 {
-        return Ok(());
-    }
-    // A stand-by may have an entry that this node has sent and not stored. In the same term, it would take the next entry
-    // with that index for the same one.
-    let step = match survey.is_copy() {
+    // Raft takes the next term, in which a stand-by may have entries that the original of a copy has sent it.
+    let step = match survey.is_copy() && survey.members.len() > 1 {
         true => STARTS_SINCE_COPY + fastrand::u64(..STARTS_SINCE_COPY),
-        false => 1,
+        false => 0,
     };
     let term = survey.known_term.saturating_add(step);
-    repair::raise_term(directory, survey.metadata, term)?;
-    survey.metadata.term = term;
+    if term > survey.metadata.term {
+        repair::raise_term(directory, survey.metadata, term)?;
+        survey.metadata.term = term;
+    }
     Ok(())
 }
 
