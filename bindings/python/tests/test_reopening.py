@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import subprocess
 import sys
 import time
 from contextlib import suppress
@@ -56,3 +57,20 @@ def test_the_end_of_an_unchanged_log_is_not_recorded_again(tmp_path: Path) -> No
     os.utime(record, (0, 0))
     request(tmp_path, "0")
     assert record.stat().st_mtime == 0 and record.read_text() == before
+
+
+@pytest.mark.parametrize("ending", ["pool.close()", "os._exit(0)"])
+def test_a_node_that_ends_without_a_stop_gives_back_its_reserve(tmp_path: Path, ending: str) -> None:
+    url = f"dqlite://{tmp_path}/main?node_process=separate&node_linger=500ms"
+    program = f"""import os, quorate
+for last in [False] * 4 + [True]:
+    pool = quorate.Pool({url!r})
+    pool.exec("CREATE TABLE IF NOT EXISTS t (b); INSERT INTO t VALUES (zeroblob(30000))")
+    {ending} if last else pool.close()"""
+    subprocess.run([sys.executable, "-c", program], check=True)
+    deadline = time.monotonic() + 20
+    while sum(file.stat().st_blocks for file in tmp_path.glob("open-*")) * 512 > 1_000_000:
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+    with quorate.Pool(url) as pool:
+        assert pool.query_row("SELECT sum(length(b)) FROM t") == (150000,)

@@ -15,12 +15,15 @@
 //! | `guest` | an archiver's use of a directory, which gives way to all others |
 //! | `start` | the host, until its node runs |
 //! | `serve` | the host, from then on |
+//! | `reserve` | frees the unwritten blocks of the log, which no reader notices |
 
 mod bell;
 mod guest;
 mod launch;
 mod link;
 mod message;
+#[cfg(target_os = "linux")]
+mod reserve;
 mod serve;
 mod start;
 

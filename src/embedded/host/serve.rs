@@ -370,9 +370,24 @@ impl Host {
 
     /// Keeps the node for `time`, once it has finished its writes. Returns false if it has to be stopped instead.
     fn begin_to_linger(&mut self, time: Duration) -> bool {
-        // Other nodes and clients may write to a node with an address at any time.
-        if time.is_zero() || self.marks.is_none() || !is_private(self.app.address()) {
+        if time.is_zero() || self.marks.is_none() {
             return false;
+        }
+        let linger = |(until, files)| Linger {
+            until,
+            files,
+            bell: bell::install(&self.directory),
+        };
+        let files = self.settled_files();
+        self.linger = Instant::now().checked_add(time).zip(files).map(linger);
+        self.linger.is_some()
+    }
+
+    /// Waits until the node has finished its writes, and returns its files then.
+    fn settled_files(&self) -> Option<Files> {
+        // Other nodes and clients may write to a node with an address at any time.
+        if !is_private(self.app.address()) {
+            return None;
         }
         let start = Instant::now();
         let mut before = daemon::work_of_other_threads();
@@ -380,13 +395,10 @@ impl Host {
             let files = files(&self.directory);
             let now = daemon::work_of_other_threads();
             if now.is_some() && now == before {
-                let bell = bell::install(&self.directory);
-                let linger = |(until, files)| Linger { until, files, bell };
-                self.linger = Instant::now().checked_add(time).zip(files.ok()).map(linger);
-                return self.linger.is_some();
+                return files.ok();
             }
             if start.elapsed() >= SETTLE_TIMEOUT {
-                return false;
+                return None;
             }
             if now.is_none() {
                 std::thread::sleep(Duration::from_micros(200));
@@ -400,7 +412,7 @@ impl Host {
         let (Some(linger), Some(marks)) = (&mut self.linger, &self.marks) else {
             // The last user has ended without closing the directory. Its files stay as if the node had run there.
             remove_if_throwaway(&self.directory);
-            daemon::exit();
+            self.exit_idle(self.settled_files().as_ref());
         };
         if Instant::now() >= linger.until || marks.is_set(Mark::WantsDirectory) {
             self.end_unused();
@@ -423,6 +435,16 @@ impl Host {
     /// Ends the process of a node that lingers. Stopping the node would rename files, which may be being copied.
     fn end_unused(&mut self) -> ! {
         self.close_socket();
+        self.exit_idle(self.linger.as_ref().map(|linger| &linger.files))
+    }
+
+    /// Ends the process without stopping the node, which is idle if its files are still the `settled` ones.
+    fn exit_idle(&self, settled: Option<&Files>) -> ! {
+        // Otherwise the next start frees the space.
+        #[cfg(target_os = "linux")]
+        if settled.is_some() && files(&self.directory).ok().as_ref() == settled {
+            let _ = crate::embedded::host::reserve::release(&self.directory);
+        }
         daemon::exit()
     }
 }
