@@ -182,6 +182,8 @@ pub(crate) struct LookupConfig {
     pub(crate) backoff_factor: Duration,
     pub(crate) backoff_cap: Duration,
     pub(crate) retry_limit: u32,
+    /// Whether a cluster that has just been founded is used while other addresses are silent, as it is by those who add nodes.
+    pub(crate) takes_founder: bool,
 }
 
 /// Checks the name of a database, which must be a plain file name on the server.

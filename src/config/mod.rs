@@ -287,6 +287,7 @@ impl Config {
                     backoff_factor: Duration::from_millis(50),
                     backoff_cap: Duration::from_millis(250),
                     retry_limit: 0,
+                    takes_founder: false,
                 },
             },
             postgres: PostgresConfig::default(),

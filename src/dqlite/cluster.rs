@@ -91,7 +91,7 @@ pub struct DatabaseFile {
 
 impl ClusterClient {
     /// Creates a client whose backends `new_backend` makes.
-    pub(crate) fn start(config: Config, new_backend: NewBackend) -> Result<Self> {
+    pub(crate) fn start(mut config: Config, new_backend: NewBackend) -> Result<Self> {
         if config.database != Database::Dqlite {
             return Err(Error::new(
                 ErrorKind::Unsupported,
@@ -99,6 +99,7 @@ impl ClusterClient {
             ));
         }
         config.validate()?;
+        config.dqlite.lookup.takes_founder = true;
         Ok(ClusterClient {
             backend: Arc::new(Own::new(new_backend(&config, Cluster::of(&config))?)),
             new_backend,

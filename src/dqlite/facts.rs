@@ -1,4 +1,4 @@
-//! What a node says of itself for `quorate check`: the text in the answer to COPY_FACTS, which is one JSON object.
+//! What a node says of itself: the text in the answer to COPY_FACTS, which is one JSON object.
 
 use serde_json::{Value, json};
 
@@ -15,6 +15,8 @@ pub struct Facts {
     pub trust: Option<Trust>,
     /// In the order in which it loads them.
     pub extensions: Vec<Extension>,
+    /// Whether it has founded its cluster in an empty directory, and has replicated to no other node since.
+    pub is_founder: bool,
 }
 
 /// A loadable extension of SQLite that a node has.
@@ -40,7 +42,11 @@ impl Facts {
         });
         let extension = |one: &Extension| json!({ "name": one.name, "digest": one.digest });
         let extensions: Vec<_> = self.extensions.iter().map(extension).collect();
-        json!({ "release": self.release, "quota": self.quota, "trust": trust, "extensions": extensions }).to_string()
+        json!({
+            "release": self.release, "quota": self.quota, "trust": trust, "extensions": extensions,
+            "is_founder": self.is_founder,
+        })
+        .to_string()
     }
 
     /// Leaves out the sections of a kind that a later release has added.
@@ -66,6 +72,7 @@ impl Facts {
         let extensions = all["extensions"].as_array().into_iter().flatten();
         Some(Facts {
             extensions: extensions.map(extension).collect::<Option<_>>()?,
+            is_founder: all["is_founder"] == true,
             release: text(&all["release"])?,
             quota: text(&all["quota"])?,
             trust: all["trust"]["entries"].as_array().map(|entries| Trust {
@@ -93,6 +100,7 @@ mod tests {
         let facts = Facts {
             release: "0.6.0".into(),
             quota: "auto".into(),
+            is_founder: true,
             extensions: vec![Extension {
                 name: "vec0".into(),
                 digest: "00ff".into(),

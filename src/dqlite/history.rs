@@ -51,6 +51,10 @@ impl Allegiance {
         }
     }
 
+    pub(super) fn follows(&self) -> bool {
+        self.follows
+    }
+
     pub(super) fn is_settled(&self) -> bool {
         matches!(*self.state.lock(), State::Settled(_))
     }

@@ -4,7 +4,10 @@
 //! which only this project's engine tells.
 
 use crate::dqlite::channel::Channel;
-use crate::dqlite::wire::extensions::{COPY_STATE, OTHER_HISTORY, REQUEST_COPY, WITHOUT_NAMES};
+use crate::dqlite::facts::Facts;
+use crate::dqlite::wire::extensions::{
+    COPY_FACTS, COPY_STATE, OTHER_HISTORY, REQUEST_COPY, WITHOUT_NAMES,
+};
 use crate::dqlite::wire::request::Request;
 use crate::error::Result;
 use crate::lock::Mutex;
@@ -79,6 +82,38 @@ impl Members {
 pub(super) fn term(channel: &mut Channel, call: &Call<'_>) -> Result<Option<u64>> {
     channel.request(&Request::Client { id: 0 }, call)?;
     term_after_welcome(channel, call)
+}
+
+/// Returns the address of a node that has founded its cluster, if that has never had another member. Only this project's engine tells.
+pub(super) fn lone_founder(channel: &mut Channel, call: &Call<'_>) -> Result<Option<String>> {
+    channel.request(&Request::Client { id: 0 }, call)?;
+    if !channel.has_own_engine() {
+        return Ok(None);
+    }
+    let Ok([only]) = <[NodeInfo; 1]>::try_from(channel.nodes(call)?) else {
+        return Ok(None);
+    };
+    let facts = Request::Copy {
+        action: COPY_FACTS,
+        first: 0,
+        count: 0,
+        name: "",
+    };
+    match channel.request(&facts, call) {
+        // The node is older than the request.
+        Err(_) if !channel.is_broken() => return Ok(None),
+        answer => answer?,
+    };
+    let facts = Facts::decode(
+        channel
+            .body()
+            .split(|byte| *byte == 0)
+            .next()
+            .unwrap_or_default(),
+    );
+    Ok(facts
+        .is_some_and(|facts| facts.is_founder)
+        .then_some(only.address))
 }
 
 /// Like [`term`], for a channel on which CLIENT was answered.

@@ -6,7 +6,8 @@
 //! half a second to an election on average. A node that others name as the leader has `probe_delay` to answer in the
 //! first round, and twice as long in each further round.
 //!
-//! The first lookup gives the pool its cluster. It waits for all answers, and fails if they are those of two clusters.
+//! The first lookup gives the pool its cluster. It waits for all answers, and fails if they are those of two clusters. A
+//! first node that has lost its disk founds another, so a pool takes no founder for its cluster while other addresses are silent.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -328,8 +329,19 @@ impl Lookup {
                         round.await_answers(outstanding, &call.at_most(Deadline::after(time)));
                         let later = std::mem::take(&mut *round.answers.lock());
                         let earlier = causes.into_iter().map(|one| (one.node, Err(one.error)));
-                        let others = earlier.chain(answers).chain(later);
-                        return self.unless_split((node, leader), others, time, call);
+                        let others: Vec<_> = earlier.chain(answers).chain(later).collect();
+                        let has_answered = |(_, answer): &&(String, Result<Leader>)| {
+                            answer.as_ref().err().is_none_or(is_answer)
+                        };
+                        let heard: Vec<_> = others
+                            .iter()
+                            .filter(has_answered)
+                            .map(|(node, _)| node.clone())
+                            .collect();
+                        nodes.retain(|one| *one != node && !heard.contains(one));
+                        let leader =
+                            self.unless_split((node, leader), others.into_iter(), time, call)?;
+                        return self.unless_founder(leader, nodes, call);
                     }
                     Err(error) => causes.push(cause(&node, error)),
                 }
@@ -374,7 +386,7 @@ impl Lookup {
         for (node, answer) in others {
             let differs = match &answer {
                 Ok(other) => other.0 != leader.0,
-                Err(error) => matches!(error.kind(), ErrorKind::NoLeader | ErrorKind::NotLeader),
+                Err(error) => is_answer(error),
             };
             if !differs {
                 continue;
@@ -396,6 +408,38 @@ impl Lookup {
         }
         Ok(leader)
     }
+
+    /// Returns a leader, unless it may have replaced the cluster of the `silent` addresses.
+    fn unless_founder(
+        &self,
+        leader: Leader,
+        mut silent: Vec<String>,
+        call: &Call<'_>,
+    ) -> Result<Leader, Vec<NodeCause>> {
+        if silent.is_empty() || self.config.takes_founder || self.prober.allegiance().follows() {
+            return Ok(leader);
+        }
+        let founder = (self.prober.lone_founder(&leader.0, call))
+            .map_err(|error| vec![cause(&leader.0, error)])?;
+        silent.retain(|one| founder.as_ref().is_some_and(|own| own != one));
+        if silent.is_empty() {
+            return Ok(leader);
+        }
+        let text = format!(
+            "it has founded a new cluster, as it also does after the loss of its disk, and there is no answer from {}, which may \
+             have the old one: start the other nodes, or name only this one",
+            silent.join(", ")
+        );
+        Err(vec![cause(
+            &leader.0,
+            Error::new(ErrorKind::NoLeader, text),
+        )])
+    }
+}
+
+/// Reports whether the error of a probe shows that a node runs at the address.
+fn is_answer(error: &Error) -> bool {
+    matches!(error.kind(), ErrorKind::NoLeader | ErrorKind::NotLeader)
 }
 
 /// The state that the threads of a round share.

@@ -291,6 +291,13 @@ impl Prober {
         call.check().map(|()| identity.ok())
     }
 
+    /// Returns the advertised address of the node at `address`, if it has founded its cluster and has always been alone in it.
+    pub(super) fn lone_founder(&self, address: &str, call: &Call<'_>) -> Result<Option<String>> {
+        within(self.attempt_timeout, call, |call| {
+            identity::lone_founder(&mut self.dial(address, call)?, call)
+        })
+    }
+
     /// Returns the leader's advertised address, if `address` is used in its place.
     pub(crate) fn advertised(&self, address: &str) -> Option<String> {
         self.mapped.lock().get(address).cloned()

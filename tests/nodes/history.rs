@@ -3,11 +3,13 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use crate::common::apps::Apps;
 use crate::common::cluster::DEADLINE;
 use crate::common::{program_path, wait_for};
 use quorate::Pool;
+use quorate::dqlite::ClusterClient;
 use quorate::dqlite::app::App;
 use quorate::dqlite::node::{BOOTSTRAP_ID_HASHED, inspect, recover};
 use quorate::dqlite::store::NodeRole;
@@ -63,7 +65,26 @@ fn a_first_node_with_an_empty_disk_stays_out_of_the_old_log() {
     let (directory, address) = (apps.data(0), apps.address(0));
     let first = || App::builder(&directory).address(&address);
     let founder = first().start().unwrap();
-    fill(&url(&apps, 0), "new");
+    let of = |indexes: &[usize]| {
+        let hosts = Vec::from_iter(indexes.iter().map(|index| apps.address(*index)));
+        format!("dqlite://{}/test", hosts.join(","))
+    };
+    for (hosts, new) in [of(&[0, 1, 2]), of(&[2, 0])].iter().zip([true, false]) {
+        let pool = Pool::open(hosts).unwrap();
+        wait_for("the refusal of the founder", DEADLINE, || {
+            let error = (pool.within(Duration::from_secs(1)))
+                .exec("CREATE TABLE t (n)", ())
+                .unwrap_err();
+            assert!(error.is_retryable(), "{error}");
+            error
+                .to_string()
+                .contains("has founded a new cluster")
+                .then_some(())
+        });
+        if new {
+            fill(&url(&apps, 0), "new");
+        }
+    }
     apps.start_together(&[1, 2]);
     let failure = wait_for("the first node stops", DEADLINE, || founder.failure());
     assert!(failure.message().contains("--join"), "{failure}");
@@ -101,4 +122,27 @@ fn a_first_node_with_an_empty_disk_stays_out_of_the_old_log() {
     joined.ready(DEADLINE).unwrap();
     apps.settle([3, 0, 0]);
     assert_eq!(word(&url(&apps, 0)), "old");
+}
+
+#[test]
+fn the_last_node_of_a_cluster_is_used_beside_the_addresses_of_those_that_have_left() {
+    let mut apps = Apps::new(&["--roles-interval", "200"]);
+    apps.add();
+    apps.add();
+    apps.settle([1, 1, 0]);
+    let url = format!("dqlite://{},{}/test", apps.address(1), apps.address(0));
+    let cluster = ClusterClient::open(&url).unwrap().within(DEADLINE);
+    let mut nodes = cluster.nodes().unwrap().into_iter();
+    let second = nodes.find(|node| node.role == NodeRole::StandBy).unwrap();
+    wait_for("the stand-by has the log", DEADLINE, || {
+        inspect(apps.data(1))
+            .ok()
+            .filter(|one| one.members.len() == 2)
+    });
+    apps.end(1, Signal::KILL);
+    cluster.remove(second.id).unwrap();
+    let pool = Pool::open(&url).unwrap();
+    pool.within(DEADLINE)
+        .exec("CREATE TABLE t (n)", ())
+        .unwrap();
 }

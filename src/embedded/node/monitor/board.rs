@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::config::Quota;
 use crate::dqlite::facts::{Extension, Facts};
+use crate::embedded::node::consensus::history::FOUNDED;
 use crate::embedded::node::engine::watch::{Flush, Report, Standing, Watcher};
 use crate::embedded::node::monitor::health::{Progress, Status};
 use crate::embedded::node::monitor::journal::is_slow;
@@ -163,6 +164,7 @@ impl Watcher for Board {
                 Some(Quota::Bytes(bytes)) => bytes.to_string(),
             },
             extensions: self.subject.extensions.clone(),
+            is_founder: self.subject.directory.join(FOUNDED).exists(),
             trust: acceptor.map(TlsAcceptor::known_trust),
         }
     }
