@@ -2364,7 +2364,7 @@ quorate_status quorate_config_new(const char *url,
  * - `pool_health_check_period` (default 1m): how often the pool restores the number of connections that are kept open
  * - `statement_cache` (default 128): the number of prepared statements that a connection keeps; 0 prepares none, for a transaction pooler
  * - `placeholders` (default native): the style of parameters: `native`, `question` (`?`), `named` (`:name`), `numbered` (`$1`), `sqlite` ([`$1` is a name](sql.md#numbered-parameters)), `pyformat` (psycopg's `%s` or `%(name)s`, with `%%` for `%` in a statement that has one; any other may have the native style). PostgreSQL's native style is `$1`; dqlite accepts all its native styles with each value
- * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
+ * - `sslmode` (default prefer): `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full`; for dqlite, the default is `disable`, which [a node off loopback](operations.md#use-tls) must be given explicitly, and `allow` and `prefer` are not supported. For Picodata and PostgreSQL, the default is `verify-full` if `sslrootcert` is given, and `require` if only `sslcert` is; the option is ignored on a Unix socket. `allow` and `prefer` protect only against passive eavesdropping
  * - `sslrootcert`: the file of CA certificates, or `system`
  * - `sslcert`, `sslkey`: the files of the client's certificate and its key
  * - `sslservername`: the name to look for in the server's certificate instead of the host
@@ -5726,7 +5726,7 @@ quorate_status quorate_node_config_new(uint64_t id,
  * - `sslcert`, `sslkey`, `sslrootcert`: the files of the node's certificate, its key and the cluster's CA. They
  *   turn on TLS between the nodes and to clients, and are read again when they change
  * - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of
- *   other nodes
+ *   other nodes. Without a certificate, a node listens only on loopback, unless this is set to `disable`
  * - `sslservername`: the name to expect in those certificates instead of the host
  */
 quorate_status quorate_node_config_set(const struct quorate_node_config *config,
@@ -5921,7 +5921,7 @@ quorate_status quorate_app_config_new(const char *directory,
  * - `sslcert`, `sslkey`, `sslrootcert`: the files of the node's certificate, its key and the cluster's CA. They
  *   turn on TLS between the nodes and to clients, and are read again when they change
  * - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of other
- *   nodes
+ *   nodes. Without a certificate, a node listens only on loopback, unless this is set to `disable`
  * - `sslservername`: the name to expect in those certificates instead of the host
  *
  * All options of `quorate_node_config_set` except `moved` are allowed too.

@@ -310,8 +310,10 @@ pub(super) fn changed(config: &Config, default: &Config) -> Vec<(&'static str, S
         .filter(|entry| !SHOWN_BEFORE_QUERY.contains(&entry.name))
         .filter_map(|entry| {
             let value = (entry.get)(config)?;
-            // The default mode depends on the other TLS options.
-            let written = entry.name == "sslmode" || (entry.get)(default) != Some(value.clone());
+            // The default mode of PostgreSQL depends on the other TLS options, and a node of dqlite tells `disable` from none.
+            let has_mode = config.database != Database::Dqlite || config.tls.is_turned_off();
+            let written =
+                entry.name == "sslmode" && has_mode || (entry.get)(default) != Some(value.clone());
             written.then_some((entry.name, value))
         })
         .collect()

@@ -106,7 +106,7 @@ pub unsafe extern "C" fn quorate_app_config_new(
 /// - `sslcert`, `sslkey`, `sslrootcert`: the files of the node's certificate, its key and the cluster's CA. They
 ///   turn on TLS between the nodes and to clients, and are read again when they change
 /// - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of other
-///   nodes
+///   nodes. Without a certificate, a node listens only on loopback, unless this is set to `disable`
 /// - `sslservername`: the name to expect in those certificates instead of the host
 ///
 /// All options of `quorate_node_config_set` except `moved` are allowed too.

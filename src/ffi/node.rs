@@ -100,7 +100,7 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// - `sslcert`, `sslkey`, `sslrootcert`: the files of the node's certificate, its key and the cluster's CA. They
 ///   turn on TLS between the nodes and to clients, and are read again when they change
 /// - `sslmode` (default verify-ca with `sslcert`): `verify-full` also checks the names in the certificates of
-///   other nodes
+///   other nodes. Without a certificate, a node listens only on loopback, unless this is set to `disable`
 /// - `sslservername`: the name to expect in those certificates instead of the host
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_node_config_set(

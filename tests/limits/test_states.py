@@ -92,7 +92,7 @@ def test_a_wrong_port_and_a_missing_file(tmp_path):
 @pytest.mark.long
 def test_a_port_without_tls(tmp_path):
     alone = ["unshare", "--net", "sh", "-ec", 'ip link set lo up; ip address add 192.0.2.1 dev lo; exec "$@"', "sh"]
-    with Node("192.0.2.1:9001", tmp_path / "data", tmp_path / "log", prefix=alone) as node:
+    with Node("192.0.2.1:9001", tmp_path / "data", tmp_path / "log", arguments=["--no-tls"], prefix=alone) as node:
         node.wait_until_ready(PATIENCE)
         program, url = ["nsenter", "--net", f"--target={node.pid}", default_program()], f"dqlite://{node.address}/shop"
         subprocess.check_output([*program, "sql", url, "SELECT 1"])

@@ -33,6 +33,8 @@ mod peers;
 #[cfg(target_os = "linux")]
 mod pipeline;
 #[cfg(target_os = "linux")]
+mod plain_ports;
+#[cfg(target_os = "linux")]
 mod promotions;
 mod removed_options;
 #[cfg(target_os = "linux")]

@@ -12,8 +12,8 @@ use crate::common::proxy::{Direction, Proxy};
 use crate::common::raw::{Cell, Raw, RawError, VOTER, frame};
 use crate::common::scripted::{ScriptedServer, Step};
 use crate::common::{TempDir, loopback, unique, wait_for};
-use quorate::ErrorKind;
 use quorate::dqlite::node::{self, BOOTSTRAP_ID, Node};
+use quorate::{ErrorKind, TlsConfig, TlsMode};
 
 /// Returns an address without another listener.
 fn free_address() -> String {
@@ -185,7 +185,11 @@ fn a_node_that_cannot_start_returns_the_cause() {
             ErrorKind::Node,
             "no address",
         ),
-        (new(1, "192.0.2.1:9001"), ErrorKind::Node, "cannot bind"),
+        (
+            new(1, "192.0.2.1:9001").tls(TlsConfig::new(TlsMode::Disable)),
+            ErrorKind::Node,
+            "cannot bind",
+        ),
         (new(1, &taken), ErrorKind::Node, "in use"),
         (path("a\0b".into()), ErrorKind::Config, "NUL"),
         (

@@ -98,7 +98,8 @@ type Node struct {
 }
 
 // New returns a node with the given id. Clients and other nodes reach it at address, `host:port` or `@name`. It
-// stores its data in the directory dir, which is created if it is missing. Nothing is opened before Start.
+// stores its data in the directory dir, which is created if it is missing. Nothing is opened before Start. To listen off
+// loopback, the node needs TLS or plain text: set `sslcert`, `sslkey` and `sslrootcert`, or `sslmode` to `disable`, by WithNodeOption.
 func New(id uint64, address string, dir string, options ...Option) (*Node, error) {
 	n := &Node{identity: nodeIdentity{id, address, dir}, options: driverOptions{tracing: LogNone}}
 	for _, option := range options {

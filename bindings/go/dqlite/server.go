@@ -156,7 +156,8 @@ func (s *Server) writeInitialLog() error {
 	return ReconfigureMembershipExt(s.dir, s.founders)
 }
 
-// Start starts the server, which takes listener over. If listener is nil, the server listens at its own address.
+// Start starts the server, which takes listener over. If listener is nil, the server listens at its own address, which must
+// be on loopback.
 //
 // A *net.TCPListener or *net.UnixListener is closed, and the node opens its own socket at that address. Of any other
 // listener, such as one with TLS, the server serves the connections until Close, and opens no port itself.
@@ -175,6 +176,8 @@ func (s *Server) Start(listener net.Listener) (err error) {
 		if err := listener.Close(); err != nil {
 			return err
 		}
+		// The program has opened this port in plain text itself.
+		WithNodeOption("sslmode", "disable")(&options)
 		if address != s.info.Address {
 			WithBindAddress(address)(&options)
 		}

@@ -69,11 +69,15 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     cert: Option<OsString>,
     /// Private key of the certificate; reloaded when it changes
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(long, requires = "cert", value_name = "FILE", value_hint = ValueHint::FilePath)]
     key: Option<OsString>,
     /// CA certificates for verifying nodes and clients
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(long, requires = "cert", value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca: Option<OsString>,
+    /// Open a port that is not on loopback without TLS: anybody who reaches it can read and write all data. --dir records
+    /// this for the address
+    #[arg(long, conflicts_with_all = ["cert", "key", "ca"])]
+    no_tls: bool,
     /// Run a plain node with this id; 1 starts a new cluster. A plain node joins as a voter, does not adjust its role,
     /// and does not hand over its role or the leadership when it stops
     #[arg(long, value_name = "N")]
@@ -373,7 +377,7 @@ impl Options {
     /// Returns the node to run.
     fn work(&self) -> Result<Work, Stop> {
         let join = self.join.as_deref();
-        let client = join.map(|nodes| client(nodes, &self.tls())).transpose()?;
+        let client = join.map(|nodes| client(nodes, self.tls())).transpose()?;
         if let Some(id) = self.id {
             if self.initial_cluster.is_some() {
                 return Err(Stop::Usage(
@@ -432,10 +436,11 @@ impl Options {
         if threshold.is_some() || trailing.is_some() {
             node = node.snapshot_params(threshold.unwrap_or(1024), trailing.unwrap_or(8192));
         }
-        node.tls(self.tls())
+        set(node, self.tls(), NodeBuilder::tls)
     }
 
-    fn tls(&self) -> TlsConfig {
+    /// Returns `None` unless TLS or plain text is chosen.
+    fn tls(&self) -> Option<TlsConfig> {
         let mut tls = TlsConfig::new(TlsMode::Disable);
         if let Some(path) = &self.cert {
             tls.set_mode(TlsMode::VerifyCa);
@@ -447,7 +452,7 @@ impl Options {
         if let Some(path) = &self.ca {
             tls.ca_file(path);
         }
-        tls
+        (self.no_tls || self.cert.is_some()).then_some(tls)
     }
 }
 
@@ -464,10 +469,12 @@ fn millis(number: Option<u64>) -> Option<Duration> {
 }
 
 /// Returns a client for the cluster of these nodes.
-fn client(nodes: &str, tls: &TlsConfig) -> Result<ClusterClient, Stop> {
+fn client(nodes: &str, tls: Option<TlsConfig>) -> Result<ClusterClient, Stop> {
     // A connection string must name a database, which changes of the cluster do not use.
     let client = Config::parse(&format!("dqlite://{nodes}/cluster")).and_then(|mut config| {
-        config.set_tls(tls.clone());
+        if let Some(tls) = tls {
+            config.set_tls(tls);
+        }
         ClusterClient::with_config(config)
     });
     client.map_err(|error| bad_value("--join", nodes, error))

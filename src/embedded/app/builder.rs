@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
@@ -269,6 +269,7 @@ impl AppBuilder {
     /// Otherwise the same as for [`NodeBuilder::start`].
     pub fn start(self) -> Result<App> {
         self.check()?;
+        self.check_port(&self.directory)?;
         let directory = Directory::prepare(&self.directory)?;
         self.start_in(directory)
     }
@@ -298,6 +299,7 @@ impl AppBuilder {
             self = self.set(option, value)?;
         }
         self.check()?;
+        self.check_port(directory.path())?;
         let initial = self.initial()?;
         if let (Some(list), Some(address)) = (&initial, &self.address) {
             self.cluster = list.addresses(address);
@@ -427,6 +429,11 @@ impl AppBuilder {
             rivals.watch(app.cluster()?.cancel_with(&app.keeper.stop), &app.node)?;
         }
         Ok(app)
+    }
+
+    /// Fails before the directory takes an address at which its node may not start.
+    fn check_port(&self, directory: &Path) -> Result<()> {
+        (self.address.as_ref()).map_or(Ok(()), |address| self.node.check_port(directory, address))
     }
 
     fn initial(&self) -> Result<Option<InitialCluster>> {

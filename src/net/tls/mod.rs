@@ -219,6 +219,11 @@ impl TlsConfig {
         }
     }
 
+    /// Reports whether the program has chosen plain text.
+    pub(crate) fn is_turned_off(&self) -> bool {
+        self.mode == Some(TlsMode::Disable) && !self.is_off_by_default
+    }
+
     /// Returns the options of dqlite, which has no TLS until a mode is set.
     pub(crate) fn off_by_default() -> Self {
         TlsConfig {

@@ -1,12 +1,14 @@
 // Package app runs a dqlite node that joins its cluster and gets a role automatically. If the node goes offline,
 // another node takes over its role. The API follows go-dqlite's package app.
 //
-//	node, err := app.New("/var/lib/app", app.WithAddress("10.0.0.1:9001"))
+//	node, err := app.New("/var/lib/app", app.WithAddress("10.0.0.1:9001"), app.WithTLS(app.SimpleTLSConfig(cert, pool)))
 //	db, err := node.Open(ctx, "app")
 //	_, err = db.Exec("CREATE TABLE IF NOT EXISTS item (id INTEGER PRIMARY KEY, name TEXT)")
 //
 // The other nodes add app.WithCluster([]string{"10.0.0.1:9001"}). Before your program exits, call node.Handover(ctx)
 // and then node.Close().
+//
+// Without TLS, the address must be on loopback, unless you choose plain text with app.WithOption("sslmode", "disable").
 //
 // This package can open a data directory of go-dqlite's app and vice versa, and a cluster may mix both.
 package app

@@ -47,7 +47,7 @@ class App(Owner, Closing):
     """An in-process dqlite node that joins its cluster and gets a role automatically. If it goes offline, another node
     takes over its role.
 
-        with App("/var/lib/app", address="10.0.0.2:9001", cluster=["10.0.0.1:9001"]) as app:
+        with App("/var/lib/app", address="127.0.0.1:9002", cluster=["127.0.0.1:9001"]) as app:
             app.ready()
             with app.connect("main") as connection:
                 connection.execute("INSERT INTO fruit VALUES (?, ?)", ("apple", 3))
@@ -65,7 +65,8 @@ class App(Owner, Closing):
     - `failure_domain`: the node's failure domain, as a number. Voters are spread over the domains.
     - `weight`: of several candidates for a role, the one with the lowest weight gets it.
     - `sslcert`, `sslkey`, `sslrootcert`: files with the node's certificate, its key and the cluster's CA. They turn on
-      TLS between the nodes and with clients, and are reloaded when they change.
+      TLS between the nodes and with clients, and are reloaded when they change. Without them, the address must be on
+      loopback, unless you choose plain text with `sslmode="disable"`.
     - `on_roles`: a callback that receives the leader's id and the cluster's nodes after each role check, while this
       node is the leader. It is called on a thread of the app, and must not close the app.
     - `log`: a callback that receives a `logging` level and a message.

@@ -34,7 +34,7 @@ class NodeHandle(Handle):
 class Node(Owner, Closing):
     """A dqlite node that runs in this process between `start` and `stop`, or during a `with` block.
 
-        with Node(1, "10.0.0.1:9001", "/var/lib/app"):
+        with Node(1, "127.0.0.1:9001", "/var/lib/app"):
             ...
 
     Others reach the node `id` at `address` (`host:port`, or `@name`, which only this process can reach). It stores its

@@ -57,7 +57,7 @@ fn the_environment_completes_the_string() {
     );
     // dqlite ignores these variables.
     let config = parse_with("dqlite://a:1/app", &all).unwrap();
-    assert_eq!(config.to_string(), "dqlite://a:1/app?sslmode=disable");
+    assert_eq!(config.to_string(), "dqlite://a:1/app");
 }
 
 #[test]

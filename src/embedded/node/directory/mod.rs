@@ -12,6 +12,7 @@ pub(crate) mod files;
 pub(crate) mod identity;
 pub(crate) mod marks;
 pub(crate) mod owner;
+pub(crate) mod plain_port;
 pub(crate) mod promise;
 pub(crate) mod recovery;
 pub(crate) mod salvage;

@@ -163,6 +163,7 @@ pub(crate) fn keep_copy(directory: &Path) -> Result<PathBuf> {
                 BEHIND,
                 election::MARK.0,
                 crate::embedded::node::storage::mode::ON_DISK,
+                crate::embedded::node::directory::plain_port::NAME,
                 crate::embedded::node::directory::tls_record::NAME,
             ],
         ]

@@ -43,7 +43,7 @@ pub(crate) fn keep(
                 ErrorKind::Config,
                 format!(
                     "the node in {} has run {was}, and would open its port {address} without TLS: {cure}; to let anybody \
-                     who reaches the port read and write, delete {NAME} there",
+                     who reaches the port read and write, delete {NAME} there, and give --no-tls or sslmode=disable",
                     directory.display()
                 ),
             ));

@@ -42,7 +42,7 @@ var ClientDefaults = [][2]string{
 }
 
 // NodeDefaults are the options of the library that restore libdqlite's own defaults for a node, as names and values.
-var NodeDefaults = [][2]string{{"fast_election", "false"}, {"snapshot_params", "1024,8192"}}
+var NodeDefaults = [][2]string{{"fast_election", "false"}, {"snapshot_params", "1024,8192"}, {"sslmode", "disable"}}
 
 // DialFunc connects to the node at an address. Several goroutines call it at once.
 type DialFunc func(context.Context, string) (net.Conn, error)
