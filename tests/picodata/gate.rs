@@ -527,6 +527,12 @@ fn queries_on_the_only_replicaset_of_a_synchronous_tier_are_never_forwarded() {
             let wide = || pool.exec(COUNT, ()).unwrap();
             assert_eq!(places(&cluster, COUNT, wide), [master], "{user}");
         }
+        cluster.set_state(2, State::Offline);
+        cluster.kill(2);
+        cluster.change_master(0, 1);
+        read_again(&pool, 3);
+        let keyed = || pool.within(SOON).exec(SELECT, (1,)).unwrap();
+        assert_eq!(places(&cluster, SELECT, keyed), [1], "{user}");
     }
 }
 

@@ -211,7 +211,10 @@ impl ClusterGate {
             state.counts.clear();
         }
         let is_paused = state.views.values().any(|view| view.stage == Stage::Paused);
-        let is_doubted = plan.is_some() && state.switches.doubt();
+        let State {
+            switches, tiers, ..
+        } = &mut *state;
+        let is_doubted = plan.is_some() && switches.doubt(tiers);
         if has_changed || has_stirred || is_paused || is_doubted {
             self.withdraw_passes();
         }

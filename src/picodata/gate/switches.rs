@@ -63,9 +63,21 @@ impl Switches {
         }
     }
 
-    /// Has each master show itself again, since raft's log has grown. Returns whether that is news.
-    pub(super) fn doubt(&mut self) -> bool {
-        (self.is_proven.values_mut()).fold(false, |is_news, one| std::mem::take(one) || is_news)
+    /// Has each master show itself again, since raft's log has grown, and forgets one that is offline and so cannot. Returns
+    /// whether that is news.
+    pub(super) fn doubt(&mut self, tiers: &[Arc<Tier>]) -> bool {
+        let mut is_news = false;
+        self.is_proven.retain(|replicaset, is_proven| {
+            let master = self.masters.get(replicaset);
+            let is_present = master.is_some_and(|master| tiers.iter().any(|tier| tier.has(master)));
+            if master.is_some() && !is_present {
+                self.masters.remove(replicaset);
+                self.replicas.remove(replicaset);
+            }
+            is_news |= std::mem::take(is_proven) || !is_present;
+            is_present
+        });
+        is_news
     }
 
     /// Returns the replicaset of a synchronous tier that has only one.
