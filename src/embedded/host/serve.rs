@@ -440,9 +440,12 @@ impl Host {
 
     /// Ends the process without stopping the node, which is idle if its files are still the `settled` ones.
     fn exit_idle(&self, settled: Option<&Files>) -> ! {
-        // Otherwise the next start frees the space.
+        // A node with another address writes by AIO, while all its threads sleep. Its next start frees the space.
         #[cfg(target_os = "linux")]
-        if settled.is_some() && files(&self.directory).ok().as_ref() == settled {
+        if self.app.address().starts_with(PRIVATE)
+            && settled.is_some()
+            && files(&self.directory).ok().as_ref() == settled
+        {
             let _ = crate::embedded::host::reserve::release(&self.directory);
         }
         daemon::exit()
