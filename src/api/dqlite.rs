@@ -30,6 +30,13 @@ impl ClusterClient {
     pub fn with_config(config: Config) -> Result<Self> {
         ClusterClient::start(config, home::backend)
     }
+
+    /// Creates a client that copies data, for the program `quorate`. Like a pool, and unlike one that adds nodes, it uses no
+    /// cluster that has just been founded while another of its addresses is silent.
+    #[doc(hidden)]
+    pub fn for_data(config: Config) -> Result<Self> {
+        ClusterClient::start_as_pool(config, home::backend)
+    }
 }
 
 #[cfg(with_node)]

@@ -92,6 +92,12 @@ pub struct DatabaseFile {
 impl ClusterClient {
     /// Creates a client whose backends `new_backend` makes.
     pub(crate) fn start(mut config: Config, new_backend: NewBackend) -> Result<Self> {
+        config.dqlite.lookup.takes_founder = true;
+        Self::start_as_pool(config, new_backend)
+    }
+
+    /// Like [`start`](Self::start), for a client that uses no cluster which a pool would not.
+    pub(crate) fn start_as_pool(config: Config, new_backend: NewBackend) -> Result<Self> {
         if config.database != Database::Dqlite {
             return Err(Error::new(
                 ErrorKind::Unsupported,
@@ -99,7 +105,6 @@ impl ClusterClient {
             ));
         }
         config.validate()?;
-        config.dqlite.lookup.takes_founder = true;
         Ok(ClusterClient {
             backend: Arc::new(Own::new(new_backend(&config, Cluster::of(&config))?)),
             new_backend,

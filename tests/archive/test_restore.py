@@ -84,6 +84,16 @@ def test_a_database_that_sqlite_finds_damaged_is_kept_as_a_file(node, archive, t
         assert column(database) == [1]
 
 
+def test_a_damaged_database_keeps_no_other_from_being_restored(node, archive, tmp_path, monkeypatch):
+    with Archiver(node.url(), archive):
+        run("sql", node.url("zoo"), "CREATE TABLE t AS SELECT 7 AS n")
+        run("sql", node.url(), "PRAGMA writable_schema = ON; UPDATE sqlite_master SET sql = 'CREATE TABLE t (n'")
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    with pytest.raises(Refused, match="app is not restored"):
+        run("restore", archive, tmp_path / "new")
+    assert run("sql", f"dqlite://{tmp_path}/new/zoo", "SELECT n FROM t").split() == ["n", "7"]
+
+
 def test_lz4_and_the_manual_suffice_to_read_an_archive(tmp_path):
     with (tmp_path / "app").open("wb") as image:
         for path in files(SAMPLE):

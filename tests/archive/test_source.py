@@ -172,3 +172,20 @@ def test_the_directory_is_left_to_whoever_needs_it(tmp_path, archive, who, optio
                 insert(url, number)
                 archiver.catch_up()
     assert numbers(archive) == [1, 2, 3]
+
+
+def test_a_first_node_that_has_lost_its_disk_is_not_taken_for_a_successor(tmp_path, archive):
+    with Nodes(tmp_path / "nodes", 2) as nodes:
+        run("sql", nodes.url(), TABLE)
+        with Archiver(nodes.url(), archive) as archiver:
+            insert(nodes.url(), 1)
+            archiver.catch_up()
+            nodes.destroy()
+            nodes.restart(0)
+            run("sql", f"dqlite://{nodes.address(0)}/app", f"{TABLE}; INSERT INTO t (n) VALUES (2)")
+            # The archiver takes a cluster for lost after 5 s, and asks each address every 3 s.
+            wait_for("a long lag", lambda: archiver.metrics()["lag_seconds"] > 12 or None)
+            assert numbers(archive) == [1]
+            nodes.restart(1)
+            archiver.catch_up()
+            assert numbers(archive) == [2]

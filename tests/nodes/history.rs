@@ -85,6 +85,17 @@ fn a_first_node_with_an_empty_disk_stays_out_of_the_old_log() {
             fill(&url(&apps, 0), "new");
         }
     }
+    let copies = apps.directory.path().join("copies");
+    for command in ["backup", "dump"] {
+        let mut program = Command::new(program_path());
+        program.args([command, &(of(&[0, 1, 2]) + "?timeout=1s")]);
+        let output = program.arg(&copies).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            !output.status.success() && said.contains("no leader"),
+            "{said}"
+        );
+    }
     apps.start_together(&[1, 2]);
     let failure = wait_for("the first node stops", DEADLINE, || founder.failure());
     assert!(failure.message().contains("--join"), "{failure}");

@@ -498,6 +498,27 @@ fn a_damaged_database_alone_makes_no_backup() {
 }
 
 #[test]
+fn a_schema_that_cannot_be_read_costs_no_other_database_its_backup() {
+    let (cluster, directory) = (Cluster::start(1), TempDir::new());
+    for name in ["a", "b", "c"] {
+        sql(&url(&cluster, name), &["CREATE TABLE t AS SELECT 7 AS n"]);
+    }
+    let (source, wrong) = (
+        url(&cluster, "b"),
+        "UPDATE sqlite_master SET sql = 'CREATE TABLE t (n'",
+    );
+    sql(&source, &["PRAGMA writable_schema = ON", wrong]);
+    refused(
+        backup(&source, directory.path(), &[]),
+        "lacks what is damaged: b",
+    );
+    let made = directory
+        .path()
+        .join(listed(directory.path()).pop().unwrap());
+    assert_eq!(listed(&made), ["SHA256SUMS", "a.sqlite", "c.sqlite"]);
+}
+
+#[test]
 fn a_damaged_database_costs_neither_the_others_nor_its_own_older_backup() {
     let (cluster, directory, scratch) = (Cluster::start(1), TempDir::new(), TempDir::new());
     let (folder, source) = (directory.path(), url(&cluster, "tenant"));

@@ -308,7 +308,7 @@ fn copy_from_leader(config: Config, chosen: &[String], folder: &Path) -> Result<
 }
 
 pub(crate) fn cluster(config: Config) -> Result<Copies, Stop> {
-    Ok(Copies::new(ClusterClient::with_config(config)?, PATIENCE))
+    Ok(Copies::new(ClusterClient::for_data(config)?, PATIENCE))
 }
 
 /// Writes a database to the new file `path`. Returns false if nothing was ever written to the database.

@@ -24,6 +24,10 @@ const LARGEST_DUMP: u64 = 1900 << 20;
 const DUMP_SPEED: u64 = 20 << 20;
 /// The code with which newer nodes refuse the dump of a database that they do not have (`DQLITE_NOTFOUND`).
 const NOT_FOUND: i32 = 1002;
+/// `SQLITE_CORRUPT`.
+const CORRUPT: i32 = 11;
+/// The least size of a database that is not empty: one page, in bytes.
+const SMALLEST: u64 = 512;
 
 /// Selects the size of the database as a text, which is 0 if nothing was ever written to it.
 const SIZE: &str = "SELECT '' || (page_count * page_size * (schema_version OR user_version OR application_id)) \
@@ -53,7 +57,13 @@ impl Link {
             let Response::Db { .. } = channel.response()? else {
                 return Err(channel.unexpected("DB"));
             };
-            let size = String::from_utf8_lossy(&select(channel, SIZE, call)?).parse::<u64>();
+            let size = match select(channel, SIZE, call) {
+                // SQLite cannot read the schema. The pages can still be copied, and the check of the copy names the damage.
+                Err(error) if error.code().is_some_and(|code| code & 0xff == CORRUPT) => {
+                    return Ok(SMALLEST);
+                }
+                size => String::from_utf8_lossy(&size?).parse::<u64>(),
+            };
             size.map_err(|_| {
                 Error::new(
                     ErrorKind::Protocol,

@@ -62,7 +62,7 @@ impl Source {
             Some(client) => client,
             None => {
                 let (guest, config) = enter(&self.config)?;
-                let client = ClusterClient::with_config(config)?;
+                let client = ClusterClient::for_data(config)?;
                 self.guest = guest;
                 self.client.insert(client)
             }
@@ -82,7 +82,7 @@ impl Source {
         if self.guest.is_some() || self.lost.get_or_insert_with(Instant::now).elapsed() < GONE {
             return None;
         }
-        let client = ClusterClient::with_config(self.config.clone()).ok()?;
+        let client = ClusterClient::for_data(self.config.clone()).ok()?;
         let feed = feed_of(&client).ok()?;
         self.client = Some(client);
         Some(feed)
@@ -135,8 +135,8 @@ impl Source {
             }
         }
         if self.probe.is_none() && self.probed.elapsed() >= PROBE_INTERVAL {
-            let config = self.config.clone();
-            self.probe = Some(super::spawn(move || leaders(&config))?);
+            let (config, own) = (self.config.clone(), self.term);
+            self.probe = Some(super::spawn(move || leaders(&config, own))?);
         }
         Ok(())
     }
@@ -158,7 +158,8 @@ fn feed_of(client: &ClusterClient) -> Result<Feed> {
 }
 
 /// Returns the term of the leader that each address of the source leads to, and a client. A node that is down tells nothing.
-fn leaders(config: &Config) -> Vec<(u64, ClusterClient)> {
+/// `own` is a term of the cluster that is archived.
+fn leaders(config: &Config, own: u64) -> Vec<(u64, ClusterClient)> {
     let ways = enter(config)
         .into_iter()
         .flat_map(|(_, config)| match config.hosts() {
@@ -170,5 +171,19 @@ fn leaders(config: &Config) -> Vec<(u64, ClusterClient)> {
         let term = feed_of(&client)?.read(0, 0, false)?.term;
         Ok::<_, Error>((term, client))
     };
-    ways.flat_map(ask).collect()
+    let mut found: Vec<_> = ways.flat_map(ask).collect();
+    // One address alone does not tell a successor from a first node that has lost its disk.
+    let is_replaced = config.hosts().len() > 1
+        && !found.is_empty()
+        && found
+            .iter()
+            .all(|(term, _)| are_of_two_histories((own, *term)));
+    if is_replaced
+        && ClusterClient::for_data(config.clone())
+            .and_then(|all| feed_of(&all))
+            .is_err()
+    {
+        found.clear();
+    }
+    found
 }

@@ -386,10 +386,20 @@ fn load_all(
         Some((_, Origin::Archive(entry))) => format!(" --at {}", entry.time),
         _ => String::new(),
     };
+    let mut damage = None;
     for (name, path) in &files {
-        match existing.contains(name) {
-            true => say(&format!("{name}: skipped"))?,
-            false => target.load(path, name).inspect_err(|_| {
+        let loaded = match existing.contains(name) {
+            true => say(&format!("{name}: skipped")),
+            false => target.load(path, name),
+        };
+        match loaded {
+            Ok(()) => (noted.as_ref()).map_or(Ok(()), |(note, _)| note.strike(name))?,
+            // The fault is in the file, so the other databases can still be loaded.
+            Err(Stop::Failure(error)) if error.kind() == ErrorKind::Store => {
+                tell(&format!("quorate: {name} is not restored"));
+                damage.get_or_insert(error);
+            }
+            Err(stop) => {
                 let flag = match if_exists {
                     IfExists::Replace => "--replace --database NAME",
                     _ => "--skip-existing",
@@ -397,13 +407,11 @@ fn load_all(
                 tell(&format!(
                     "quorate: the restore stopped at {name}; run it again with {flag}{moment} to resume"
                 ));
-            })?,
+                return Err(stop);
+            }
         }
-        noted
-            .as_ref()
-            .map_or(Ok(()), |(note, _)| note.strike(name))?;
     }
-    Ok(existing.len())
+    damage.map_or(Ok(existing.len()), |error| Err(error.into()))
 }
 
 struct Backup {
@@ -476,7 +484,7 @@ struct Target {
 impl Target {
     fn open(mut config: Config, if_exists: IfExists, is_backup: bool) -> Result<Target, Stop> {
         let warnings = Warnings::of(&mut config, |_| {});
-        let client = ClusterClient::with_config(config)?;
+        let client = ClusterClient::for_data(config)?;
         let replaces = if_exists == IfExists::Replace;
         // Running programs keep the encoding that they know, also from a file of `quorate dump`.
         let how = Restoring {
