@@ -81,8 +81,10 @@ fn no_interface_opens_a_port_by_omission() {
         .stop()
         .unwrap();
     assert_refused(node.clone().start().unwrap_err());
-    let plain = node.tls(TlsConfig::new(TlsMode::Disable));
+    let plain = node.clone().tls(TlsConfig::new(TlsMode::Disable));
     plain.start().unwrap().stop().unwrap();
+    node.clone().start().unwrap().stop().unwrap();
+    assert_refused(node.bind_address("0.0.0.0:9001").start().unwrap_err());
 }
 
 #[test]
@@ -103,6 +105,9 @@ fn a_directory_keeps_the_choice_for_its_address_until_it_gets_tls() {
         };
         works("");
         assert_refused(open(&format!("&address={ADDRESS}")).unwrap_err());
+        let missing = "sslmode=verify-ca&sslcert=/none/a&sslkey=/none/b&sslrootcert=/none/c";
+        open(&format!("&address={ADDRESS}&{missing}")).unwrap_err();
+        open("&address=192.0.2.3:9001&sslmode=disable").unwrap_err();
         works("");
         works(&format!("&address={ADDRESS}&sslmode=disable"));
         works("");

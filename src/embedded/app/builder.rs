@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 use crate::config::{Config, NodeOptions};
 use crate::embedded::app::files::{
-    Identity, Wanted, has_node, identify, private_address, store_path,
+    Identity, Wanted, has_node, identify, private_address, recorded_address, store_path,
 };
 use crate::embedded::app::initial::InitialCluster;
 use crate::embedded::app::joining::{Founding, Joining, Notice, RestartHook};
@@ -300,6 +300,13 @@ impl AppBuilder {
         }
         self.check()?;
         self.check_port(directory.path())?;
+        // An embedded database takes its address before its node starts, and would keep one at which it cannot.
+        if let Some(address) = &self.address
+            && recorded_address(directory.path())
+                .is_ok_and(|own| own.is_some_and(|own| own.starts_with(PRIVATE)))
+        {
+            self.node.try_port(address)?;
+        }
         let initial = self.initial()?;
         if let (Some(list), Some(address)) = (&initial, &self.address) {
             self.cluster = list.addresses(address);

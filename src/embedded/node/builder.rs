@@ -15,21 +15,22 @@ use crate::embedded::node::Node;
 use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::directory::{plain_port, tls_record};
+use crate::embedded::node::directory::plain_port::Port;
+use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::engine::calls;
 use crate::embedded::node::engine::raw::RawNode;
 use crate::embedded::node::lifecycle::bounded::start_within;
 use crate::embedded::node::loadable::{self, Loadable};
 use crate::embedded::node::monitor;
 use crate::embedded::node::options::{OptionValue, check_environment};
-use crate::embedded::node::transport::address::{Address, Bindable, check_text};
+use crate::embedded::node::transport::address::{Address, check_text};
 use crate::error::{Error, ErrorKind, Result};
 use crate::logging::Logger;
 use crate::net::call::Call;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
-use crate::net::tls::TlsConfig;
+use crate::net::tls::{TlsAcceptor, TlsConfig, TlsMode};
 
 /// The default time limit for a stop: twice the time for which an attempt to reach another node can delay it.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -181,8 +182,8 @@ impl NodeBuilder {
     /// Uses TLS with other nodes and with clients. The node presents the certificate to both, and accepts only
     /// certificates that the CA of `tls` has signed. The node's address must be `host:port`.
     ///
-    /// The certificate, its key and the CA are required. `VerifyFull` checks the host names in the
-    /// certificates of other nodes; `VerifyCa` does not. The files are reloaded when they change. Either all
+    /// The certificate, its key and the CA are required. [`TlsMode::VerifyFull`] checks the host names in the
+    /// certificates of other nodes; [`TlsMode::VerifyCa`] does not. The files are reloaded when they change. Either all
     /// nodes of a cluster use TLS, or none. This process connects to the node without TLS, at [`Node::local_address`].
     ///
     /// Without this option, a node listens only on loopback. The mode `Disable` lets it open another port in plain text, which its
@@ -361,19 +362,32 @@ impl NodeBuilder {
     }
 
     /// Returns where the node of `address` listens.
-    pub(super) fn outer(&self, address: &str) -> Result<Bindable> {
-        Address::parse(self.bind_address.as_deref().unwrap_or(address))?.resolve()
+    pub(super) fn port<'a>(&'a self, address: &'a str) -> Result<Port<'a>> {
+        let bind = self.bind_address.as_deref();
+        Ok(Port {
+            address,
+            bind,
+            outer: Address::parse(bind.unwrap_or(address))?.resolve()?,
+            tls: &self.tls,
+        })
     }
 
     /// Fails if the node of `address` would be open to other machines by omission. A start reports the rest: an address that is
     /// none, and a port that has been protected.
     pub(crate) fn check_port(&self, directory: &Path, address: &str) -> Result<()> {
-        match self.outer(address) {
-            Ok(outer) if !directory.join(tls_record::NAME).exists() => {
-                plain_port::check(directory, address, &self.tls, &outer)
-            }
+        match self.port(address) {
+            Ok(port) if !directory.join(tls_record::NAME).exists() => port.check(directory),
             _ => Ok(()),
         }
+    }
+
+    /// Fails if the node could not listen at `address`, or not with its TLS files.
+    pub(crate) fn try_port(&self, address: &str) -> Result<()> {
+        self.port(address)?.outer.check_free()?;
+        if self.tls.mode() != TlsMode::Disable {
+            TlsAcceptor::new(&self.tls)?;
+        }
+        Ok(())
     }
 
     fn check_identity(&self) -> Result<()> {

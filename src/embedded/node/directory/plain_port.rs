@@ -1,8 +1,8 @@
 //! Keeps a node from opening a port to the network without TLS, unless that was chosen. dqlite has no users, so whoever reaches such
 //! a port has all data.
 //!
-//! The directory records the choice, since the program `quorate` and others that open it know only its path. The record has the
-//! node's address, so that it does not hold for a copy on another machine. The Debian package writes it too (`scripts/debian/postinst`).
+//! The directory records the choice, since the program `quorate` and others that open it know only its path. The record has a line
+//! for the node's address and one for its bind address, and holds for no other port. The Debian package writes it too (`scripts/debian/postinst`).
 
 use std::path::Path;
 
@@ -14,47 +14,58 @@ use crate::net::tls::{TlsConfig, TlsMode};
 
 pub(crate) const NAME: &str = "quorate-no-tls";
 
-/// Reports whether other machines can use a node that listens at `outer`, without a certificate.
-fn is_open(tls: &TlsConfig, outer: &Bindable) -> bool {
-    let is_public = matches!(outer, Bindable::Tcp(port) if !port.ip().to_canonical().is_loopback());
-    is_public && tls.mode() == TlsMode::Disable
+pub(crate) struct Port<'a> {
+    pub(crate) address: &'a str,
+    /// The option `bind_address`, and the socket that it, or else the address, stands for.
+    pub(crate) bind: Option<&'a str>,
+    pub(crate) outer: Bindable,
+    pub(crate) tls: &'a TlsConfig,
 }
 
-fn is_recorded(directory: &Path, address: &str) -> Result<bool> {
-    let record = read_if_present(&directory.join(NAME))?;
-    Ok(record.is_some_and(|text| text.trim_ascii() == address.as_bytes()))
-}
-
-/// Fails if the node of `address` would be open at `outer`, although nobody has chosen that. Changes nothing.
-pub(crate) fn check(
-    directory: &Path,
-    address: &str,
-    tls: &TlsConfig,
-    outer: &Bindable,
-) -> Result<()> {
-    if !is_open(tls, outer) || tls.is_turned_off() || is_recorded(directory, address)? {
-        return Ok(());
+impl Port<'_> {
+    /// Reports whether other machines can use it without a certificate.
+    fn is_open(&self) -> bool {
+        let is_public =
+            matches!(self.outer, Bindable::Tcp(port) if !port.ip().to_canonical().is_loopback());
+        is_public && self.tls.mode() == TlsMode::Disable
     }
-    let message = format!(
-        "the node would open the port {outer} without TLS, and anybody who reaches it could read and write all data. Run \
-         `quorate certificates tls` once, copy that folder to each node, and start them with `--ca tls/ca.crt --cert tls/node.crt \
-         --key tls/node.key`, or with the options `sslmode=verify-ca&sslrootcert=tls/ca.crt&sslcert=tls/node.crt&sslkey=tls/node.key`. \
-         If you trust the network, or the other nodes run without TLS, choose plain text with --no-tls or sslmode=disable"
-    );
-    Err(Error::new(ErrorKind::Config, message))
-}
 
-/// Records that a node which has passed [`check`] is open, or that it is not.
-pub(crate) fn record(
-    directory: &Path,
-    address: &str,
-    tls: &TlsConfig,
-    outer: &Bindable,
-) -> Result<()> {
-    match is_open(tls, outer) {
-        true if is_recorded(directory, address)? => Ok(()),
-        true => repair::write(directory, NAME, format!("{address}\n").as_bytes()),
-        false if tls.mode() == TlsMode::Disable => Ok(()),
-        false => repair::remove(directory, NAME),
+    /// Who opens a directory by its path gives no `bind`, and so gets the node's own address.
+    fn is_recorded(&self, directory: &Path) -> Result<bool> {
+        let record = read_if_present(&directory.join(NAME))?.unwrap_or_default();
+        let record = String::from_utf8_lossy(&record);
+        let mut lines = record.lines();
+        Ok(
+            lines.next() == Some(self.address)
+                && (self.bind.is_none() || lines.next() == self.bind),
+        )
+    }
+
+    /// Fails if it would be open, although nobody has chosen that. Changes nothing.
+    pub(crate) fn check(&self, directory: &Path) -> Result<()> {
+        if !self.is_open() || self.tls.is_turned_off() || self.is_recorded(directory)? {
+            return Ok(());
+        }
+        let outer = &self.outer;
+        let message = format!(
+            "the node would open the port {outer} without TLS, and anybody who reaches it could read and write all data. Run \
+             `quorate certificates tls` once, copy that folder to each node, and start them with `--ca tls/ca.crt --cert tls/node.crt \
+             --key tls/node.key`, or with the options `sslmode=verify-ca&sslrootcert=tls/ca.crt&sslcert=tls/node.crt&sslkey=tls/node.key`. \
+             If you trust the network, or the other nodes run without TLS, choose plain text with --no-tls or sslmode=disable"
+        );
+        Err(Error::new(ErrorKind::Config, message))
+    }
+
+    /// Checks it, and records that it is open, or that it has TLS.
+    pub(crate) fn record(&self, directory: &Path) -> Result<()> {
+        self.check(directory)?;
+        if self.tls.mode() != TlsMode::Disable {
+            return repair::remove(directory, NAME);
+        }
+        if !self.is_open() || self.is_recorded(directory)? {
+            return Ok(());
+        }
+        let record = format!("{}\n{}\n", self.address, self.bind.unwrap_or_default());
+        repair::write(directory, NAME, record.as_bytes())
     }
 }

@@ -6,7 +6,7 @@ use crate::config::Storage;
 use crate::embedded::node::consensus::election::{self, Follower};
 use crate::embedded::node::consensus::log_size;
 use crate::embedded::node::directory::Directory;
-use crate::embedded::node::directory::{identity, plain_port, tls_record};
+use crate::embedded::node::directory::{identity, tls_record};
 use crate::embedded::node::engine::patches::{Callbacks, Patches, Setup};
 use crate::embedded::node::engine::raw::{RawNode, text};
 use crate::embedded::node::lifecycle::running::Running;
@@ -55,15 +55,15 @@ impl NodeBuilder {
             self.peers.as_deref(),
             storage,
         )?;
-        let outer = self.outer(&self.address)?;
+        let port = self.port(&self.address)?;
 
         let is_new = startup.is_first_start()?;
         let follows_data = self.snapshot_params.is_none() && !self.dynamic_trailing;
 
         let _one_at_a_time = STARTING.lock();
-        outer.check_free()?;
+        port.outer.check_free()?;
         let mut transport =
-            Transport::new(&self.tls, self.dial.clone(), outer.clone(), &directory)?;
+            Transport::new(&self.tls, self.dial.clone(), port.outer.clone(), &directory)?;
         monitor.note_acceptor(transport.acceptor());
         tls_record::keep(
             directory.path(),
@@ -71,8 +71,7 @@ impl NodeBuilder {
             &transport.inner(),
             self.dial.is_some() && matches!(Address::parse(&self.address), Ok(Address::Tcp { .. })),
         )?;
-        plain_port::check(directory.path(), &self.address, &self.tls, &outer)?;
-        plain_port::record(directory.path(), &self.address, &self.tls, &outer)?;
+        port.record(directory.path())?;
         if self.is_shared {
             transport.share(&directory, self.has_socket_file);
         }
