@@ -23,7 +23,7 @@ fn hosts_name_and_options_are_read() {
     assert_eq!(
         config.to_string(),
         "dqlite://a.example:9001,[::1]:9002,@node3,%2Frun%2Fn.sock/my%20app\
-         ?timeout=1500ms&pool_max_conns=3&sslmode=disable"
+         ?timeout=1500ms&pool_max_conns=3"
     );
 }
 
@@ -50,7 +50,7 @@ fn a_path_without_a_host_is_a_directory_and_a_name() {
     assert_eq!(parse(&shown).unwrap().to_string(), shown);
     for root in ["dqlite:////main", "dqlite://////main"] {
         let shown = parse(root).unwrap().to_string();
-        assert!(shown.starts_with("dqlite:////main?"), "{shown}");
+        assert_eq!(shown, "dqlite:////main");
         assert_eq!(parse(&shown).unwrap().to_string(), shown);
     }
     // With a host or a store, the path remains part of the name, which no database can have.
