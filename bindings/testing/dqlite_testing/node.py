@@ -7,12 +7,15 @@ import os
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 # As the `program` of a node, this runs a stock libdqlite.
 STOCK_NODE = ROOT / "bindings/testing/stock_node.py"
 STOCK_VARIABLE = "QUORATE_TEST_LIBDQLITE"
+# The addresses in the namespaces of tests/faults/network.py.
+OWN_NETWORK = "10.79.0."
 
 
 def default_program() -> str:
@@ -26,6 +29,12 @@ def stock_library() -> str:
 def is_stock() -> bool:
     """Report whether the clusters that name no program consist of stock nodes."""
     return bool(os.environ.get(STOCK_VARIABLE))
+
+
+@cache
+def plain_text(program: str | Path) -> list[str]:
+    """Return the option that opens a port without TLS, which stock nodes and earlier releases neither need nor take."""
+    return ["--no-tls"] * ("--no-tls" in subprocess.check_output([program, "node", "--help"], text=True))
 
 
 class NotReady(RuntimeError):
@@ -60,6 +69,8 @@ class Node(subprocess.Popen[bytes]):
         if join:
             command += ["--join", ",".join(join)]
         command += arguments
+        if address.startswith(OWN_NETWORK) and "--cert" not in arguments:
+            command += plain_text(program or default_program())
         with log.open("ab") as output:
             self._log_start = output.tell()
             super().__init__(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, cwd=cwd)

@@ -81,7 +81,7 @@ class Campaign:
 
     def start(self, machine: int, kind: str) -> None:
         self.started += 1
-        url = f"dqlite://{self.folder}/{machine}/main?{OPTIONS}&address={self.address(machine)}"
+        url = f"dqlite://{self.folder}/{machine}/main?{OPTIONS}&sslmode=disable&address={self.address(machine)}"
         url += f"&join={self.address(0)}" * (machine > 0) + f"&max_staleness={STALENESS}ns" * (kind == "stale")
         command = [*self.network.prefix(machine), sys.executable, str(CLIENT), f"{kind}{self.started}", kind, url]
         command.append(str(self.folder / "journal"))
