@@ -7,6 +7,7 @@ It prints a line, and serves the descriptor of /dev/fuse when its input ends. Th
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import os
 import stat
@@ -28,7 +29,8 @@ HEADER, WRITE_HEADER = 40, 40
 class Server:
     def __init__(self, number: int, journal: Journal) -> None:
         self.number, self.journal = number, journal
-        self.content = os.memfd_create("disk")
+        # A Python that is built for an old C library lacks `os.memfd_create`.
+        self.content = ctypes.CDLL(None).memfd_create(b"disk", 0)
         os.ftruncate(self.content, SIZE)
 
     def answer(self, operation: int, body: bytes) -> bytes | None:
