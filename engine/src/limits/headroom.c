@@ -35,9 +35,13 @@ struct amounts {
 
 static const struct hierarchy {
 	const char *line, *mount, *limit, *anonymous, *shared, *swap_limit;
+	/* The lists of the pages that Linux cannot drop. */
+	const char *active, *inactive, *unevictable;
 } hierarchies[] = {
-	{ "\n0::", "/sys/fs/cgroup", "memory.max", "\nanon ", "\nshmem ", "memory.swap.max" },
-	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes" },
+	{ "\n0::", "/sys/fs/cgroup", "memory.max", "\nanon ", "\nshmem ", "memory.swap.max", "\nactive_anon ", "\ninactive_anon ",
+	  "\nunevictable " },
+	{ ":memory:", "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "\ntotal_rss ", "\ntotal_shmem ", "memory.memsw.limit_in_bytes",
+	  "\ntotal_active_anon ", "\ntotal_inactive_anon ", "\ntotal_unevictable " },
 };
 
 static _Atomic int64_t kept_addresses, room_for_data;
@@ -94,9 +98,12 @@ static void narrow_by_group(struct memory_amounts *amounts, const struct hierarc
 	if (limit == UNLIMITED) {
 		return;
 	}
-	/* The kernel takes back the pages of files. */
+	/* The kernel takes back the pages of files, and those that were freed by MADV_FREE: these count as anonymous, but are in no list.
+	 */
 	read_text(folder, "memory.stat", text);
-	int64_t used = number_after(text, kind->anonymous, 0) + number_after(text, kind->shared, 0) + FOR_CODE +
+	int64_t listed = number_after(text, kind->active, UNLIMITED) + number_after(text, kind->inactive, UNLIMITED) +
+			 number_after(text, kind->unevictable, 0);
+	int64_t used = quorate_least(number_after(text, kind->anonymous, 0) + number_after(text, kind->shared, 0), listed) + FOR_CODE +
 		       held_by_kernel(text, limit / TABLE_FRACTION + sockets * FOR_SOCKET);
 	if (swap > 0) {
 		/* Version 1 has one limit for memory and swap. */
@@ -107,15 +114,30 @@ static void narrow_by_group(struct memory_amounts *amounts, const struct hierarc
 	narrow(amounts, limit, used, swap);
 }
 
+/* A line of arcstats has a name, the number of a type, and the value. */
+static int64_t figure_of_zfs(const char *text, const char *label)
+{
+	const char *line = strstr(text, label), *type = line == NULL ? "" : line + strlen(label);
+	return number_after(type + strspn(type, " "), " ", 0);
+}
+
+/* ZFS gives back its cache down to `c_min`, which Linux does not count as available. */
+static int64_t spare_cache_of_zfs(void)
+{
+	char text[TEXT_SIZE];
+	read_text("/proc/spl/kstat/zfs", "arcstats", text);
+	int64_t size = figure_of_zfs(text, "\nsize ");
+	return size - quorate_least(size, figure_of_zfs(text, "\nc_min "));
+}
+
 struct memory_amounts quorate_measure_memory(int64_t sockets)
 {
 	struct memory_amounts amounts = { UNLIMITED, 0, UNLIMITED };
 	char text[TEXT_SIZE], folder[TEXT_SIZE];
 	read_text("/proc", "meminfo", text);
 	int64_t swap = KIB * number_after(text, "\nSwapFree:", 0), total = KIB * number_after(text, "\nMemTotal:", UNLIMITED / KIB);
-	/* ZFS gives back its cache, which Linux does not count as available. */
-	bool has_zfs = access("/proc/spl/kstat/zfs", F_OK) == 0;
-	narrow(&amounts, total, has_zfs ? 0 : total - KIB * number_after(text, "\nMemAvailable:", total / KIB), swap);
+	int64_t available = KIB * number_after(text, "\nMemAvailable:", total / KIB);
+	narrow(&amounts, total, total - quorate_least(available + spare_cache_of_zfs(), total), swap);
 	read_text("/proc/self", "cgroup", text);
 	for (const struct hierarchy *kind = hierarchies; kind < hierarchies + sizeof hierarchies / sizeof *hierarchies; kind++) {
 		const char *path = strstr(text, kind->line);

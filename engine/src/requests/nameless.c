@@ -7,6 +7,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -20,14 +22,29 @@
 /* The bytes of all files of the process. They leave as many free. */
 static _Atomic uint64_t on_disk;
 
+/* Returns a descriptor, or -1 and errno. Not each file system has O_TMPFILE (open(2)). */
+static int create(const char *directory)
+{
+	int file = open(directory, O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
+	if (file < 0 && errno == EOPNOTSUPP) {
+		char path[UV__PATH_SZ];
+		snprintf(path, sizeof path, "%s/quorate-temporary-XXXXXX", directory);
+		/* If this fails, the file only stays when it is closed. */
+		if ((file = mkostemp(path, O_CLOEXEC)) >= 0) {
+			unlink(path);
+		}
+	}
+	return file;
+}
+
 static int find_room(struct client *client, struct nameless *file, uint64_t bytes)
 {
 	if (!file->is_open) {
 		const struct uv *files = client->patches->node->raft_io.impl;
-		if ((file->descriptor = open(files->dir, O_TMPFILE | O_EXCL | O_RDWR | O_CLOEXEC, 0600)) < 0) {
+		if ((file->descriptor = create(files->dir)) < 0) {
 			return errno;
 		}
-		if (quorate_has_quota() && quorate_is_reserved(file->descriptor)) {
+		if (quorate_is_reserved(file->descriptor)) {
 			close(file->descriptor);
 			return EMFILE;
 		}
