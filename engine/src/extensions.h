@@ -85,7 +85,8 @@
  * the pages of all; in the others it is 0. The answer is the XXH64 of the request's last page, with that of the one before as its seed. */
 #define COPY_STAGE 13
 /* Releases before 0.6 answer with SQLITE_MISUSE (quota.c). The answer has the bytes of all databases, the quota that holds or 0, and
- * whether that refuses writes. Then for this node and for each member that has told its own: the id, and the bytes of data that it can hold, with HAS_QUOTA. */
+ * whether that refuses writes. Then for this node and for each member that has told its own: the id, and the bytes of data that it can
+ * hold, with HAS_QUOTA. */
 #define COPY_LIMITS 14
 /* As new as that. The answer is a text, in which the node describes itself (src/dqlite/facts.rs). */
 #define COPY_FACTS 15
@@ -235,6 +236,8 @@
 /* These bits are the bytes of data that it can hold. With the next, it has the option quota (quota.c). */
 #define DATA_LIMIT_MASK 0x00fffffffffff000
 #define HAS_QUOTA 0x0800000000000000
+/* These bits are the MiB of the largest entry that it can take, plus one; or 0 if it does not know. */
+#define ENTRY_LIMIT_MASK 0xfff
 /* It is new or may have lost entries, and votes only once it has stored a leader's whole log (src/embedded/node/consensus/guard.rs). */
 #define ABSTAINS 0x0400000000000000
 

@@ -46,6 +46,7 @@ struct patches {
 	struct limits limits;
 	struct quota quota;
 	struct on_disk disk;
+	struct log_size log_size;
 	struct loadables loadables;
 	/* NULL if the node shares no pages. */
 	struct arena *arena;
@@ -74,6 +75,9 @@ struct patches {
 	/* replication.c: the entry that the leader cannot apply, and at how many ticks it has tried. */
 	raft_index stuck_entry;
 	unsigned stuck_ticks;
+	/* The same for an entry that is too large for its followers. */
+	raft_index refused_entry;
+	unsigned refused_ticks;
 	/* replication.c: when the follower last said that a message is still arriving. */
 	raft_time said_busy;
 };

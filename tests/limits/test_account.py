@@ -4,6 +4,9 @@ import os
 import signal
 import socket
 import sqlite3
+import subprocess
+import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
@@ -232,4 +235,56 @@ def test_stalled_downloads_give_way(tmp_path, limit):
 
         until("room for a write", inserts)
         assert "did not read their results" in nodes.running(0).output()
+        nodes.check()
+
+
+def test_a_commit_that_no_quorum_can_take_is_refused(tmp_path, limit):
+    with Nodes(tmp_path, ["1GiB"] * 3, [[], limit(MEMORY), limit(MEMORY)]) as nodes, connect(nodes) as db:
+        fill(db, 1)
+        until("three voters", lambda: "3 of 3 voters" in cli("check", nodes.url(), status=None))
+        assert nodes.leader() == 0
+        with pytest.raises(quorate.OperationalError, match="the other voters can take a commit of") as raised:
+            db.execute("CREATE TABLE large AS SELECT zeroblob(?)", (MEMORY // 2,))
+        assert (raised.value.code, raised.value.outcome) == (13, quorate.Outcome.REJECTED)
+        db.execute("CREATE TABLE large AS SELECT zeroblob(?)", (10 * MIB,))
+        nodes.check()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
+def test_a_leader_gives_way_if_others_have_taken_the_memory_of_its_followers(tmp_path, limit):
+    groups = [[], limit(MEMORY), limit(MEMORY)]
+    with Nodes(tmp_path, ["1GiB"] * 3, groups) as nodes, connect(nodes) as db, ExitStack() as stack:
+        fill(db, 1)
+        until("three voters", lambda: "3 of 3 voters" in cli("check", nodes.url(), status=None))
+        hog = f"import sys; held = b'x' * {MEMORY * 5 // 8}; print(flush=True); sys.stdin.read()"
+        for group in groups[1:]:
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+            stack.enter_context(subprocess.Popen([*group, sys.executable, "-c", hog], **pipes)).stdout.readline()
+        with pytest.raises(quorate.Error):
+            db.execute("CREATE TABLE large AS SELECT zeroblob(?)", (MEMORY // 4,))
+        with quorate.Pool(nodes.url(), timeout=60) as pool:
+            pool.exec("CREATE TABLE large (n)")
+        assert "steps down" in nodes.running(0).output()
+        nodes.check()
+
+
+def test_busy_readers_of_old_versions_give_way_to_a_writer(tmp_path, limit):
+    def report(reader):
+        while version_of(reader) is not None and not stop.wait(0.05):
+            pass
+
+    stop = threading.Event()
+    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
+        db, threads = stack.enter_context(connect(nodes)), ThreadPoolExecutor(40)
+        fill(db, 20)
+        try:
+            while "has ended idle" not in nodes.running(0).output():
+                reader = stack.enter_context(connect(nodes))
+                reader.executescript("BEGIN; SELECT n FROM t WHERE id = 1")
+                threads.submit(report, reader)
+                update(db, 20)
+        finally:
+            stop.set()
+            threads.shutdown()
         nodes.check()

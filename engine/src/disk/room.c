@@ -18,10 +18,12 @@
 
 /* A snapshot leaves this for the open segments. */
 #define ROOM_FOR_LOG (32 * MIB)
-/* The directory of a node without data: the open segments and the least log. */
-#define BASE_SIZE (96 * MIB)
-/* Two snapshots, a third that is being written, two thirds of the data in the log, and a sort of all of it. */
-#define COPIES 5
+/* The directory of a node without data: the open segments and the least log, twice. */
+#define BASE_SIZE (64 * MIB)
+/* Two snapshots, a third that is being written, and two thirds of the data in the log. A sort takes only what is left beside those. */
+#define COPIES 4
+/* Readers give way while this is still free beside two snapshots. */
+#define SPARE_ROOM (96 * MIB)
 /* What a node needs without data, of memory and of addresses. The lists of its pages may take half of the rest. */
 #define BASE_MEMORY (96 * MIB)
 #define BASE_ADDRESSES (224 * MIB)
@@ -195,7 +197,7 @@ void quorate_watch_room(struct patches *patches)
 	struct page_totals pages;
 	quorate_count_pages(&patches->node->vfs, &pages);
 	measure_if_due(patches);
-	if (patches->node->running && patches->disk.free < 2 * pages.data_size + BASE_SIZE && quorate_keeps_removed_files(patches)) {
+	if (patches->node->running && patches->disk.free < 2 * pages.data_size + SPARE_ROOM && quorate_keeps_removed_files(patches)) {
 		/* Only a snapshot shortens the log. So after one has failed for lack of room, busy readers would fill the disk. */
 		bool is_stuck = quorate_now() < patches->disk.next_snapshot && patches->disk.free < pages.data_size + ROOM_FOR_LOG;
 		quorate_end_readers_of_files(patches, patches->disk.snapshot_at, is_stuck);

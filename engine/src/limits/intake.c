@@ -27,6 +27,10 @@
 #define IN_TRANSIT (384 * KIB)
 /* Pages are checkpointed while a backlog is applied, so one of a single database needs no more than its largest entry and this. */
 #define FOR_BACKLOG (16 * MIB)
+/* What a follower cannot free for an entry, beside its data: its threads, its buffers, and what nobody claims. */
+#define LEAST_USE (16 * MIB)
+/* The milliseconds for which a node reports that it has lacked the memory for an entry. */
+#define REFUSAL_TIME 60000
 
 static void retry(uv_timer_t *timer)
 {
@@ -240,6 +244,10 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 	if (!fits) {
 		/* The leader sends it again. */
 		quorate_drop_idle_pins(patches, 0);
+		if (message->type == RAFT_IO_APPEND_ENTRIES) {
+			patches->limits.intake.refused_size = (int64_t)size;
+			patches->limits.intake.refused_until = quorate_now() + REFUSAL_TIME;
+		}
 	}
 	arrival->waits_since = 0;
 	if (!fits && quorate_now() >= patches->limits.intake.next_warning) {
@@ -249,6 +257,22 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 			     need / MIB + 1);
 	}
 	return fits ? ADMITTED : NOT_ADMITTED;
+}
+
+/* All else that the node holds can be freed, so no commit is refused for a moment's use. What other programs hold shows by a refusal. */
+int64_t quorate_largest_intake(struct patches *patches)
+{
+	if (!quorate_has_quota()) {
+		return UNLIMITED;
+	}
+	const struct intake *intake = &patches->limits.intake;
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	int64_t size = quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size());
+	int64_t room = size - LEAST_USE - (patches->disk.is_used ? 0 : (int64_t)pages.data_size), left = quorate_memory_left();
+	/* With swap, more may be left than the memory has. */
+	int64_t largest = (room > left ? room : left) / COPIES_OF_ENTRY;
+	return quorate_now() < intake->refused_until ? quorate_least(largest, intake->refused_size - 1) : largest;
 }
 
 void quorate_claim_backlog(struct patches *patches)

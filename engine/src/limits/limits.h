@@ -29,6 +29,8 @@ struct relief {
 	uint64_t last_round, last_sweep, busy_until, next_warning;
 	/* Since when writers have waited for a part of the log that another still needs, or 0. */
 	uint64_t held_since;
+	/* Since when old versions have been in the way, and when they last were. */
+	uint64_t hindered_since, hindered_at;
 	/* The last snapshot that it has begun. */
 	uint64_t snapshot, snapshot_began;
 };
@@ -46,6 +48,9 @@ struct intake {
 	/* The claim of the entries that a follower has yet to store or apply. */
 	int64_t backlog;
 	uint64_t next_warning;
+	/* The size of the last entries that it has found no memory for, and until when that counts. */
+	int64_t refused_size;
+	uint64_t refused_until;
 };
 
 /* The state of these files in a node. Times are those of quorate_now. */
@@ -182,6 +187,8 @@ void quorate_review_uploads(struct patches *patches);
 /* Reports whether it has closed a connection. */
 bool quorate_end_stalled_uploads(struct patches *patches);
 void quorate_claim_backlog(struct patches *patches);
+/* Returns the bytes of the largest entry that this node may be able to take as a follower. */
+int64_t quorate_largest_intake(struct patches *patches);
 
 /* crowd.c. Less is not counted, and a smaller cache or buffer is always kept. */
 #define CROWD_STEP (64 * KIB)
@@ -221,6 +228,9 @@ struct quota {
 	uint64_t limit, size, borrowed;
 	/* The address of the other voter whose limit that is, or empty. */
 	char voter[64];
+	/* The largest entry that a quorum can take, and this node's own bits of ENTRY_LIMIT_MASK. The second belongs to the loop. */
+	_Atomic int64_t largest_entry;
+	uint64_t entry_limit;
 	/* Until when the last refusal counts. */
 	uint64_t full_until;
 };
@@ -240,6 +250,8 @@ int quorate_put_limits(struct patches *patches, struct buffer *answer);
 void quorate_quota_note(struct client *client, sqlite3_stmt *statement);
 /* For the owner of the write lock. Reports whether its commit may leave so many pages, and otherwise explains OVER_LIMIT. */
 bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load);
+/* Likewise, whether a quorum can take an entry of this size. */
+bool quorate_quorum_takes(struct client *client, int64_t size);
 
 /* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns those that are counted for
  * one, and sets those that its writer has found. The third counts those of a commit. */

@@ -36,6 +36,10 @@
 /* Milliseconds. The limit of a container can change. */
 #define LOOK_PAUSE 10000
 #define WARNING_PAUSE 3600000
+/* Milliseconds after which a voter that has not answered is taken to be down. */
+#define VOTER_SILENCE 3000
+
+#define MORE_DISK "more disk, which needs four times the data beside other files and quorate-copy-* folders, and memory for a twentieth"
 
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option);
 
@@ -76,6 +80,7 @@ void quorate_engine_set_quota(struct patches *patches, uint64_t option)
 void quorate_quota_begin(struct patches *patches)
 {
 	pthread_mutex_init(&patches->quota.lock, NULL);
+	patches->quota.largest_entry = UNLIMITED;
 }
 
 void quorate_quota_end(struct patches *patches)
@@ -87,14 +92,15 @@ void quorate_quota_end(struct patches *patches)
 uint64_t quorate_quota_features(const struct patches *patches)
 {
 	uint64_t limit = patches->quota.own;
-	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | (patches->quota.option != 0 ? HAS_QUOTA : 0);
+	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | (patches->quota.option != 0 ? HAS_QUOTA : 0) |
+	       patches->quota.entry_limit;
 }
 
 /* A voter that is down keeps its limit, since it has to hold the data when it is back. */
 void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features)
 {
 	struct quota *quota = &patches->quota;
-	features &= DATA_LIMIT_MASK | HAS_QUOTA;
+	features &= DATA_LIMIT_MASK | HAS_QUOTA | ENTRY_LIMIT_MASK;
 	if (features == 0) {
 		return;
 	}
@@ -128,6 +134,54 @@ uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id)
 	return 0;
 }
 
+/* Returns what a voter has reported that it can take, or -1 if it is down. */
+static int64_t intake_of(const struct patches *patches, const struct raft_server *server)
+{
+	const struct quota *quota = &patches->quota;
+	if (server->role != RAFT_VOTER) {
+		return -1;
+	}
+	for (const struct member_limit *member = quota->members; member < quota->members + quota->member_count; member++) {
+		int64_t limit = (int64_t)(member->features & ENTRY_LIMIT_MASK);
+		if (member->id == server->id && server->id != patches->node->raft.id) {
+			return quorate_now() - member->heard > VOTER_SILENCE ? -1 : limit == 0 ? UNLIMITED : (limit - 1) * MIB;
+		}
+	}
+	return UNLIMITED;
+}
+
+/* An entry that no quorum takes would keep all behind it from being committed. Without a quorum, no size is to blame. */
+static int64_t largest_of_quorum(const struct patches *patches)
+{
+	const struct raft *raft = &patches->node->raft;
+	const struct raft_server *first = raft->configuration.servers, *end = first + raft->configuration.n;
+	int64_t largest = -1;
+	for (const struct raft_server *one = first; raft->state == RAFT_LEADER && one < end; one++) {
+		int64_t size = intake_of(patches, one);
+		unsigned takers = 0;
+		for (const struct raft_server *other = first; other < end; other++) {
+			takers += intake_of(patches, other) >= size;
+		}
+		largest = size > largest && takers > configurationVoterCount(&raft->configuration) / 2 ? size : largest;
+	}
+	/* Anything up to this size waits for the memory of a follower instead. */
+	return largest < 0 ? UNLIMITED : largest > LARGE_WORK ? largest : LARGE_WORK;
+}
+
+bool quorate_quorum_takes(struct client *client, int64_t size)
+{
+	int64_t largest = client->patches->quota.largest_entry;
+	/* An entry also has the numbers of its pages, and the name of its database. */
+	size += size / 256 + 4 * KIB;
+	if (size > largest) {
+		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
+				"out of memory: the other voters can take a commit of %" PRId64 " MiB, and this one has %" PRId64
+				"; split it, or give them as much memory as the leader has",
+				largest / MIB, size / MIB + 1);
+	}
+	return size <= largest;
+}
+
 static void count(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
@@ -135,6 +189,7 @@ static void count(struct patches *patches)
 	if (quorate_now() >= quota->next_look) {
 		derive(patches);
 	}
+	quota->largest_entry = largest_of_quorum(patches);
 	uint64_t limit = quota->own;
 	bool is_enforced = quota->option != 0;
 	const char *voter = "";
@@ -192,6 +247,8 @@ void quorate_quota_refresh(struct patches *patches)
 void quorate_quota_tick(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
+	int64_t intake = quorate_largest_intake(patches);
+	quota->entry_limit = intake >= LARGEST_ENTRY ? 0 : (uint64_t)(intake < 0 ? 0 : intake) / MIB + 1;
 	count(patches);
 	if (!quota->is_judged && !IN(quota->option, 0, AUTOMATIC_QUOTA) && quota->own > LEAST_LIMIT && quota->own > safe_size(patches)) {
 		quorate_tell(
@@ -283,8 +340,15 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	if (!fits && quota->voter[0] != '\0') {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes, which the voter %s "
-				"sets; give it more room, storage=disk or a larger quota, or delete rows",
-				limit, quota->voter);
+				"sets; %s, or delete rows",
+				limit, quota->voter,
+				client->is_on_disk ? "give it a larger quota, or " MORE_DISK
+						   : "give it more room, storage=disk or a larger quota");
+	} else if (!fits && client->is_on_disk && quota->option == AUTOMATIC_QUOTA) {
+		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
+				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
+				"database, shrink another with VACUUM, or give the leader " MORE_DISK,
+				limit);
 	} else if (!fits) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "

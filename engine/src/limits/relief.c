@@ -26,6 +26,8 @@
 /* A reader is idle after so long without a new statement, and a backup without a request. */
 #define IDLE_READER 1000
 #define IDLE_PIN 10000
+/* Once old versions have been in the way for so long, any pause between two statements of their readers counts as idle. */
+#define HINDRANCE 2000
 /* A client has stalled once it has read nothing of an answer for so long. */
 #define STALLED_DOWNLOAD 5000
 /* After a snapshot has failed. */
@@ -161,14 +163,24 @@ static void warn(struct patches *patches, uint64_t now, const char *deed)
 	}
 }
 
+static bool may_end(struct conn *connection, uint64_t now, bool also_busy)
+{
+	const struct session *session = session_of(connection);
+	return (also_busy ? session->transaction_at : session->changed_at) + IDLE_READER <= now;
+}
+
 /* Closes the databases of the idle readers of the oldest version. */
 static void end_oldest_readers(struct patches *patches, uint64_t now)
 {
+	struct relief *relief = &patches->limits.relief;
+	relief->hindered_since = now - relief->hindered_at > SWEEP_PAUSE ? now : relief->hindered_since;
+	relief->hindered_at = now;
+	bool also_busy = now - relief->hindered_since >= HINDRANCE;
 	struct conn *oldest = NULL;
 	queue *item;
 	QUEUE_FOREACH (item, &patches->node->conns) {
 		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
-		if (idle_version(connection) != NULL && session_of(connection)->changed_at + IDLE_READER <= now &&
+		if (idle_version(connection) != NULL && may_end(connection, now, also_busy) &&
 		    (oldest == NULL || session_of(connection)->transaction_at < session_of(oldest)->transaction_at)) {
 			oldest = connection;
 		}
@@ -179,7 +191,7 @@ static void end_oldest_readers(struct patches *patches, uint64_t now)
 	const void *version = idle_version(oldest);
 	QUEUE_FOREACH (item, &patches->node->conns) {
 		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
-		if (idle_version(connection) == version && session_of(connection)->changed_at + IDLE_READER <= now) {
+		if (idle_version(connection) == version && may_end(connection, now, also_busy)) {
 			connection->origin.has_lost_snapshot = true;
 			conn__on_leadership_lost(connection);
 		}
@@ -197,8 +209,7 @@ void quorate_end_readers_of_files(struct patches *patches, uint64_t before, bool
 		if (file == NULL || connection->gateway.leader->client->has_lock || !quorate_keeps_files(file)) {
 			continue;
 		}
-		const struct session *session = session_of(connection);
-		if (session->transaction_at < before && (also_busy ? session->transaction_at : session->changed_at) + IDLE_READER <= now) {
+		if (session_of(connection)->transaction_at < before && may_end(connection, now, also_busy)) {
 			connection->origin.has_lost_snapshot = true;
 			conn__on_leadership_lost(connection);
 			warn(patches, now, "has ended idle read transactions, whose old files it had no disk space for");

@@ -19,6 +19,8 @@
 
 /* The milliseconds for which a leader tries to apply a committed entry. */
 #define STUCK_TIME 5000
+/* The same for committing one that is larger than its followers have said since that they can take. */
+#define REFUSED_TIME 10000
 
 size_t quorate_part_size = 8 << 20;
 
@@ -219,6 +221,24 @@ static void step_down_if_stuck(struct raft *raft, struct patches *patches)
 	}
 }
 
+/* Other programs may have taken the memory that the followers had reported. They then elect one of them, which drops the entry. */
+static void step_down_if_refused(struct raft *raft, struct patches *patches)
+{
+	const struct raft_entry *next = raft->state == RAFT_LEADER ? logGet(raft->log, raft->commit_index + 1) : NULL;
+	bool is_refused = next != NULL && (int64_t)next->buf.len > patches->quota.largest_entry;
+	patches->refused_ticks = is_refused && patches->refused_entry == raft->commit_index + 1 ? patches->refused_ticks + 1 : 0;
+	patches->refused_entry = raft->commit_index + 1;
+	if (patches->refused_ticks * raft->heartbeat_timeout >= REFUSED_TIME && configurationVoterCount(&raft->configuration) > 2) {
+		snprintf(raft->io->errmsg, sizeof raft->io->errmsg,
+			 "the other voters lack the memory for entry %" PRIu64 ", so it steps down as the leader; give them more",
+			 (uint64_t)patches->refused_entry);
+		quorate_warn(raft->io, "commit its log", 0);
+		convertToFollower(raft);
+		/* With the longest log, it would win again. */
+		patches->elections.not_before = raft->io->time(raft->io) + 4 * raft->election_timeout;
+	}
+}
+
 void quorate_replication_tick(struct raft *raft)
 {
 	if (raft->state == RAFT_FOLLOWER && raft->follower_state.current_leader.address != NULL &&
@@ -231,5 +251,6 @@ void quorate_replication_tick(struct raft *raft)
 	}
 	if (raft->patches != NULL) {
 		step_down_if_stuck(raft, raft->patches);
+		step_down_if_refused(raft, raft->patches);
 	}
 }

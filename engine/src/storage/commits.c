@@ -41,6 +41,9 @@ static bool claim_entry(struct client *client, uint32_t pages, int64_t size)
 bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes)
 {
 	struct client *client = quorate_running;
+	if (client != NULL && !quorate_quorum_takes(client, changed_bytes)) {
+		return false;
+	}
 	if (client != NULL && !claim_entry(client, pages, changed_bytes)) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT, "out of memory: %s", changed_bytes > LARGE_WORK ? LACKS_MEMORY : CROWDED);
 		return false;

@@ -92,7 +92,8 @@ int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count,
 	}
 	/* With a quota, intake.c has waited for this from the second request on. */
 	int64_t needed = quorate_load_needs(connection->client);
-	if (load->count > count && needed > 2 * LARGE_WORK && (total == 0 || !quorate_has_quota()) && !quorate_has_room(LARGE_COMMIT, needed)) {
+	if (load->count > count && needed > 2 * LARGE_WORK && (total == 0 || !quorate_has_quota()) &&
+	    !quorate_has_room(LARGE_COMMIT, needed)) {
 		return lack_memory(connection);
 	}
 	for (*digest = 0; count > 0; count--, load->given++) {
@@ -145,7 +146,8 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 		return lack_memory(connection);
 	}
 	quorate_write_all(connection->client);
-	load->awaits_commit = quorate_quota_admits(connection->client, ByteGetBe32(load->pages + 28), true);
+	load->awaits_commit = quorate_quorum_takes(connection->client, (int64_t)load->entry.len) &&
+			      quorate_quota_admits(connection->client, ByteGetBe32(load->pages + 28), true);
 	return load->awaits_commit ? SQLITE_OK : OVER_LIMIT;
 }
 

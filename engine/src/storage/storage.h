@@ -63,6 +63,16 @@ void quorate_resume_feed(struct patches *patches);
 void quorate_feed_forget(struct patches *patches, const struct gateway *gateway);
 int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete);
 
+/* The state of log_size.c. */
+struct log_size {
+	bool follows_data;
+	/* The bytes of the entries behind a snapshot, up to `counted`, and at how many the data is counted next. */
+	raft_index snapshot, counted;
+	int64_t bytes, next_look;
+};
+/* log_size.c. Returns how many entries stay behind a new snapshot for slow followers, or else those that are `given`. */
+unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned given);
+
 /* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
  * NULL makes all fail. */
 bool quorate_dumps_handle(const struct request_call *call);
