@@ -397,6 +397,11 @@ void quorate_replace_snapshot(struct raft_io *io);
 /* feed.c. The first writes the time into a commit that is proposed. The second returns how many entries stay in memory. */
 void quorate_stamp(struct raft *raft, const struct raft_buffer *entry);
 unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing);
+/* log_size.c. If the first holds, the second says whether a snapshot is due. The last returns how many entries stay in the files behind
+ * a new one. */
+bool quorate_follows_data(const struct raft *raft);
+bool quorate_is_log_long(struct raft *raft);
+unsigned quorate_trailing_in_files(struct raft *raft, uint64_t snapshot);
 
 /* snapshot_file.c. Gives `found` the path of a snapshot and the size of its content. Returns a code of raft. */
 int quorate_snapshot_find(const char *directory, const char *name, struct raft_buffer *found, bool *is_compressed);

@@ -16,7 +16,6 @@
 
 EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values);
 EXPORTED void quorate_engine_detach(struct patches *patches);
-EXPORTED void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold, unsigned trailing);
 EXPORTED uint64_t quorate_engine_last_heard(struct patches *patches);
 EXPORTED void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard, uint64_t milliseconds);
 EXPORTED void quorate_engine_on_failure(struct patches *patches, void (*tell)(const void *, const char *), const void *context);
@@ -135,14 +134,6 @@ int quorate_engine_pages(struct patches *patches)
 	return patches->arena == NULL ? -1 : quorate_arena_file(patches->arena);
 }
 
-/* May be called from any thread. Raft reads each value anew at each use, and any pair of them is harmless. */
-__attribute__((no_sanitize("thread"))) void quorate_engine_set_snapshot_params(struct patches *patches, unsigned threshold,
-									       unsigned trailing)
-{
-	__atomic_store_n(&patches->node->raft.snapshot.threshold, threshold, __ATOMIC_RELAXED);
-	__atomic_store_n(&patches->node->raft.snapshot.trailing, trailing, __ATOMIC_RELAXED);
-}
-
 /* Returns a number that changes whenever a leader is heard. May be called from any thread. */
 uint64_t quorate_engine_last_heard(struct patches *patches)
 {
@@ -162,7 +153,8 @@ void quorate_take_advance(struct patches *patches)
 {
 	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
 	struct raft *raft = &patches->node->raft;
-	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches) && !quorate_awaits_election(raft)) {
+	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches) &&
+	    !quorate_awaits_election(raft)) {
 		patches->lead += milliseconds;
 	}
 }

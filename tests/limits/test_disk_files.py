@@ -100,8 +100,60 @@ def test_a_file_that_has_changed_since_the_stop_is_examined(tmp_path):
             fill(db, 4, rows=64)
         nodes.stop(0)
         assert damage(nodes.snapshots(0)[-1], 100)
+        nodes.arguments += ["--auto-recovery", "false"]
         with pytest.raises(NotReady, match="wrong checksum"):
             nodes.restart(0)
+
+
+@pytest.mark.parametrize("mode", ["memory", "disk"])
+@pytest.mark.parametrize("damaged", ["newest snapshot", "oldest segment", "both snapshots"])
+def test_a_single_node_heals_only_what_loses_nothing(tmp_path, mode, damaged):
+    def flip(path):
+        with path.open("r+b") as file:
+            place = path.stat().st_size // 2
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, place)[0] ^ 1]), place)
+
+    with DiskNodes(tmp_path, [mode], environment=None) as nodes:
+        with nodes.connect() as db:
+            db.executescript("CREATE TABLE t (id INTEGER PRIMARY KEY, body); INSERT INTO t VALUES (0, NULL)")
+            rows, seen = 0, set()
+            # Each round has many small commits before a large one, which alone is as long as the log that is kept.
+            while len(seen) < 3:
+                for _ in range(40):
+                    rows += db.execute("INSERT INTO t (body) VALUES (randomblob(30000))").rowcount
+                db.execute("UPDATE t SET body = randomblob(32000000) WHERE id = 0")
+                seen |= until("a snapshot", lambda: set(nodes.snapshots(0)) - seen)
+            rows += db.execute("INSERT INTO t (body) VALUES ('last')").rowcount
+            until("the removal of the third", lambda: len(nodes.snapshots(0)) == 2)
+        nodes.stop(0)
+        segments = sorted(nodes.folder(0).glob("0*-0*"))
+        files = {"newest snapshot": nodes.snapshots(0)[1:], "oldest segment": segments[:1], "both snapshots": nodes.snapshots(0)}
+        for path in files[damaged]:
+            flip(path)
+        if damaged == "both snapshots":
+            with pytest.raises(NotReady, match="quorate salvage"):
+                nodes.restart(0)
+            return
+        nodes.restart(0)
+        with nodes.connect() as db:
+            assert db.execute("SELECT count(*) FROM t WHERE id > 0").fetchone() == (rows,)
+            assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+        assert not any(path.exists() for path in files[damaged]) and not any(nodes.folder(0).glob("quorate-copy-*"))
+
+
+@pytest.mark.parametrize("deletion", ["DELETE FROM secret", "DELETE FROM secret WHERE n > 0", "DROP TABLE secret"])
+def test_no_copy_has_deleted_rows(tmp_path, deletion):
+    with DiskNodes(tmp_path, ["disk"]) as nodes, nodes.connect() as db:
+        # More pages than one trunk of the free list has, some of them with the overflow of a row.
+        rows = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) SELECT i AS n, printf('%.*c', i * 2, 'q') FROM n"
+        db.executescript(f"CREATE TABLE secret AS {rows}; CREATE TABLE kept AS SELECT 7 AS n; {deletion}")
+        cli("backup", nodes.url(), tmp_path / "backup")
+        cli("dump", nodes.url(), tmp_path / "dump")
+    for file in *tmp_path.glob("backup/*/test.sqlite"), tmp_path / "dump/test":
+        assert b"q" * 16 not in file.read_bytes()
+        with closing(sqlite3.connect(file)) as copy:
+            assert copy.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+            assert copy.execute("SELECT n FROM kept").fetchall() == [(7,)]
 
 
 def test_the_directory_shrinks_with_its_data(tmp_path):
@@ -248,7 +300,7 @@ def test_only_the_files_of_others_lower_the_automatic_quota(tmp_path, taker):
             time.sleep(0.5)
         assert shutil.disk_usage(disk).used - sum(path.stat().st_blocks * 512 for path in disk.iterdir()) > 25 * MIB
         if taker == "another program":
-            assert quotas[-1] == pytest.approx(before - 10 * MIB, abs=2 * MIB)
+            assert quotas[-1] == pytest.approx(before - 12.5 * MIB, abs=2 * MIB)
         else:
             assert min(quotas) >= before - 2 * MIB and max(quotas) <= before + 2 * MIB
 

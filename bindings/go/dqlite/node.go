@@ -81,8 +81,8 @@ func WithDiskMode(disk bool) Option {
 }
 
 // WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This allows a node to
-// start, and may lose data. It is allowed by default, but only if the cluster has other voters. A node with the only
-// replica refuses to start, and names the file to repair with `quorate salvage`.
+// start, and may lose data. It is allowed by default, but only if that loses nothing, or the cluster has other voters.
+// Otherwise the node refuses to start, and names the file to repair with `quorate salvage`.
 func WithAutoRecovery(recovery bool) Option {
 	return func(o *driverOptions) { o.node.SetAutoRecovery(recovery) }
 }

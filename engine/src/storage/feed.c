@@ -16,7 +16,7 @@
 #define ANSWER_SIZE (1 << 20)
 /* The milliseconds after its last request for which a snapshot spares the entries that a client has yet to read. */
 #define READER_TIMEOUT 5000
-/* The bytes that are spared beside the largest entry. A log of small entries keeps as much (consensus/log_size.rs). */
+/* The bytes that are spared beside the largest entry. A log of small entries keeps as much (log_size.c). */
 #define SPARED_SIZE (16 << 20)
 /* The microseconds by which the clock may go back unnoticed. */
 #define LARGEST_SLEW 1000
@@ -212,6 +212,7 @@ static unsigned trailing_for(const struct feed_reader *reader, const struct raft
 /* After a large commit the log keeps only two entries, and the next small ones would push it out while a client reads it. */
 unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing)
 {
+	trailing = quorate_own_trailing(raft, snapshot, trailing);
 	for (unsigned i = 0; raft->patches != NULL && i < MOST_FEED_READERS; i++) {
 		const struct feed_reader *reader = &raft->patches->feed.readers[i];
 		if (uv_now(&raft->patches->node->loop) < reader->until) {

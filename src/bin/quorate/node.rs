@@ -124,7 +124,7 @@ pub(crate) struct Options {
     /// Size of a log block
     #[arg(long, value_name = "BYTES")]
     block_size: Option<usize>,
-    /// Whether to salvage a corrupt log at startup; by default only if the cluster has other voters
+    /// Whether to salvage a corrupt log at startup; by default only if that loses nothing, or the cluster has other voters
     #[arg(long, value_name = "BOOL")]
     auto_recovery: Option<bool>,
     /// How long a write waits for another connection's transaction, in milliseconds

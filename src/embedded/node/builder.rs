@@ -12,7 +12,6 @@ use crate::config::{
 };
 use crate::embedded::linux;
 use crate::embedded::node::Node;
-use crate::embedded::node::consensus::log_size::DEFAULT_SNAPSHOT_PARAMS;
 use crate::embedded::node::consensus::outdated::Peers;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::plain_port::Port;
@@ -31,6 +30,9 @@ use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::net::dial::DialFn;
 use crate::net::tls::{TlsAcceptor, TlsConfig, TlsMode};
+
+/// The threshold and trailing that libdqlite uses by default (`src/server.c`).
+const DEFAULT_SNAPSHOT_PARAMS: (u32, u32) = (1024, 8192);
 
 /// The default time limit for a stop: twice the time for which an attempt to reach another node can delay it.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -263,8 +265,8 @@ impl NodeBuilder {
     }
 
     /// Takes a snapshot every `threshold` log entries and keeps `trailing` entries after each snapshot. `trailing` must
-    /// be at least 4 and not less than `threshold`. The defaults are 1024 and 8192. They are lowered automatically
-    /// while that many entries take up more than 16 MiB plus a third of the size of the data.
+    /// be at least 4 and not less than `threshold`. By default, bytes decide: a snapshot follows 16 MiB of log plus a third
+    /// of the size of the data.
     pub fn snapshot_params(mut self, threshold: u32, trailing: u32) -> Self {
         self.snapshot_params = Some((threshold, trailing));
         self
@@ -283,7 +285,7 @@ impl NodeBuilder {
     }
 
     /// Sets whether the node may [salvage](crate::dqlite::node::salvage()) a corrupt log at startup. This lets it
-    /// start, but may lose data. By default it does so only if its cluster has other voters.
+    /// start, but may lose data. By default it does so only if that loses nothing, or its cluster has other voters.
     pub fn auto_recovery(mut self, enabled: bool) -> Self {
         self.auto_recovery = Some(enabled);
         self

@@ -115,7 +115,7 @@ linked! {
     set_kept_log(patches: Pointer, bytes: usize);
     set_loadables(patches: Pointer, all: *const c_void, count: usize) -> bool;
     set_quota(patches: Pointer, option: u64);
-    set_snapshot_params(patches: Pointer, threshold: c_uint, trailing: c_uint);
+    follow_data(patches: Pointer);
     silence(patches: Pointer) -> u64;
     use_disk(patches: Pointer, committed: u64, term: u64) -> bool;
     watch(patches: Pointer, calls: *const c_void, context: *const c_void, wants_totals: bool);

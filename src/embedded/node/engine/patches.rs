@@ -158,15 +158,15 @@ impl Patches {
         Ok(())
     }
 
-    /// Changes the threshold and the trailing, which dqlite's own setter refuses while the node runs.
-    pub(crate) fn set_snapshot_params(self, threshold: u32, trailing: u32) {
-        // SAFETY: the patches are not detached, and any thread may call this.
-        unsafe { calls::set_snapshot_params(self.0.as_ptr(), threshold, trailing) }
+    /// Lets the size of the data decide on snapshots, for a node that is not started.
+    pub(crate) fn follow_data(self) {
+        // SAFETY: the patches are not detached.
+        unsafe { calls::follow_data(self.0.as_ptr()) }
     }
 
     /// Returns a number that changes whenever the node hears a leader.
     pub(crate) fn last_heard(self) -> u64 {
-        // SAFETY: as above.
+        // SAFETY: the patches are not detached, and any thread may call this.
         unsafe { calls::last_heard(self.0.as_ptr()) }
     }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::config::Storage;
 use crate::embedded::node::consensus::election::{self, Follower};
-use crate::embedded::node::consensus::log_size;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::{identity, tls_record};
 use crate::embedded::node::engine::patches::{Callbacks, Patches, Setup};
@@ -113,12 +112,12 @@ impl NodeBuilder {
                 failure: startup.failure(),
             };
             let patches = raw.patch(&setup, callbacks)?;
+            if follows_data {
+                patches.follow_data();
+            }
             raw.start()?;
             startup.keep_log();
             mode::record(directory.path(), storage)?;
-            if follows_data {
-                raw.keep(log_size::follow(directory.path().to_owned(), patches)?);
-            }
             self.watch_leader(&mut raw, patches, &directory, &bind_address)?;
             Ok::<_, Error>((raw, bound, bind_address))
         })

@@ -36,8 +36,8 @@ pub(crate) struct Startup {
 impl Startup {
     /// Makes the log in a locked directory fit for the node `own`, or fails and changes nothing.
     ///
-    /// `auto_recovery` is the option of that name. If it is not set, a damaged log is salvaged only where the cluster
-    /// has the lost entries.
+    /// `auto_recovery` is the option of that name. If it is not set, a damaged log is salvaged only where that loses
+    /// nothing, or the cluster has the lost entries.
     pub(crate) fn begin(
         directory: &Path,
         own: &NodeInfo,
@@ -46,7 +46,7 @@ impl Startup {
         storage: Storage,
     ) -> Result<Startup> {
         history::check(directory)?;
-        let seal = (storage == Storage::Disk).then_some(Seal::take(directory)?);
+        let seal = Some(Seal::take(directory)?).filter(|_| storage == Storage::Disk);
         let mut survey = Survey::trusting(directory, &seal.unwrap_or_default())?;
         if survey.listing.is_empty() {
             repair::sync_parents(directory)?;
@@ -59,6 +59,14 @@ impl Startup {
             }
         }
         let mut warnings = Vec::new();
+        if !survey.damage.is_empty() && auto_recovery != Some(false) && survey.loses_nothing() {
+            repair::drop_damaged(directory, &survey)?;
+            warnings.push(format!(
+                    "{}; the node starts without that, since its other files have every entry. Check the disk",
+                    salvage::describe(directory, &survey.damage)
+                ));
+            survey = Survey::of(directory)?;
+        }
         if survey.damage.is_empty() && storage == Storage::Disk {
             mode::make_room(directory, &survey.listing, survey.snapshot)?;
         }

@@ -109,19 +109,27 @@ pub(crate) fn open(directory: &Path, name: &str) -> Result<Option<BufReader<fs::
 /// Returns the newest members that can be read in the log, or none. It reads no more files than it must.
 pub(crate) fn members(directory: &Path) -> Result<Vec<NodeInfo>> {
     let listing = Listing::of(directory)?;
-    for name in listing.segments().rev() {
+    let (mut index, mut of_snapshot) = (0, Vec::new());
+    for snapshot in listing.snapshots.iter().rev() {
+        let [_, meta] = snapshot.names();
+        if let Some(members) = format::snapshot_members(&read(directory, &meta)?) {
+            (index, of_snapshot) = (snapshot.index, members);
+            break;
+        }
+    }
+    // A segment that the snapshot has may be larger than the memory.
+    let newer = listing.closed.iter().filter(|closed| closed.last > index);
+    for name in newer
+        .map(|closed| closed.name())
+        .chain(listing.open.clone())
+        .rev()
+    {
         let runs = format::runs(&read(directory, &name)?);
         if let Some(members) = runs.into_iter().rev().find_map(|run| run.members) {
             return Ok(members);
         }
     }
-    for snapshot in listing.snapshots.iter().rev() {
-        let [_, meta] = snapshot.names();
-        if let Some(members) = format::snapshot_members(&read(directory, &meta)?) {
-            return Ok(members);
-        }
-    }
-    Ok(Vec::new())
+    Ok(of_snapshot)
 }
 
 /// Returns the index that the closed segments or the snapshots are known to have reached, or 0.

@@ -76,6 +76,22 @@ pub(crate) fn keep_copy(directory: &Path, more: &[&str]) -> Result<PathBuf> {
     Ok(copy)
 }
 
+/// Removes the damaged files of a log that [loses nothing](Survey::loses_nothing) by that. The segments before a damaged one go
+/// first, so that no gap is left.
+pub(crate) fn drop_damaged(directory: &Path, survey: &Survey) -> Result<()> {
+    let is_damaged = |name: &String| survey.damage.iter().any(|damage| damage.file == *name);
+    let (listing, kept) = (&survey.listing, survey.snapshot);
+    let last = (listing.closed.iter()).rposition(|closed| is_damaged(&closed.name()));
+    let segments = listing.closed.iter().take(last.map_or(0, |last| last + 1));
+    // An older snapshot is of no use without the log behind it.
+    let snapshots = (listing.snapshots.iter()).filter(|one| {
+        Some(**one) != kept && (last.is_some() || one.names().iter().any(is_damaged))
+    });
+    let snapshots = snapshots.flat_map(|one| one.names());
+    (snapshots.chain(segments.map(|closed| closed.name())))
+        .try_for_each(|name| remove(directory, &name))
+}
+
 /// Leaves only the newest whole snapshot and the entries that continue it. `members` stand in for those of a lost first
 /// entry.
 ///

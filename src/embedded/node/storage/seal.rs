@@ -12,23 +12,40 @@ use crate::error::Result;
 
 const SEAL: &str = "quorate-stopped";
 
-/// A line for each file.
+/// With `storage=disk`, the engine loads no more bytes of the log that its snapshot has (`quorate_first_segment` in `relief.c`).
+const MOST_TRAILING: u64 = 64 << 20;
+
 #[derive(Debug, Default)]
-pub(crate) struct Seal(HashSet<String>);
+pub(crate) struct Seal {
+    /// One for each file.
+    lines: HashSet<String>,
+    /// Whether the node starts with `storage=disk`.
+    is_on_disk: bool,
+}
 
 impl Seal {
-    /// Removes the record, and returns it.
+    /// Removes the record, and returns it, for a start with `storage=disk`.
     pub(crate) fn take(directory: &Path) -> Result<Seal> {
-        let Ok(text) = fs::read_to_string(directory.join(SEAL)) else {
-            return Ok(Seal::default());
-        };
-        repair::remove(directory, SEAL)?;
-        Ok(Seal(text.lines().map(str::to_owned).collect()))
+        let text = fs::read_to_string(directory.join(SEAL)).ok();
+        if text.is_some() {
+            repair::remove(directory, SEAL)?;
+        }
+        Ok(Seal {
+            lines: (text.iter().flat_map(|text| text.lines()).map(str::to_owned)).collect(),
+            is_on_disk: true,
+        })
     }
 
     /// Reports whether a file is the same one, and nothing has written to it.
     pub(crate) fn has(&self, directory: &Path, name: &str) -> bool {
-        !self.0.is_empty() && line(directory, name).is_some_and(|line| self.0.contains(&line))
+        !self.lines.is_empty()
+            && line(directory, name).is_some_and(|line| self.lines.contains(&line))
+    }
+
+    /// Reports whether the engine would pass over a segment whose entries a snapshot has. It might not fit the memory.
+    pub(crate) fn is_too_large(&self, directory: &Path, name: &str) -> bool {
+        self.is_on_disk
+            && fs::metadata(directory.join(name)).is_ok_and(|file| file.len() > MOST_TRAILING)
     }
 }
 

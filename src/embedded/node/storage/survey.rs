@@ -176,6 +176,23 @@ impl Survey {
         }
     }
 
+    /// Reports whether the files that are whole have every entry, and the term: only snapshots are damaged, or segments that one has.
+    pub(crate) fn loses_nothing(&self) -> bool {
+        let snapshots = self.listing.snapshots.iter().flat_map(|one| one.names());
+        // The open segments follow the last closed one.
+        let is_spare =
+            |one: &&Closed| one.last <= self.snapshot_index() && one.last < self.closed_end();
+        let segments = self.listing.closed.iter().filter(is_spare);
+        let spare = Vec::from_iter(snapshots.chain(segments.map(|one| one.name())));
+        self.damage
+            .iter()
+            .all(|damage| spare.contains(&damage.file))
+            && self.last_entry().1 >= self.known_end.max(1)
+            && !self.lacks_first
+            && !self.has_lost_term
+            && self.tails.iter().all(|tail| tail.torn.is_empty())
+    }
+
     /// Reports whether the directory is a copy of the one in which the node last ran.
     pub(crate) fn is_copy(&self) -> bool {
         self.record.is_some_and(|record| record.is_copy)
@@ -269,7 +286,10 @@ impl Survey {
             let file = closed.name();
             // libdqlite drops the last closed segment if it is damaged, and fails for any other.
             let is_covered = closed.last < self.snapshot_index().min(self.closed_end());
-            if is_covered && seal.has(directory, &file) {
+            let is_spare = closed.last <= self.snapshot_index() && closed.last < self.closed_end();
+            if is_covered && seal.has(directory, &file)
+                || is_spare && seal.is_too_large(directory, &file)
+            {
                 continue;
             }
             let segment = read(directory, &file)?;

@@ -1,0 +1,101 @@
+/* Keeps the log in proportion to the data. Raft counts entries, whatever their size: a small number would copy a large database after
+ * every few small writes, and a large one would keep gigabytes of large commits. */
+#include "node.h"
+#include "readers/readers.h"
+#include "storage/storage.h"
+
+#include <limits.h>
+
+#include "src/raft/log.h"
+#include "src/raft/progress.h"
+
+/* The bytes of log between two snapshots of a node without data. As many stay in memory behind a snapshot, for slow followers. */
+#define LEAST_BYTES (16 * MIB)
+/* The data adds this fraction of its size. */
+#define FRACTION 3
+/* An entry without pages still takes a block of the disk for a while, and memory. */
+#define LEAST_ENTRY 4096
+/* A follower that takes no parts gets its backlog as one message, which has room for 262,000 entries. */
+#define MOST_ENTRIES 65536
+
+EXPORTED void quorate_engine_follow_data(struct patches *patches);
+
+/* For a node that is not started, in place of a threshold and a trailing. */
+void quorate_engine_follow_data(struct patches *patches)
+{
+	OWNS(patches);
+	patches->log_size.follows_data = true;
+}
+
+bool quorate_follows_data(const struct raft *raft)
+{
+	return raft->patches != NULL && raft->patches->log_size.follows_data;
+}
+
+static int64_t size_of(const struct raft_entry *entry)
+{
+	return entry == NULL || entry->buf.len < LEAST_ENTRY ? LEAST_ENTRY : (int64_t)entry->buf.len;
+}
+
+static int64_t allowed_bytes(struct patches *patches)
+{
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	return LEAST_BYTES + (int64_t)pages.data_size / FRACTION;
+}
+
+static bool all_take_parts(const struct raft *raft)
+{
+	for (unsigned i = 0; raft->state == RAFT_LEADER && i < raft->configuration.n; i++) {
+		const struct raft_server *server = &raft->configuration.servers[i];
+		if (server->id != raft->id && server->role != RAFT_SPARE && (raft->leader_state.progress[i].features & TAKES_PARTS) == 0) {
+			return false;
+		}
+	}
+	return true;
+}
+
+bool quorate_is_log_long(struct raft *raft)
+{
+	struct log_size *log = &raft->patches->log_size;
+	raft_index snapshot = logSnapshotIndex(raft->log);
+	if (log->snapshot != snapshot) {
+		*log = (struct log_size){ .follows_data = true, .snapshot = snapshot, .counted = snapshot };
+	}
+	while (log->counted < raft->last_applied) {
+		log->bytes += size_of(logGet(raft->log, ++log->counted));
+	}
+	if (log->counted - snapshot >= MOST_ENTRIES && !all_take_parts(raft)) {
+		return true;
+	}
+	/* Counting the data takes time for each database, so it is not done for each small commit. */
+	if (log->bytes < LEAST_BYTES || log->bytes < log->next_look) {
+		return false;
+	}
+	bool is_long = log->bytes >= allowed_bytes(raft->patches);
+	log->next_look = is_long ? 0 : log->bytes + MIB;
+	return is_long;
+}
+
+unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned given)
+{
+	if (!quorate_follows_data(raft)) {
+		return given;
+	}
+	unsigned count = 0;
+	const struct raft_entry *entry;
+	for (int64_t left = allowed_bytes(raft->patches);
+	     count < MOST_ENTRIES && (entry = logGet(raft->log, snapshot - count)) != NULL && (left -= size_of(entry)) >= 0;) {
+		count++;
+	}
+	/* A follower that is one entry behind must not need a snapshot. */
+	return count < 2 ? 2 : count;
+}
+
+/* Raft keeps the snapshot before a new one, which replaces a damaged one only together with all entries between the two. */
+unsigned quorate_trailing_in_files(struct raft *raft, uint64_t snapshot)
+{
+	unsigned trailing = quorate_own_trailing(raft, snapshot, raft->snapshot.trailing);
+	uint64_t between = raft->patches == NULL ? 0 : snapshot - logSnapshotIndex(raft->log) + 1;
+	return between <= trailing ? trailing : between < UINT_MAX ? (unsigned)between : UINT_MAX;
+}
