@@ -300,7 +300,7 @@ def test_only_the_files_of_others_lower_the_automatic_quota(tmp_path, taker):
             time.sleep(0.5)
         assert shutil.disk_usage(disk).used - sum(path.stat().st_blocks * 512 for path in disk.iterdir()) > 25 * MIB
         if taker == "another program":
-            assert quotas[-1] == pytest.approx(before - 12.5 * MIB, abs=2 * MIB)
+            assert quotas[-1] == pytest.approx(before - 10 * MIB, abs=2 * MIB)
         else:
             assert min(quotas) >= before - 2 * MIB and max(quotas) <= before + 2 * MIB
 

@@ -20,8 +20,8 @@
 #define ROOM_FOR_LOG (32 * MIB)
 /* The directory of a node without data: the open segments and the least log, twice. */
 #define BASE_SIZE (64 * MIB)
-/* Two snapshots, a third that is being written, and two thirds of the data in the log. A sort takes only what is left beside those. */
-#define COPIES 4
+/* Two snapshots, a third that is being written, and a commit of all the data in the log behind each of the two. */
+#define COPIES 5
 /* Readers give way while this is still free beside two snapshots. */
 #define SPARE_ROOM (96 * MIB)
 /* What a node needs without data, of memory and of addresses. The lists of its pages may take half of the rest. */

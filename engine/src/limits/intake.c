@@ -27,8 +27,12 @@
 #define IN_TRANSIT (384 * KIB)
 /* Pages are checkpointed while a backlog is applied, so one of a single database needs no more than its largest entry and this. */
 #define FOR_BACKLOG (16 * MIB)
-/* What a follower cannot free for an entry, beside its data: its threads, its buffers, and what nobody claims. */
+/* What a follower cannot free for an entry, beside its data: its threads and buffers, and a fraction of the memory for lists and page
+ * tables. */
 #define LEAST_USE (16 * MIB)
+#define USE_FRACTION 32
+/* What an entry needs beside its copies: the rest of `need_of`, and what nobody claims. */
+#define BESIDE_ENTRY (2 * LARGE_WORK + 8 * MIB)
 /* The milliseconds for which a node reports that it has lacked the memory for an entry. */
 #define REFUSAL_TIME 60000
 
@@ -249,6 +253,9 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 			patches->limits.intake.refused_until = quorate_now() + REFUSAL_TIME;
 		}
 	}
+	if (fits && (int64_t)size >= patches->limits.intake.refused_size) {
+		patches->limits.intake.refused_until = 0;
+	}
 	arrival->waits_since = 0;
 	if (!fits && quorate_now() >= patches->limits.intake.next_warning) {
 		patches->limits.intake.next_warning = quorate_now() + WARNING_PAUSE;
@@ -269,9 +276,10 @@ int64_t quorate_largest_intake(struct patches *patches)
 	struct page_totals pages;
 	quorate_count_pages(&patches->node->vfs, &pages);
 	int64_t size = quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size());
-	int64_t room = size - LEAST_USE - (patches->disk.is_used ? 0 : (int64_t)pages.data_size), left = quorate_memory_left();
+	int64_t room = size - size / USE_FRACTION - LEAST_USE - (patches->disk.is_used ? 0 : (int64_t)pages.data_size),
+		left = quorate_memory_left();
 	/* With swap, more may be left than the memory has. */
-	int64_t largest = (room > left ? room : left) / COPIES_OF_ENTRY;
+	int64_t largest = ((room > left ? room : left) - BESIDE_ENTRY) / COPIES_OF_ENTRY;
 	return quorate_now() < intake->refused_until ? quorate_least(largest, intake->refused_size - 1) : largest;
 }
 

@@ -39,7 +39,7 @@
 /* Milliseconds after which a voter that has not answered is taken to be down. */
 #define VOTER_SILENCE 3000
 
-#define MORE_DISK "more disk, which needs four times the data beside other files and quorate-copy-* folders, and memory for a twentieth"
+#define MORE_DISK "more disk, which needs five times the data beside other files and quorate-copy-* folders, and memory for a twentieth"
 
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option);
 
@@ -73,6 +73,8 @@ void quorate_engine_set_quota(struct patches *patches, uint64_t option)
 {
 	OWNS(patches);
 	patches->quota.option = option;
+	/* A node that runs measures its disk in the background, and its first tick would judge the option by nothing. */
+	safe_size(patches);
 	derive(patches);
 	patches->quota.limit = patches->quota.own;
 }

@@ -325,7 +325,7 @@ pub(crate) fn save(cluster: &Copies, name: &str, path: &Path) -> Result<bool, St
     Ok(saved.map_err(|error| error.context(format_args!("the database {name}")))?)
 }
 
-/// Fails if the copy of a database is damaged, and otherwise takes deleted content out of it. Returns false if it is empty.
+/// Fails if the copy of a database is damaged, and otherwise clears its free pages. Returns false if it is empty.
 pub(crate) fn verify(
     name: &str,
     path: &Path,
@@ -333,7 +333,10 @@ pub(crate) fn verify(
 ) -> Result<bool, Stop> {
     let bar = progress(&format!("checking {name}"), "{msg} {spinner}");
     let verified = copies::verify_for(path, has_extensions)?;
-    free_pages::clear(path).map_err(place::cannot("clear the free pages of", path))?;
+    // A check in parts does not prove that the free pages are free.
+    if verified.gap.is_none() {
+        free_pages::clear(path).map_err(place::cannot("clear the free pages of", path))?;
+    }
     bar.finish_and_clear();
     if let Some(gap) = verified.gap {
         tell(&format!(

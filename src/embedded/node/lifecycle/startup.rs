@@ -47,7 +47,12 @@ impl Startup {
     ) -> Result<Startup> {
         history::check(directory)?;
         let seal = Some(Seal::take(directory)?).filter(|_| storage == Storage::Disk);
-        let mut survey = Survey::trusting(directory, &seal.unwrap_or_default())?;
+        let seal = seal.unwrap_or_default();
+        let mut survey = Survey::trusting(directory, &seal)?;
+        if !survey.damage.is_empty() {
+            // A repair deletes files, and must have read those that it keeps.
+            survey = Survey::trusting(directory, &seal.broken())?;
+        }
         if survey.listing.is_empty() {
             repair::sync_parents(directory)?;
             if has_only_first_term(directory, &survey, own.id)? {
@@ -65,7 +70,7 @@ impl Startup {
                     "{}; the node starts without that, since its other files have every entry. Check the disk",
                     salvage::describe(directory, &survey.damage)
                 ));
-            survey = Survey::of(directory)?;
+            survey = Survey::trusting(directory, &seal.broken())?;
         }
         if survey.damage.is_empty() && storage == Storage::Disk {
             mode::make_room(directory, &survey.listing, survey.snapshot)?;

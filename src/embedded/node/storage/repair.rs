@@ -84,8 +84,9 @@ pub(crate) fn drop_damaged(directory: &Path, survey: &Survey) -> Result<()> {
     let last = (listing.closed.iter()).rposition(|closed| is_damaged(&closed.name()));
     let segments = listing.closed.iter().take(last.map_or(0, |last| last + 1));
     // An older snapshot is of no use without the log behind it.
+    let end = last.map_or(0, |last| listing.closed[last].last);
     let snapshots = (listing.snapshots.iter()).filter(|one| {
-        Some(**one) != kept && (last.is_some() || one.names().iter().any(is_damaged))
+        Some(**one) != kept && (one.index < end || one.names().iter().any(is_damaged))
     });
     let snapshots = snapshots.flat_map(|one| one.names());
     (snapshots.chain(segments.map(|closed| closed.name())))

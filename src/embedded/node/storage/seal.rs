@@ -36,6 +36,14 @@ impl Seal {
         })
     }
 
+    /// Returns a seal that vouches for no file.
+    pub(crate) fn broken(&self) -> Seal {
+        Seal {
+            lines: HashSet::new(),
+            is_on_disk: self.is_on_disk,
+        }
+    }
+
     /// Reports whether a file is the same one, and nothing has written to it.
     pub(crate) fn has(&self, directory: &Path, name: &str) -> bool {
         !self.lines.is_empty()
