@@ -2418,7 +2418,7 @@ quorate_status quorate_config_new(const char *url,
  * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit
  * - `snapshot_compression`: whether snapshots are compressed, as they are without it
  * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144
- * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if its cluster has other voters
+ * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if that loses nothing, or its cluster has other voters
  * - `pool_threads`: the number of threads for SQLite's work; 4 without it
  * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout`
  * - `stop_timeout`: how long the node may take to stop; 10s without it
