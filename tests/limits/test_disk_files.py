@@ -126,8 +126,8 @@ def test_a_single_node_heals_only_what_loses_nothing(tmp_path, mode, damaged):
             rows += db.execute("INSERT INTO t (body) VALUES ('last')").rowcount
             until("the removal of the third", lambda: len(nodes.snapshots(0)) == 2)
         nodes.stop(0)
-        segments = sorted(nodes.folder(0).glob("0*-0*"))
-        files = {"newest snapshot": nodes.snapshots(0)[1:], "oldest segment": segments[:1], "both snapshots": nodes.snapshots(0)}
+        segments, snapshots = sorted(nodes.folder(0).glob("0*-0*")), nodes.snapshots(0)
+        files = {"newest snapshot": snapshots[1:], "oldest segment": segments[:1], "both snapshots": snapshots}
         for path in files[damaged]:
             flip(path)
         if damaged == "both snapshots":
@@ -145,7 +145,8 @@ def test_a_single_node_heals_only_what_loses_nothing(tmp_path, mode, damaged):
 def test_no_copy_has_deleted_rows(tmp_path, deletion):
     with DiskNodes(tmp_path, ["disk"]) as nodes, nodes.connect() as db:
         # More pages than one trunk of the free list has, some of them with the overflow of a row.
-        rows = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) SELECT i AS n, printf('%.*c', i * 2, 'q') FROM n"
+        rows = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000)"
+        rows += " SELECT i AS n, printf('%.*c', i * 2, 'q') FROM n"
         db.executescript(f"CREATE TABLE secret AS {rows}; CREATE TABLE kept AS SELECT 7 AS n; {deletion}")
         cli("backup", nodes.url(), tmp_path / "backup")
         cli("dump", nodes.url(), tmp_path / "dump")

@@ -46,7 +46,7 @@ impl Startup {
         storage: Storage,
     ) -> Result<Startup> {
         history::check(directory)?;
-        let seal = Some(Seal::take(directory)?).filter(|_| storage == Storage::Disk);
+        let seal = (storage == Storage::Disk).then_some(Seal::take(directory)?);
         let seal = seal.unwrap_or_default();
         let mut survey = Survey::trusting(directory, &seal)?;
         if !survey.damage.is_empty() {
