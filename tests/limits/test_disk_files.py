@@ -122,7 +122,7 @@ def test_a_single_node_heals_only_what_loses_nothing(tmp_path, mode, damaged):
                 for _ in range(40):
                     rows += db.execute("INSERT INTO t (body) VALUES (randomblob(30000))").rowcount
                 db.execute("UPDATE t SET body = randomblob(32000000) WHERE id = 0")
-                seen |= until("a snapshot", lambda: set(nodes.snapshots(0)) - seen)
+                seen |= until("a snapshot", lambda seen=seen: set(nodes.snapshots(0)) - seen)
             rows += db.execute("INSERT INTO t (body) VALUES ('last')").rowcount
             until("the removal of the third", lambda: len(nodes.snapshots(0)) == 2)
         nodes.stop(0)
