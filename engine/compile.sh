@@ -122,7 +122,7 @@ included() {
 included sqlite sqlite
 included libuv libuv
 included lz4 lz4
-included dqlite dqlite ${own:+quorate/hooks.h} sqlite libuv lz4
+included dqlite dqlite ${own:+quorate/hooks.h quorate/storage/spill.h quorate/requests/nameless.h} sqlite libuv lz4
 included quorate ${own:+quorate} dqlite sqlite libuv lz4
 
 mkdir -p "$objects"

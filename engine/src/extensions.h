@@ -238,6 +238,9 @@
 #define HAS_QUOTA 0x0800000000000000
 /* These bits are the MiB of the largest entry that it can take, plus one; or 0 if it does not know. */
 #define ENTRY_LIMIT_MASK 0xfff
+/* It can apply a commit in parts; and it does so without the memory for all of them (storage/PARTS.md). */
+#define KNOWS_COMMIT_PARTS 0x0200000000000000
+#define WANTS_COMMIT_PARTS 0x0100000000000000
 /* It is new or may have lost entries, and votes only once it has stored a leader's whole log (src/embedded/node/consensus/guard.rs). */
 #define ABSTAINS 0x0400000000000000
 

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 struct buffer;
+struct command_frames;
 struct conn;
 struct db;
 struct disposal;
@@ -32,6 +33,7 @@ struct raft_request_vote;
 struct raft_request_vote_result;
 struct raft_snapshot;
 struct registry;
+struct spill;
 struct sqlite3;
 struct sqlite3_file;
 struct sqlite3_stmt;
@@ -252,12 +254,23 @@ bool quorate_may_commit(unsigned count, unsigned page_size);
 bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes);
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
+/* For raft_apply, with what quorate_take_entry has given. */
+int quorate_propose_entry(struct exec *request, struct raft_buffer *entry, void (*done)(struct raft_apply *, int));
 /* Undoes a commit that dqlite has not replicated. */
 void quorate_discard_commit(struct sqlite3 *connection);
 /* engine/changes/large-commits.change. The two halves of VfsPoll, and the checksum of the WAL over one page alone. */
 int quorate_take_pages(struct sqlite3 *connection, struct vfsTransaction *commit);
 void quorate_mark_polled(struct sqlite3 *connection);
 void quorate_sum_page(void *page, unsigned size, uint32_t sum[2]);
+
+/* parts.c. Reports whether a command is a part of a commit, and then applies it and sets a code of raft. */
+bool quorate_apply_part(struct patches *patches, const struct command_frames *command, int *code);
+/* commit_parts.c, for the member at `index`. The second empties a message that has a part which the member could not apply. */
+enum withholding { SENDS_ENTRIES, SENDS_SNAPSHOT, SENDS_NOTHING };
+enum withholding quorate_withholds_parts(struct raft *raft, unsigned index);
+void quorate_screen_entries(struct raft *raft, unsigned index, struct raft_append_entries *message);
+/* engine/changes/commit-parts.change. SQLite spills dirty pages once its cache has so many. */
+void quorate_set_spill(struct sqlite3 *connection, int pages);
 
 /* closing.c. The first stops a query whose client has gone, and resumes its request. The second reports whether it has taken over the
  * connection of SQLite, with its statements. */
@@ -430,6 +443,8 @@ bool quorate_is_on_disk(const struct patches *patches);
 /* The bytes of a page there, and from one to the next in a snapshot. */
 #define PAGED_SIZE 4096
 #define PAGED_STRIDE (PAGED_SIZE + 8)
+/* tables.c. Zeros, which any list of pages on disk may have any number of times. */
+extern char quorate_blank_page[PAGED_SIZE];
 
 /* places.c. Whether an item of a list of pages is a place in a file. Reading one returns a code of SQLite, and is for any thread. */
 static inline bool quorate_is_place(const void *page)
@@ -450,6 +465,8 @@ void quorate_move_to_snapshot(struct sqlite3_file *held, const struct vfsSnapsho
 void quorate_move_to_segment(struct sqlite3_vfs *vfs, const struct logged_page *copies, size_t count, struct stored_file *file,
 			     const char *start);
 void quorate_make_moves(struct sqlite3_vfs *vfs);
+/* Returns the bytes among `copies` that a page in memory may move to, or NULL. */
+const char *quorate_find_copy(const void *page, uint32_t number, const struct logged_page *copies, size_t count);
 /* For an idle connection: whether it reads an old version, or keeps moves from being made without writing. */
 bool quorate_keeps_files(struct sqlite3_file *file);
 /* As of the last checkpoint. */

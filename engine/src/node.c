@@ -91,6 +91,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->has_exact_values = has_exact_values;
 	patches->arena = quorate_arena_open(patches);
 	queue_init(&patches->writers);
+	queue_init(&patches->parts.senders);
 	queue_init(&patches->waiters.all);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
@@ -116,6 +117,7 @@ void quorate_engine_detach(struct patches *patches)
 	patches->node->loop.data = patches->node->raft.patches = patches->node->config.vfs.patches = NULL;
 	quorate_copies_end(patches);
 	quorate_commits_end(patches);
+	quorate_drop_parts(patches);
 	quorate_disk_end(patches);
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);

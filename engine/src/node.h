@@ -8,6 +8,7 @@
 #include "requests/loadable.h"
 #include "requests/threads.h"
 #include "requests/writers.h"
+#include "storage/parts.h"
 #include "storage/storage.h"
 #include "watch.h"
 #include "watches/watches.h"
@@ -63,6 +64,7 @@ struct patches {
 	/* commits.c: the pages of a large entry, and whether slices copy them. */
 	struct staging *staging;
 	bool is_staging;
+	struct parts parts;
 	/* The connections that have a database open. */
 	atomic_uint client_count;
 	/* writers.c: those of each open database, and the times that a statement has found a write lock taken. */

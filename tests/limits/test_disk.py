@@ -129,8 +129,6 @@ def test_the_data_is_larger_than_the_memory(tmp_path, limit, request):
         with nodes.connect() as db:
             sort = "SELECT count(*) FROM (SELECT body FROM t ORDER BY body DESC LIMIT -1 OFFSET 1)"
             assert db.execute(sort).fetchone() == (size * 1024 - 1,)
-            with pytest.raises(quorate.OperationalError, match="memory limit"):
-                db.execute("UPDATE t SET body = body || 'x'")
             db.executescript("CREATE INDEX i ON t (substr(body, -9)); DROP TABLE t; VACUUM")
             assert db.execute("PRAGMA page_count").fetchone()[0] < 10
         nodes.check()

@@ -7,12 +7,12 @@ import sqlite3
 import tarfile
 import tempfile
 import time
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
 import quorate
-from disks import FREQUENT, RARE, DiskNodes, count_right, fill
+from disks import FREQUENT, RARE, DiskNodes, count_right, fill, mounted
 from dqlite_testing import NotReady
 from owners import MIB
 from support import cli, until
@@ -168,16 +168,6 @@ def test_the_directory_shrinks_with_its_data(tmp_path):
         until("a snapshot", lambda: nodes.snapshots(0)[-1].stat().st_size < MIB)
         db.execute("PRAGMA user_version = 1")
         until("a small directory", has_shrunk)
-
-
-@contextmanager
-def mounted(disk, mebibytes):
-    disk.mkdir()
-    assert os.system(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {disk}") == 0
-    try:
-        yield disk
-    finally:
-        assert os.system(f"umount {disk}") == 0
 
 
 @pytest.fixture

@@ -1,15 +1,16 @@
-"""The life of a cluster whose data is ten times its memory, and the manual's ways round a transaction that does not fit."""
+"""The life of a cluster whose data is ten times its memory."""
 
 import os
 import random
+import re
 import shutil
-import sqlite3
 import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 import quorate
@@ -43,8 +44,8 @@ class Members(DiskNodes):
 class Writer:
     """Each commit rewrites a row anywhere in the table, and adds the next number to the ledger."""
 
-    def __init__(self, nodes):
-        self.pool, self.stop = quorate.Pool(nodes.url(), exactly_once=True, timeout=120), threading.Event()
+    def __init__(self, url):
+        self.pool, self.stop = quorate.Pool(url, exactly_once=True, timeout=120), threading.Event()
         self.acknowledged, self.longest = 0, 0
 
     def run(self):
@@ -82,7 +83,7 @@ def test_a_cluster_with_a_tenth_of_the_memory(tmp_path, limit):
             fill(db, MEBIBYTES, rows=2048)
             db.execute("CREATE TABLE ledger (number INTEGER PRIMARY KEY, id)")
             db.execute("CREATE TRIGGER w AFTER INSERT ON ledger BEGIN REPLACE INTO t SELECT * FROM t WHERE id = new.id; END")
-        writer = Writer(nodes)
+        writer = Writer(nodes.url())
         writing = stack.enter_context(ThreadPoolExecutor()).submit(writer.run)
         stack.callback(writer.stop.set)
         archiver = stack.enter_context(subprocess.Popen([default_program(), "backup", "--follow", nodes.url(), archive]))
@@ -121,36 +122,68 @@ def test_a_cluster_with_a_tenth_of_the_memory(tmp_path, limit):
     shutil.rmtree(tmp_path)
 
 
-@pytest.mark.parametrize("limit", ["as"], indirect=True)
-def test_the_ways_round_a_large_transaction(tmp_path, limit):
-    size = 160
+def log_size(nodes, index):
+    while True:
+        with suppress(FileNotFoundError):
+            return sum(path.stat().st_size for path in nodes.folder(index).glob("0*-0*"))
 
-    def is_refused(sql):
-        with pytest.raises(quorate.OperationalError, match="memory limit"):
-            db.execute(sql)
 
-    with DiskNodes(tmp_path, ["disk"], limits=[limit(416 * MIB)], environment=None) as nodes:
-        with nodes.connect() as db:
-            fill(db, size, rows=2048)
-            cli("backup", nodes.url(), tmp_path / "backup")
-            is_refused("VACUUM")
-            is_refused("CREATE INDEX i ON t (substr(body, -900))")
-            db.executescript("CREATE TABLE new (id INTEGER PRIMARY KEY, body); CREATE INDEX i ON new (substr(body, -900))")
-            batch = "INSERT INTO new SELECT * FROM t WHERE id > (SELECT coalesce(max(id), 0) FROM new) ORDER BY id LIMIT 1000"
-            while db.execute(batch).rowcount:
-                pass
-            db.executescript("DROP TABLE t; ALTER TABLE new RENAME TO t; DROP INDEX i")
-            assert count_right(db) == size * 1024
-            with_gaps = db.execute("PRAGMA page_count").fetchone()[0]
-        cli("backup", nodes.url(), tmp_path / "second")
-        with closing(sqlite3.connect(next(tmp_path.glob("second/*/test*")))) as copy:
-            copy.execute("VACUUM INTO ?", [str(tmp_path / "compact.db")])
-        cli("restore", tmp_path / "compact.db", nodes.url("compact"))
-        with nodes.connect("compact") as db:
-            assert count_right(db) == size * 1024 and db.execute("PRAGMA page_count").fetchone()[0] < with_gaps / 2
-        assert "memory" in cli("restore", tmp_path / "backup", nodes.url(), "--database", "test", "--replace", status=1)
-        cli("sql", nodes.url(), "BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")
-        cli("restore", tmp_path / "backup", nodes.url(), "--database", "test")
-        with nodes.connect() as db:
-            assert count_right(db) == size * 1024
+MIGRATIONS = {
+    "UPDATE": "UPDATE t SET extra = id",
+    "CREATE INDEX": "CREATE INDEX i ON t (substr(body, -200))",
+    "DROP COLUMN": "ALTER TABLE t DROP COLUMN extra",
+    "copy": "BEGIN; CREATE TABLE new AS SELECT * FROM t; DROP TABLE t; ALTER TABLE new RENAME TO t; COMMIT",
+    "VACUUM": "VACUUM",
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
+def test_migrations_of_ten_times_the_memory(tmp_path, limit):
+    def migrate(sql):
+        with closing(quorate.connect(nodes.url(), autocommit=True, timeout=1800)) as db:
+            db.executescript(sql)
+
+    def peak(index):
+        return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{nodes.running(index).pid}/status").read_text())[1]) // 1024
+
+    limits = [limit(256 * MIB) for _ in range(3)]
+    with DiskNodes(tmp_path / "cluster", [None] * 3, limits=limits, environment=None) as nodes, ExitStack() as stack:
+        with step("load"), nodes.connect() as db, nodes.connect("other") as other:
+            fill(db, MEBIBYTES, rows=2048)
+            db.execute("ALTER TABLE t ADD COLUMN extra")
+            other.execute("CREATE TABLE ledger (number INTEGER PRIMARY KEY, id)")
+        writer, threads = Writer(nodes.url("other")), stack.enter_context(ThreadPoolExecutor())
+        writing = threads.submit(writer.run)
+        stack.callback(writer.stop.set)
+        with step("killed leader"):
+            lost = nodes.leader()
+            size, updating = log_size(nodes, lost), threads.submit(migrate, "BEGIN; UPDATE t SET body = 'x' || body; COMMIT")
+            until("a quarter of the parts", lambda: updating.done() or log_size(nodes, lost) > size + MEBIBYTES * MIB / 4)
+            nodes.kill(lost)
+            assert updating.exception() is not None
+            term = nodes.progress(nodes.leader()).term
+            nodes.launch(lost)
+            nodes.running(lost).wait_until_ready(600)
+        for name, sql in MIGRATIONS.items():
+            writer.longest = 0
+            with step(name):
+                migrate(sql)
+            print(f"    the longest small write: {writer.longest:.1f} s; peaks in MiB: {[*map(peak, range(3))]}")
+        with step("backup"):
+            cli("backup", nodes.url(), tmp_path / "backup", "--database", "test")
+        with step("restore --replace"):
+            migrate("DROP TABLE t")
+            cli("restore", tmp_path / "backup", nodes.url(), "--database", "test", "--replace")
+        writer.stop.set()
+        writing.result()
+        print(f"    the longest small write: {writer.longest:.1f} s; peaks in MiB: {[*map(peak, range(3))]}")
+        with step("comparison"):
+            for url in nodes.url(), nodes.url("other"):
+                until("equal replicas", lambda url=url: cli("check", url, status=None).count("the leader's") >= 2)
+        with nodes.connect() as db, nodes.connect("other") as other:
+            assert count_right(db) == MEBIBYTES * 1024
+            assert other.execute("SELECT count(*), max(number) FROM ledger").fetchone() == (writer.acknowledged,) * 2
+        assert nodes.progress(nodes.leader()).term == term
         nodes.check()
+    shutil.rmtree(tmp_path)

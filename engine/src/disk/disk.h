@@ -8,6 +8,8 @@
 
 /* The bytes of the newest entries that stay in memory, and of those whose pages do. */
 #define KEPT_LOG (16 << 20)
+/* What a snapshot or a spill leaves of the disk for the open segments. */
+#define ROOM_FOR_SEGMENTS (32 << 20)
 /* Of a file of raft. */
 #define NAME_SIZE 128
 /* The pages that a thread reads or writes at a time. */
@@ -56,6 +58,9 @@ struct on_disk {
 	uint64_t capacity, most_in_period, period_end;
 	/* The free space at the last measurement. */
 	uint64_t free, next_measure;
+	/* Whether a writer waits for the spare files to be removed, and whether a thread does that. */
+	atomic_bool wants_room;
+	bool is_clearing;
 };
 
 /* places.c. The file takes over the descriptor and `sums`, also if this returns NULL. Those are NULL for a snapshot; a segment has the
@@ -105,6 +110,8 @@ void quorate_free_layout(struct layout *layout);
 /* room.c. The first is for any thread. It removes what only a repair or a slow follower would need if there is no room for a snapshot of
  * this size otherwise, and reports whether there is. */
 bool quorate_make_room(struct raft_io *io, uint64_t size);
+/* For the thread of a writer. Has the loop remove those files, and waits for that. */
+void quorate_await_room(struct patches *patches);
 /* Returns the bytes of data that the disk and the memory are safe for. */
 uint64_t quorate_disk_limit(struct patches *patches);
 /* Ends idle readers whose files take the room of the next snapshot. */

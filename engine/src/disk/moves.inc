@@ -87,16 +87,23 @@ void quorate_move_to_snapshot(sqlite3_file *held, const struct vfsSnapshot *page
 	}
 }
 
-/* `copy` is the first of those with its number. */
-static void find_copy(struct vfsDatabase *database, void *page, const struct logged_page *copy, const struct logged_page *end,
-		      struct stored_file *file, const char *start)
+const char *quorate_find_copy(const void *page, uint32_t number, const struct logged_page *copies, size_t count)
 {
-	uint32_t number = copy->number;
-	for (; number > 1 && page != NULL && !quorate_is_place(page) && copy < end && copy->number == number; copy++) {
-		if (memcmp(page, copy->bytes, PAGED_SIZE) == 0) {
-			return note_move(database, number - 1, page, file, (uint64_t)(copy->bytes - start));
+	if (number == 1 || page == NULL || quorate_is_place(page)) {
+		return NULL;
+	}
+	size_t low = 0;
+	for (size_t high = count; low < high;) {
+		size_t middle = (low + high) / 2;
+		low = copies[middle].number < number ? middle + 1 : low;
+		high = copies[middle].number < number ? high : middle;
+	}
+	for (; low < count && copies[low].number == number; low++) {
+		if (memcmp(page, copies[low].bytes, PAGED_SIZE) == 0) {
+			return copies[low].bytes;
 		}
 	}
+	return NULL;
 }
 
 void quorate_move_to_segment(sqlite3_vfs *vfs, const struct logged_page *copies, size_t count, struct stored_file *file, const char *start)
@@ -105,23 +112,14 @@ void quorate_move_to_segment(sqlite3_vfs *vfs, const struct logged_page *copies,
 	if (database == NULL || database->n_pages == 0 || vfsDatabaseGetPageSize(database) != PAGED_SIZE) {
 		return;
 	}
-	for (const struct logged_page *copy = copies; copy < copies + count; copy++) {
-		if (copy == copies || copy->number != copy[-1].number) {
-			find_copy(database, page_at(database->pages, database->n_pages, copy->number - 1), copy, copies + count, file,
-				  start);
-		}
-	}
-	for (unsigned i = 0; i < database->wal.n_frames; i++) {
-		struct vfsFrame *frame = database->wal.frames[i];
-		uint32_t number = vfsFrameGetPageNumber(frame);
-		size_t low = 0;
-		for (size_t high = count; low < high;) {
-			size_t middle = (low + high) / 2;
-			low = copies[middle].number < number ? middle + 1 : low;
-			high = copies[middle].number < number ? high : middle;
-		}
-		if (low < count && copies[low].number == number) {
-			find_copy(database, frame->page, copies + low, copies + count, file, start);
+	for (size_t i = 0; i < count + database->wal.n_frames; i++) {
+		const struct vfsFrame *frame = i < count ? NULL : database->wal.frames[i - count];
+		uint32_t number = frame == NULL ? copies[i].number : vfsFrameGetPageNumber(frame);
+		void *page = frame == NULL ? page_at(database->pages, database->n_pages, number - 1) : frame->page;
+		bool is_repeated = frame == NULL && i > 0 && number == copies[i - 1].number;
+		const char *copy = is_repeated ? NULL : quorate_find_copy(page, number, copies, count);
+		if (copy != NULL) {
+			note_move(database, number - 1, page, file, (uint64_t)(copy - start));
 		}
 	}
 }

@@ -12,12 +12,11 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "src/raft/uv.h"
 
-/* A snapshot leaves this for the open segments. */
-#define ROOM_FOR_LOG (32 * MIB)
 /* The directory of a node without data: the open segments and the least log, twice. */
 #define BASE_SIZE (64 * MIB)
 /* Two snapshots, a third that is being written, and a commit of all the data in the log behind each of the two. */
@@ -30,6 +29,9 @@
 #define DATA_FOR_MEMORY 20
 /* Milliseconds. */
 #define MEASURE_PAUSE 10000
+/* A writer waits so long for the spare files to go, which they do only between two snapshots. */
+#define ROOM_PATIENCE 30000
+#define ROOM_RETRY 10
 /* A snapshot can fail for other reasons than room, and each try may write all the data. */
 #define EARLY_TRIES 3
 
@@ -66,7 +68,7 @@ static void remove_spare_files(struct uv *files)
 
 static uint64_t room_for_snapshot(uint64_t size)
 {
-	return size / SLOT_SIZE * PAGED_STRIDE + (size < ROOM_FOR_LOG ? size : ROOM_FOR_LOG);
+	return size / SLOT_SIZE * PAGED_STRIDE + (size < ROOM_FOR_SEGMENTS ? size : ROOM_FOR_SEGMENTS);
 }
 
 bool quorate_make_room(struct raft_io *io, uint64_t size)
@@ -192,14 +194,56 @@ static void measure_if_due(struct patches *patches)
 	}
 }
 
+struct clearing {
+	struct chore chore;
+	struct patches *patches;
+};
+
+static void clear(struct chore *chore)
+{
+	remove_spare_files(((struct clearing *)chore)->patches->node->raft_io.impl);
+}
+
+static void on_cleared(struct chore *chore)
+{
+	struct on_disk *disk = &((struct clearing *)chore)->patches->disk;
+	disk->is_clearing = disk->wants_room = false;
+	free(chore);
+}
+
+static void clear_if_wanted(struct patches *patches)
+{
+	const struct raft *raft = &patches->node->raft;
+	bool is_due = patches->disk.wants_room && !patches->disk.is_clearing && patches->node->running &&
+		      raft->snapshot.pending.term == 0 && raft->snapshot.put.data == NULL;
+	struct clearing *clearing = is_due ? malloc(sizeof *clearing) : NULL;
+	if (clearing != NULL) {
+		*clearing = (struct clearing){ { .run = clear, .done = on_cleared }, patches };
+		patches->disk.is_clearing = true;
+		quorate_begin_chore_on_files(patches, &clearing->chore);
+	}
+}
+
+void quorate_await_room(struct patches *patches)
+{
+	patches->disk.wants_room = true;
+	for (int waited = 0; patches->disk.wants_room && waited < ROOM_PATIENCE; waited += ROOM_RETRY) {
+		if (quorate_running != NULL && quorate_must_abort(quorate_running)) {
+			return;
+		}
+		nanosleep(&(struct timespec){ .tv_nsec = ROOM_RETRY * 1000000L }, NULL);
+	}
+}
+
 void quorate_watch_room(struct patches *patches)
 {
+	clear_if_wanted(patches);
 	struct page_totals pages;
 	quorate_count_pages(&patches->node->vfs, &pages);
 	measure_if_due(patches);
 	if (patches->node->running && patches->disk.free < 2 * pages.data_size + SPARE_ROOM && quorate_keeps_removed_files(patches)) {
 		/* Only a snapshot shortens the log. So after one has failed for lack of room, busy readers would fill the disk. */
-		bool is_stuck = quorate_now() < patches->disk.next_snapshot && patches->disk.free < pages.data_size + ROOM_FOR_LOG;
+		bool is_stuck = quorate_now() < patches->disk.next_snapshot && patches->disk.free < pages.data_size + ROOM_FOR_SEGMENTS;
 		quorate_end_readers_of_files(patches, patches->disk.snapshot_at, is_stuck);
 	}
 }

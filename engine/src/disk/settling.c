@@ -81,6 +81,7 @@ static bool note_moves(struct patches *patches, struct segment *segment)
 			end++;
 		}
 		quorate_move_to_segment(&patches->node->vfs, segment->pages + first, end - first, file, segment->content.base);
+		quorate_settle_parts(patches, segment->pages + first, end - first, file, segment->content.base);
 	}
 	quorate_release_file(file);
 	return file != NULL;

@@ -181,11 +181,14 @@ void quorate_take_early_snapshot(struct patches *patches)
 
 bool quorate_may_take_snapshot(struct patches *patches)
 {
+	if (patches != NULL && patches->parts.unfinished != NULL) {
+		return false;
+	}
 	if (!quorate_is_on_disk(patches)) {
 		return true;
 	}
 	patches->disk.settled_before = patches->disk.settled;
-	return quorate_now() >= patches->disk.next_snapshot;
+	return quorate_now() >= patches->disk.next_snapshot && !patches->disk.is_clearing;
 }
 
 void quorate_snapshot_has(struct patches *patches, size_t database, sqlite3_file *held, const struct vfsSnapshot *pages)

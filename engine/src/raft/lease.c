@@ -471,6 +471,8 @@ void quorate_after_tick(struct raft *raft)
 		/* A simulated node has neither databases nor connections. */
 		if (raft->patches->node->initialized) {
 			quorate_disk_tick(raft->patches);
+			quorate_sender_tick(raft->patches);
+			quorate_takers_tick(raft->patches);
 			quorate_quota_tick(raft->patches);
 			quorate_claim_backlog(raft->patches);
 			quorate_review_uploads(raft->patches);

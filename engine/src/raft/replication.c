@@ -134,7 +134,8 @@ bool quorate_note_answer(struct raft *raft, unsigned index, const struct raft_ap
 uint64_t quorate_features(const struct raft *raft)
 {
 	uint64_t quota = raft->patches == NULL ? 0 : quorate_quota_features(raft->patches);
-	return TAKES_PARTS | TAKES_SIDE_CHANNEL | quota |
+	uint64_t parts = raft->patches == NULL ? 0 : KNOWS_COMMIT_PARTS | (raft->patches->disk.is_used ? WANTS_COMMIT_PARTS : 0);
+	return TAKES_PARTS | TAKES_SIDE_CHANNEL | quota | parts |
 	       (raft->snapshot.pending.term != 0 || raft->snapshot.put.data != NULL ? IS_BUSY : 0);
 }
 

@@ -19,6 +19,8 @@ struct page_table {
 	_Atomic uint64_t version;
 };
 
+_Alignas(uint64_t) char quorate_blank_page[PAGED_SIZE];
+
 struct page_table *quorate_table_open(struct patches *patches, const char *name)
 {
 	struct page_table *table = patches == NULL || patches->arena == NULL ? NULL : malloc(sizeof *table);
@@ -42,6 +44,10 @@ void *quorate_page_copy(struct page_table *table, void *page, size_t size)
 		quorate_keep_place(page);
 		return page;
 	}
+	/* In memory, a snapshot that is installed is written into the old pages. */
+	if (page == quorate_blank_page && quorate_table_is_on_disk(table)) {
+		return page;
+	}
 	void *copy = quorate_page_new(table, size);
 	return copy == NULL ? NULL : memcpy(copy, page, size);
 }
@@ -59,7 +65,7 @@ void quorate_page_free(struct page_table *table, void *page)
 	uint32_t slot = table == NULL ? 0 : quorate_arena_slot_of(table->arena, page);
 	if (slot != 0) {
 		quorate_arena_give_back(table->arena, slot);
-	} else {
+	} else if (page != quorate_blank_page) {
 		sqlite3_free(page);
 	}
 }

@@ -101,9 +101,9 @@ int quorate_restrict(struct client *client, sqlite3 *db)
 				client->memory.spills ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE"
 						      : "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
 				NULL, NULL, NULL);
-	/* Otherwise DROP TABLE would write, and hold in memory, each page of the table. */
+	/* Only there do frames leave the memory (storage/PARTS.md). */
 	if (code == SQLITE_OK && client->is_on_disk) {
-		code = sqlite3_exec(db, "PRAGMA secure_delete = FAST", NULL, NULL, NULL);
+		code = sqlite3_exec(db, "PRAGMA cache_spill = ON", NULL, NULL, NULL);
 	}
 	code = code != SQLITE_OK ? code : sqlite3_set_authorizer(db, authorize, client);
 	/* The authorizer does not see the functions of a stored schema, so they are replaced. Each has one argument or two. */

@@ -9,9 +9,12 @@
 #include "src/db.h"
 #include "src/vfs.h"
 
-/* The most bytes of a statement that runs on the loop, and of its connection's memory. */
+/* The most bytes of a statement that runs on the loop, and of its connection's memory. With more, a commit may need a spill. */
 #define BRIEF_TEXT 256
-#define BRIEF_MEMORY (8 << 20)
+#define BRIEF_MEMORY LARGE_WORK
+/* A transaction keeps dirty pages in this fraction of the memory that is left, up to so many times KEPT_LOG, which tests lower. */
+#define DIRTY_FRACTION 8
+#define MOST_DIRTY 16
 
 /* Such a statement takes less time than the way to a thread and back. */
 bool quorate_is_brief(const struct client *client, const char *text)
@@ -45,6 +48,10 @@ static void run(struct client *client)
 	quorate_watch_progress(client);
 	client->transaction.deletes_database = client->transaction.deletes_database && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
 	client->memory.stack = (uintptr_t)__builtin_frame_address(0);
+	if (client->has_lock && client->is_on_disk) {
+		int64_t dirty = quorate_least(MOST_DIRTY * (int64_t)client->patches->disk.kept_log, quorate_memory_left() / DIRTY_FRACTION);
+		quorate_set_spill(db, dirty < PAGED_SIZE ? 1 : (int)(dirty / PAGED_SIZE));
+	}
 	quorate_running = client;
 	job->result = job->run(&client->gateway->work);
 	job->write = !client->has_lock ? HAD_NO_LOCK : may_seal(client) ? MAY_SEAL : HAD_LOCK;

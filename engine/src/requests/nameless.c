@@ -18,6 +18,8 @@
 /* The disk keeps room for the log, and for snapshots of the database. */
 #define ROOM_FOR_LOG (256 * MIB)
 #define SNAPSHOTS 2
+/* A small cgroup cannot take dirty pages back in time. So a file has no more of them than twice this fraction of the memory. */
+#define DIRTY_FRACTION 32
 
 /* The bytes of all files of the process. They leave as many free. */
 static _Atomic uint64_t on_disk;
@@ -37,10 +39,11 @@ static int create(const char *directory)
 	return file;
 }
 
-static int find_room(struct client *client, struct nameless *file, uint64_t bytes)
+/* `spare` bytes have to stay free. */
+static int find_room(struct patches *patches, struct nameless *file, uint64_t bytes, uint64_t spare)
 {
 	if (!file->is_open) {
-		const struct uv *files = client->patches->node->raft_io.impl;
+		const struct uv *files = patches->node->raft_io.impl;
 		if ((file->descriptor = create(files->dir)) < 0) {
 			return errno;
 		}
@@ -57,18 +60,37 @@ static int find_room(struct client *client, struct nameless *file, uint64_t byte
 	if (quorate_has_quota() && disk.f_type == TMPFS_MAGIC && !quorate_has_room(BULK, (int64_t)bytes)) {
 		return ENOMEM;
 	}
-	uint64_t needed =
-		on_disk + 2 * bytes + ROOM_FOR_LOG + (client->is_on_disk ? 1 : SNAPSHOTS) * (uint64_t)client->memory.database_size;
-	return (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize < needed ? ENOSPC : 0;
+	/* A file system that tells nothing has room. */
+	return disk.f_blocks != 0 && (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize < 2 * bytes + spare ? ENOSPC : 0;
 }
 
-int quorate_nameless_grow(struct client *client, struct nameless *file, uint64_t bytes)
+static int grow(struct patches *patches, struct nameless *file, uint64_t bytes, uint64_t spare)
 {
-	if ((file->error = find_room(client, file, bytes)) == 0) {
+	if ((file->error = find_room(patches, file, bytes, spare)) == 0) {
 		file->size += bytes;
 		on_disk += bytes;
 	}
 	return file->error;
+}
+
+int quorate_nameless_grow_for_commit(struct patches *patches, struct nameless *file, uint64_t bytes)
+{
+	if (grow(patches, file, bytes, file->size + ROOM_FOR_SEGMENTS) == ENOSPC && !file->has_made_room) {
+		file->has_made_room = true;
+		quorate_await_room(patches);
+		grow(patches, file, bytes, file->size + ROOM_FOR_SEGMENTS);
+	}
+	return file->error;
+}
+
+int quorate_nameless_grow(struct client *client, struct nameless *file, uint64_t bytes)
+{
+	/* What a writer sorts or copies is likely to be committed. */
+	if (client->is_on_disk && client->has_lock && !quorate_is_on_loop(client)) {
+		return quorate_nameless_grow_for_commit(client->patches, file, bytes);
+	}
+	uint64_t snapshots = (client->is_on_disk ? 1 : SNAPSHOTS) * (uint64_t)client->memory.database_size;
+	return grow(client->patches, file, bytes, on_disk + ROOM_FOR_LOG + snapshots);
 }
 
 int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, size_t size, uint64_t offset)
@@ -86,7 +108,13 @@ int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, s
 			return count == 0 ? EIO : errno;
 		}
 	}
-	return 0;
+	uint64_t before = file->dirty;
+	file->dirty += writes ? size : 0;
+	if (file->dirty / MIB == before / MIB || file->dirty < quorate_memory_size() / DIRTY_FRACTION) {
+		return 0;
+	}
+	file->dirty = 0;
+	return sync_file_range(file->descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 || errno == ENOSYS ? 0 : errno;
 }
 
 void quorate_nameless_close(struct nameless *file)

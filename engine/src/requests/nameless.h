@@ -2,7 +2,12 @@
 #ifndef QUORATE_NAMELESS_H
 #define QUORATE_NAMELESS_H
 
-#include "common.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct client;
+struct patches;
 
 struct nameless {
 	bool is_open;
@@ -10,10 +15,20 @@ struct nameless {
 	/* The bytes that it was granted, and the errno for which it was refused more, or 0. */
 	uint64_t size;
 	int error;
+	/* The bytes that were written since the kernel last began to write it back. */
+	uint64_t dirty;
+	/* Whether the node has removed its spare files for it. */
+	bool has_made_room;
 };
 
-/* These two return 0 or an errno. The first opens the file if it must. The second reads zeros where nothing was written. */
+#define LACKS_DISK                                                                                                                         \
+	"database or disk is full: the leader needs free disk space for twice the pages of this transaction; split it, or give the "      \
+	"nodes more disk"
+
+/* These return 0 or an errno. The first two open the file if they must; the second is for bytes that go on into the log, and may wait
+ * for the loop. The third reads zeros where nothing was written. */
 int quorate_nameless_grow(struct client *client, struct nameless *file, uint64_t bytes);
+int quorate_nameless_grow_for_commit(struct patches *patches, struct nameless *file, uint64_t bytes);
 int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, size_t size, uint64_t offset);
 /* Never waits for the disk. */
 void quorate_nameless_close(struct nameless *file);

@@ -110,8 +110,9 @@ struct job {
 	uint64_t awaited;
 	/* Whether its answer does not wait for that. */
 	bool is_early;
-	/* For a commit that shares no entry. */
+	/* For a commit that shares no entry: its own, or else the pages for its parts. */
 	struct raft_buffer entry;
+	struct spill *spill;
 	bool has_entry;
 
 	/* That of a pipeline while it runs, and what it has left for the loop to send. */

@@ -33,6 +33,8 @@ void quorate_hang_up(struct client *client);
 /* errors.c. These give the request its error: see enum error_kind. */
 void quorate_fail(struct client *client, enum error_kind kind, int code, const char *message);
 void quorate_fail_for_memory(struct client *client);
+/* shared_commits.c. `status` is the code of raft for which the commit is lost. */
+void quorate_fail_lost_commit(struct client *client, int status, bool is_proposed);
 void quorate_fail_for_rollback(struct client *client);
 __attribute__((format(printf, 4, 5))) void quorate_explain(struct client *client, int cause, int code, const char *format, ...);
 /* Keeps SQLite's error. Returns false if there is no memory. */

@@ -10,19 +10,24 @@
 #include "src/db.h"
 #include "src/protocol.h"
 
-/* `status` is the code of raft for which commits are lost. Without memory or disk, the node may go on leading. */
-static void fail(struct client *client, int status, bool is_proposed)
+/* Without memory or disk, the node may go on leading. */
+void quorate_fail_lost_commit(struct client *client, int status, bool is_proposed)
 {
 	bool is_unknown = is_proposed || client->request.earlier == SOME_COMMITTED;
 	if (!IN(status, RAFT_NOTLEADER, RAFT_LEADERSHIPLOST)) {
-		quorate_turn_away(client, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN,
-				  is_unknown ? EXEC_FAILED
-					     : "the node could not add a commit to its log, so this statement was not applied");
+		quorate_fail(client, VERDICT, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN,
+			     is_unknown ? EXEC_FAILED : "the node could not add a commit to its log, so this statement was not applied");
 	} else if (is_unknown) {
-		quorate_turn_away(client, SQLITE_IOERR_LEADERSHIP_LOST, "leadership lost");
+		quorate_fail(client, VERDICT, SQLITE_IOERR_LEADERSHIP_LOST, "leadership lost");
 	} else {
-		quorate_turn_away(client, SQLITE_IOERR_NOT_LEADER, "not leader");
+		quorate_fail(client, VERDICT, SQLITE_IOERR_NOT_LEADER, "not leader");
 	}
+}
+
+static void fail(struct client *client, int status, bool is_proposed)
+{
+	quorate_fail_lost_commit(client, status, is_proposed);
+	quorate_threads_finish(client);
 }
 
 void quorate_conclude_write(struct client *client)

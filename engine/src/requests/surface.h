@@ -66,7 +66,7 @@ RULE(PRAGMA, ALLOWED, "schema_version user_version", NULL, NULL)
 RULE(PRAGMA, NO_OP, "wal_checkpoint", NULL, NULL)
 /* Raft syncs each commit, the node has its own queue for the lock, and a soft limit is advice to the whole process. */
 RULE(PRAGMA, NO_SETTER, "busy_timeout soft_heap_limit synchronous", NULL, NULL)
-/* The node sets them. dqlite cannot roll back a part of the pages that were spilled, and only a quota has the files of temporary.c. */
+/* The node sets them, by its memory and its storage. */
 RULE(PRAGMA, NO_SETTER, "cache_spill temp_store", NULL, NULL)
 RULE(PRAGMA, FIXED, "journal_mode", "wal", "is always WAL, whose frames dqlite replicates")
 RULE(PRAGMA, FIXED, "page_size", "4096", "is 4096 on all nodes")

@@ -194,6 +194,7 @@ bool quorate_ask_for_lock(struct client *client, bool has_read)
 	uint64_t now = quorate_now();
 	set_expiry(client, has_read, now);
 	quorate_quota_refresh(writers->patches);
+	quorate_count_takers(writers->patches);
 	quorate_enter(writers);
 	bool may_write = quorate_role_writes(client->gateway);
 	bool is_granted = may_write && writers->waiting.first == NULL && may_grant(writers, now), waits = false;

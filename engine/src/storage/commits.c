@@ -8,6 +8,7 @@
 #include "requests/requests.h"
 #include "storage/storage.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,6 +52,22 @@ bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes)
 	return client == NULL || quorate_quota_admits(client, pages, false);
 }
 
+struct patches *quorate_spilling_node(void)
+{
+	struct client *client = quorate_running;
+	return client != NULL && client->is_on_disk && client->gateway->config->vfs.page_size == PAGED_SIZE ? client->patches : NULL;
+}
+
+int quorate_end_spill(struct spill *spill, uint32_t pages)
+{
+	spill->goes_in_parts = spill->patches->parts.are_wanted;
+	bool may_end = spill->goes_in_parts ? quorate_quota_admits(quorate_running, pages, false)
+					    : quorate_may_commit(spill->count, PAGED_SIZE) &&
+						      quorate_may_end_commit(pages, (int64_t)spill->count * PAGED_SIZE);
+	spill->database_size = may_end ? pages : 0;
+	return may_end ? SQLITE_OK : OVER_LIMIT;
+}
+
 void quorate_free_pages(struct vfsTransaction *commit)
 {
 	for (uint32_t i = 0; i < commit->n_pages; i++) {
@@ -70,6 +87,35 @@ void quorate_encode_entry(const struct db *db, const struct vfsTransaction *comm
 	if (command__encode(COMMAND_FRAMES, &command, entry) != 0) {
 		entry->base = NULL;
 	}
+}
+
+/* An entry without pages ends with a word that begins with their count (frames__encode in dqlite's command.c). */
+uint64_t *quorate_begin_entry(const struct command_frames *head, struct raft_buffer *entry)
+{
+	struct command_frames empty = *head;
+	struct raft_buffer start = { 0 };
+	empty.frames.n_pages = 0;
+	size_t size = head->frames.n_pages * (sizeof(uint64_t) + head->frames.page_size);
+	bool fits = quorate_has_addresses(size) && command__encode(COMMAND_FRAMES, &empty, &start) == 0;
+	*entry = (struct raft_buffer){ fits ? raft_realloc(start.base, start.len + size) : NULL, start.len + size };
+	if (entry->base == NULL) {
+		raft_free(start.base);
+		return NULL;
+	}
+	uint64_t *numbers = (void *)((char *)entry->base + start.len);
+	uint32__encode(&head->frames.n_pages, &(char *){ (char *)(numbers - 1) });
+	return numbers;
+}
+
+/* The connection goes on with the index that it has made, so the entry has the very same frames. */
+static int encode_spill(const struct db *db, struct spill *spill, struct raft_buffer *entry)
+{
+	struct command_frames head = { .filename = db->filename, .is_commit = 1, .frames = { spill->count, PAGED_SIZE } };
+	uint64_t *numbers = quorate_begin_entry(&head, entry);
+	for (uint32_t i = 0; numbers != NULL && i < spill->count; i++) {
+		numbers[i] = ByteFlipLe64(spill->frames[i].number);
+	}
+	return numbers == NULL ? ENOMEM : quorate_spill_read(spill, 0, spill->count, (char *)(numbers + spill->count));
 }
 
 /* Raft copies an entry to write it, and gives up if it cannot. It still has that copy while the pages are applied. */
@@ -94,19 +140,28 @@ bool quorate_claim_for_commit(struct client *client, uint64_t size)
 void quorate_make_entry(struct client *client)
 {
 	struct vfsTransaction commit = { 0 };
-	if (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0) {
+	struct spill *spill = quorate_take_spill(client->file);
+	if (spill == NULL && (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0)) {
 		return;
 	}
 	client->job.has_entry = true;
+	if (spill != NULL && spill->goes_in_parts) {
+		client->job.spill = spill;
+		return;
+	}
 	const struct db *db = client->gateway->leader->db;
-	uint64_t size = (uint64_t)commit.n_pages * db->config->vfs.page_size;
-	if (quorate_has_addresses(size)) {
+	uint64_t size = (uint64_t)(spill != NULL ? spill->count : commit.n_pages) * db->config->vfs.page_size;
+	int error = spill != NULL ? encode_spill(db, spill, &client->job.entry) : 0;
+	if (spill == NULL && quorate_has_addresses(size)) {
 		quorate_encode_entry(db, &commit, &client->job.entry);
 	}
+	quorate_spill_free(spill);
 	quorate_free_pages(&commit);
 	quorate_memory_give_back(client);
 	if (client->job.entry.base == NULL || !quorate_claim_for_commit(client, size)) {
 		quorate_fail(client, VERDICT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);
+	} else if (error != 0) {
+		quorate_fail(client, VERDICT, OVER_LIMIT, UNREADABLE_SPILL);
 	}
 }
 
@@ -116,10 +171,33 @@ bool quorate_take_entry(sqlite3 *connection, struct raft_buffer *entry)
 	if (client == NULL || !client->job.has_entry) {
 		return quorate_is_loading(connection) && quorate_take_load(connection, entry);
 	}
+	/* What SQLite has written takes the place of a load. */
+	if (quorate_is_loading(connection)) {
+		quorate_drop_load(connection);
+	}
 	client->job.has_entry = false;
 	*entry = client->job.entry;
 	quorate_mark_polled(connection);
 	return true;
+}
+
+/* Returns the pages for the parts of the commit that was taken last, or NULL. */
+static struct spill *take_parts(sqlite3 *connection)
+{
+	struct client *client = sqlite3_get_clientdata(connection, CLIENT_DATA);
+	struct spill *spill = client->job.spill;
+	client->job.spill = NULL;
+	return spill;
+}
+
+int quorate_propose_entry(struct exec *request, struct raft_buffer *entry, raft_apply_cb done)
+{
+	struct spill *spill = take_parts(request->leader->conn);
+	if (spill == NULL) {
+		return entry->base == NULL ? RAFT_NOMEM : raft_apply(request->leader->raft, &request->apply, entry, 1, done);
+	}
+	VfsAbort(request->leader->conn);
+	return quorate_send_parts(request, spill, done);
 }
 
 /* SQLite commits some statements that fail or are reset: one with OR FAIL, and one whose rows nobody has asked for. */
@@ -129,6 +207,7 @@ void quorate_discard_commit(sqlite3 *connection)
 	struct raft_buffer entry;
 	if (quorate_take_entry(connection, &entry)) {
 		raft_free(entry.base);
+		quorate_spill_free(take_parts(connection));
 		VfsAbort(connection);
 	} else if (VfsPoll(connection, &commit) == SQLITE_OK && commit.n_pages > 0) {
 		quorate_free_pages(&commit);

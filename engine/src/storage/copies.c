@@ -19,8 +19,6 @@
 #define MOST_PAGES 4096
 /* The milliseconds after which a pin that is not used is dropped. Its client may hang for ever. */
 #define PIN_TIMEOUT 120000
-/* In place of a code: disk/fetches.c sends the answer. */
-#define IS_FETCHED SQLITE_ROW
 
 struct pin {
 	/* Only compared: raft may have taken over the connection. */
@@ -262,7 +260,7 @@ static int put_pages(struct patches *patches, const struct request_call *call, u
 	if (code != SQLITE_OK || !quorate_has_places(places, count)) {
 		return code;
 	}
-	return quorate_fetch(call, REQUEST_COPY, start, places, count, action == COPY_DIGESTS) ? IS_FETCHED : SQLITE_NOMEM;
+	return quorate_fetch(call, REQUEST_COPY, start, places, count, action == COPY_DIGESTS) ? IS_ANSWERED_LATER : SQLITE_NOMEM;
 }
 
 static int without_database(const struct gateway *gateway)
@@ -321,12 +319,8 @@ static int run(struct patches *patches, const struct request_call *call)
 		int code = count == 0 && first != THE_STAGED ? SQLITE_OK : load_pages(gateway, count, request);
 		return code != SQLITE_OK ? code : quorate_put_word(answer, count);
 	}
-	case COPY_STAGE: {
-		uint64_t digest = 0;
-		int code =
-			gateway->leader == NULL ? without_database(gateway) : quorate_stage_pages(gateway, first, count, request, &digest);
-		return code != SQLITE_OK ? code : quorate_put_word(answer, digest);
-	}
+	case COPY_STAGE:
+		return gateway->leader == NULL ? without_database(gateway) : quorate_stage_pages(call, first, count);
 	case COPY_COUNTERS:
 		/* As dqlite answers after the loss of the leadership has closed the database. */
 		if (gateway->leader == NULL) {
@@ -366,22 +360,24 @@ static const char *message_of(const struct gateway *gateway, int code)
 	}
 }
 
+void quorate_answer_copy(const struct request_call *call, int code)
+{
+	if (code == SQLITE_OK) {
+		return call->answer(call->request, code, REQUEST_COPY, 0);
+	}
+	call->buffer->offset = sizeof(struct message);
+	quorate_answer_failure(call, code, message_of(call->gateway, code));
+}
+
 bool quorate_copies_handle(const struct request_call *call)
 {
-	struct gateway *gateway = call->gateway;
-	struct handle *request = call->request;
-	struct buffer *answer = call->buffer;
 	if (call->type != REQUEST_COPY) {
 		return false;
 	}
-	request->schema = 0;
-	size_t start = answer->offset;
-	int code = run(gateway->raft->patches, call);
-	if (code == SQLITE_OK) {
-		call->answer(request, code, REQUEST_COPY, 0);
-	} else if (code != IS_FETCHED) {
-		answer->offset = start;
-		quorate_answer_failure(call, code, message_of(gateway, code));
+	call->request->schema = 0;
+	int code = run(call->gateway->raft->patches, call);
+	if (code != IS_ANSWERED_LATER) {
+		quorate_answer_copy(call, code);
 	}
 	return true;
 }
@@ -391,6 +387,7 @@ void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
 	drop_pins(patches, gateway, 0);
 	quorate_dumps_drop(patches, gateway);
 	quorate_forget_fetches(patches, gateway);
+	quorate_forget_uploads(patches, gateway);
 	quorate_feed_forget(patches, gateway);
 }
 
@@ -412,6 +409,7 @@ static int restore(struct raft_fsm *fsm, struct raft_buffer *snapshot)
 	struct patches *patches = patches_of_fsm(fsm);
 	drop_pins(patches, NULL, UINT64_MAX);
 	quorate_dumps_drop(patches, NULL);
+	quorate_drop_parts(patches);
 	return patches->copies_restore(fsm, snapshot);
 }
 

@@ -30,8 +30,7 @@ static uint64_t tick(struct feed *feed)
 	return feed->time = now <= feed->time && feed->time - now < LARGEST_SLEW ? feed->time + 1 : now;
 }
 
-/* Returns the `tx_id` of a commit, which dqlite sets to 0 and never reads, or NULL for another command. */
-static char *place_of_time(const struct raft_buffer *entry)
+char *quorate_time_in(const struct raft_buffer *entry)
 {
 	char *bytes = entry->base;
 	if (entry->len < 24 || bytes[0] != 1 || bytes[1] != COMMAND_FRAMES) {
@@ -43,7 +42,7 @@ static char *place_of_time(const struct raft_buffer *entry)
 
 void quorate_stamp(struct raft *raft, const struct raft_buffer *entry)
 {
-	char *place = raft->patches == NULL ? NULL : place_of_time(entry);
+	char *place = raft->patches == NULL ? NULL : quorate_time_in(entry);
 	if (place != NULL) {
 		uint64_t time = ByteFlipLe64(tick(&raft->patches->feed));
 		memcpy(place, &time, sizeof time);
@@ -52,7 +51,7 @@ void quorate_stamp(struct raft *raft, const struct raft_buffer *entry)
 
 static bool is_commit(const struct raft_entry *entry)
 {
-	return entry->type == RAFT_COMMAND && place_of_time(&entry->buf) != NULL;
+	return entry->type == RAFT_COMMAND && quorate_time_in(&entry->buf) != NULL;
 }
 
 /* Returns NULL for an entry that the log lacks, or that is being read from the disk. Only a command has its bytes. */
@@ -68,7 +67,7 @@ static bool find_time(struct raft *raft, raft_index index, int step, uint64_t *t
 {
 	for (const struct raft_entry *entry; index > 0 && (entry = entry_at(raft, index)) != NULL; index += (raft_index)step) {
 		if (is_commit(entry)) {
-			memcpy(time, place_of_time(&entry->buf), sizeof *time);
+			memcpy(time, quorate_time_in(&entry->buf), sizeof *time);
 			size_t hashed = entry->buf.len < ANSWER_SIZE ? entry->buf.len : ANSWER_SIZE;
 			*time = *time != 0 ? ByteFlipLe64(*time) : XXH64(entry->buf.base, hashed, 0) % LARGEST_HASH + 1;
 			return true;
@@ -189,7 +188,8 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 		after += offset + part == size;
 		offset = 0;
 	}
-	*is_complete = after == raft->last_applied;
+	/* A copy from amid a transaction would lack its first parts. */
+	*is_complete = after == raft->last_applied && patches->parts.unfinished == NULL;
 	*reader_of(&patches->feed, gateway) = (struct feed_reader){ gateway, asked, after, uv_now(&patches->node->loop) + READER_TIMEOUT };
 	return code;
 }

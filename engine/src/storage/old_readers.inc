@@ -129,16 +129,19 @@ const void *quorate_old_version(sqlite3_file *base)
 	return file->database == file->home ? NULL : file->database;
 }
 
-static bool copy_index(struct vfsShm *copy, const struct vfsShm *index)
+/* The index keeps the size of the largest transaction. A region lists at least 4,062 frames (sqlite.org/walformat.html). */
+static bool copy_index(struct vfsShm *copy, const struct vfsShm *index, unsigned frames)
 {
 	if (vfsShmInit(copy) != SQLITE_OK) {
 		return false;
 	}
-	while (copy->size < index->size) {
-		if (sendfile(copy->fd, index->fd, &copy->size, (size_t)(index->size - copy->size)) <= 0) {
-			vfsShmClose(copy);
-			return false;
-		}
+	off_t used = (off_t)(frames / 4062 + 1) * VFS__WAL_INDEX_REGION_SIZE;
+	used = used < index->size ? used : index->size;
+	while (copy->size < used && sendfile(copy->fd, index->fd, &copy->size, (size_t)(used - copy->size)) > 0) {
+	}
+	if (copy->size < used || ftruncate(copy->fd, copy->size = index->size) != 0) {
+		vfsShmClose(copy);
+		return false;
 	}
 	return true;
 }
@@ -152,15 +155,14 @@ static struct frozen *freeze(struct vfsDatabase *database)
 	}
 	struct vfsDatabase *old = &version->database;
 	unsigned count = database->wal.n_frames;
-	dqlite_assert(count > 0);
 	vfsWalInit(&old->wal);
-	version->result_count = vfsDatabaseNumPages(database, true);
+	version->result_count = count > 0 ? vfsDatabaseNumPages(database, true) : database->n_pages;
 	version->result = malloc(version->result_count * sizeof *version->result);
-	version->frames = malloc(count * sizeof *version->frames);
-	old->wal.frames = malloc(count * sizeof *old->wal.frames);
+	version->frames = malloc((count + 1) * sizeof *version->frames);
+	old->wal.frames = malloc((count + 1) * sizeof *old->wal.frames);
 	old->pages = sqlite3_malloc64(database->n_pages * sizeof *old->pages);
 	if (version->result == NULL || version->frames == NULL || old->wal.frames == NULL || old->pages == NULL ||
-	    mtx_init(&old->mtx, mtx_plain) != thrd_success || !copy_index(&old->shm, &database->shm)) {
+	    mtx_init(&old->mtx, mtx_plain) != thrd_success || !copy_index(&old->shm, &database->shm, count)) {
 		free_lists(version);
 		return NULL;
 	}
@@ -221,11 +223,11 @@ static bool begin_forced_checkpoint(struct vfsMainFile *file)
 	return config->patches != NULL && is_due && pthread_rwlock_wrlock(&database->gate) == 0;
 }
 
-/* If this cannot be done now, the next commit tries again. */
-static void end_forced_checkpoint(struct vfsMainFile *file)
+/* The gate is closed. Reports whether the database has neither frames nor readers afterwards. */
+static bool checkpoint_beside_readers(struct vfsMainFile *file)
 {
 	struct vfsDatabase *database = file->home;
-	bool needs_version = vfsCheckpoint(NULL, file) != SQLITE_OK;
+	bool is_done = vfsCheckpoint(NULL, file) == SQLITE_OK, needs_version = !is_done;
 	/* With an exclusive lock, a reader is rebuilding the index. */
 	for (int i = 0; i < SQLITE_SHM_NLOCK; i++) {
 		needs_version &= database->shm.lock[i] >= 0;
@@ -245,7 +247,14 @@ static void end_forced_checkpoint(struct vfsMainFile *file)
 		memcpy(version->result, database->pages, version->result_count * sizeof *version->result);
 		version->is_complete = true;
 	}
-	pthread_rwlock_unlock(&database->gate);
+	return is_done || version != NULL;
+}
+
+/* If this cannot be done now, the next commit tries again. */
+static void end_forced_checkpoint(struct vfsMainFile *file)
+{
+	checkpoint_beside_readers(file);
+	pthread_rwlock_unlock(&file->home->gate);
 }
 
 static int try_behind_gate(sqlite3_file *base, int first, int count, int flags)

@@ -7,18 +7,26 @@
 /* SQLite never writes the page at this offset, so dqlite may have none there. */
 #define LOCK_BYTE 0x40000000
 
-/* load.c. These two return a code of SQLite. The first takes `count` more pages, which are the first of `total` unless that is 0. */
-int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count, struct cursor *request, uint64_t *digest);
+/* In place of a code of SQLite for a request COPY: a thread works on it, and the answer is sent afterwards. */
+#define IS_ANSWERED_LATER SQLITE_ROW
+
+/* load.c. These two return a code of SQLite. The first takes `count` more pages, which are the first of `total` unless that is 0, and
+ * appends their digest to the answer. */
+int quorate_stage_pages(const struct request_call *call, uint64_t total, uint64_t count);
 /* Keeps `count` pages, or with 0 those that are staged, for the COMMIT of a connection whose database has `before`. */
 int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
 /* Returns the bytes that the staged pages of a connection still need until they are applied. */
 int64_t quorate_load_needs(const struct client *client);
 bool quorate_is_loading(sqlite3 *db);
+void quorate_drop_load(sqlite3 *db);
+void quorate_forget_uploads(struct patches *patches, const struct gateway *gateway);
 /* Takes the place of quorate_take_entry for a connection that is loading. */
 bool quorate_take_load(sqlite3 *db, struct raft_buffer *entry);
 
 /* copies.c. The first returns false unless it has answered the request. */
 bool quorate_copies_handle(const struct request_call *call);
+/* Sends the answer to a request COPY, or the failure with this code of SQLite. */
+void quorate_answer_copy(const struct request_call *call, int code);
 /* These append whole words, which are zeros if `bytes` is NULL, and return a code of SQLite. */
 int quorate_put(struct buffer *answer, const void *bytes, size_t size);
 int quorate_put_word(struct buffer *answer, uint64_t word);
@@ -54,7 +62,9 @@ struct feed {
 	/* The requests that wait for a segment. */
 	struct waiting_request *waiting;
 };
-/* feed.c. The first is for a request COPY. The second appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
+/* feed.c. Returns the `tx_id` of a commit or a part, which dqlite sets to 0 and never reads, or NULL for another command. */
+char *quorate_time_in(const struct raft_buffer *entry);
+/* The first is for a request COPY. The second appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
 bool quorate_is_feed_request(const struct request_call *call);
 /* The first reports whether it keeps a request that has arrived, until its entries are read from the disk. The second has those arrive
  * again. */
@@ -81,6 +91,8 @@ void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
 /* commits.c. The first is for the thread of a statement that may have committed. Without memory, the second gives a base of NULL. */
 void quorate_make_entry(struct client *client);
 void quorate_encode_entry(const struct db *db, const struct vfsTransaction *commit, struct raft_buffer *entry);
+/* Makes an entry with the fields of `head`, and room for its pages. Returns where their numbers go, which they follow; or NULL. */
+uint64_t *quorate_begin_entry(const struct command_frames *head, struct raft_buffer *entry);
 /* For an entry of this size that the client has. */
 bool quorate_claim_for_commit(struct client *client, uint64_t size);
 void quorate_free_pages(struct vfsTransaction *commit);

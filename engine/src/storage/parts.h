@@ -1,0 +1,42 @@
+/* Commits that are larger than the memory: PARTS.md. */
+#ifndef QUORATE_PARTS_H
+#define QUORATE_PARTS_H
+
+#include "common.h"
+#include "storage/spill.h"
+
+enum part_kind { MORE_PARTS = 1, LAST_PART, NO_MORE_PARTS };
+
+/* The state of these files in a node. */
+struct parts {
+	/* parts.c. NULL unless a transaction is unfinished. */
+	struct unfinished *unfinished;
+	/* sender.c: the transactions that wait or are being sent, and the entry that drops an unfinished one. */
+	queue senders;
+	struct raft_apply drop;
+	bool is_dropping;
+	/* load.c: the staged pages that are being written. */
+	struct upload *uploads;
+	/* commit_parts.c: whether commits go in parts; the last entry that may be one; and whether a member waits for a snapshot. */
+	atomic_bool are_wanted;
+	raft_index last;
+	bool wants_snapshot;
+};
+
+/* parts.c. The first is for the pages of a segment, as quorate_move_to_segment. */
+void quorate_settle_parts(struct patches *patches, const struct logged_page *copies, size_t count, struct stored_file *file,
+			  const char *start);
+void quorate_drop_parts(struct patches *patches);
+bool quorate_is_part(const struct raft_entry *entry);
+
+/* sender.c. The first takes over the spill, and later calls `done` unless it returns a code of raft. The second returns the connection
+ * whose statement has made the entry that is applied next, or NULL. */
+int quorate_send_parts(struct exec *request, struct spill *spill, raft_apply_cb done);
+sqlite3 *quorate_author_of_part(struct patches *patches);
+void quorate_sender_tick(struct patches *patches);
+
+/* commit_parts.c. The first sets `are_wanted`. */
+void quorate_count_takers(struct patches *patches);
+void quorate_takers_tick(struct patches *patches);
+
+#endif
