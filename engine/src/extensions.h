@@ -101,6 +101,10 @@
 #define MOST_ASKED_TREES 4096
 /* 2,047 MiB of pages with their numbers. Raft writes an entry with one call, of which Linux takes less than 2 GiB. */
 #define LARGEST_ENTRY 0x7ff00000
+/* In place of the number of pins: a commit in parts is unfinished, and a copy of this moment would lack its first parts. */
+#define NOT_PINNED 0xffffffffffffffff
+/* The most bytes of segments that a node on disk reads at its start although its snapshot has their entries. */
+#define MOST_TRAILING 0x4000000
 /* The digest of a page that was written between the pin and the first request for digests. All others are odd. */
 #define DIGEST_WRITTEN 0
 

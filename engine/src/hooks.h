@@ -461,7 +461,8 @@ struct logged_page {
 	const char *database, *bytes;
 	uint32_t number;
 };
-void quorate_move_to_snapshot(struct sqlite3_file *held, const struct vfsSnapshot *pages, struct stored_file *file, uint64_t offset);
+void quorate_move_to_snapshot(struct sqlite3_file *held, const struct vfsSnapshot *pages, struct stored_file *file, uint64_t offset,
+			      bool only_places);
 void quorate_move_to_segment(struct sqlite3_vfs *vfs, const struct logged_page *copies, size_t count, struct stored_file *file,
 			     const char *start);
 void quorate_make_moves(struct sqlite3_vfs *vfs);

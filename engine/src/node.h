@@ -74,12 +74,11 @@ struct patches {
 	/* chores.c */
 	raft_index trimmed_snapshot;
 	uint64_t next_trim;
-	/* replication.c: the entry that the leader cannot apply, and at how many ticks it has tried. */
-	raft_index stuck_entry;
-	unsigned stuck_ticks;
-	/* The same for an entry that is too large for its followers. */
-	raft_index refused_entry;
-	unsigned refused_ticks;
+	/* replication.c: the entry that the leader cannot apply, and one that is too large for its followers; and for how many ticks. */
+	struct obstacle {
+		raft_index entry;
+		unsigned ticks;
+	} stuck, refused;
 	/* replication.c: when the follower last said that a message is still arriving. */
 	raft_time said_busy;
 };

@@ -7,6 +7,11 @@
 #include "src/raft/log.h"
 #include "src/raft/uv.h"
 
+/* A page from a file costs a system call and a checksum. So data stays in memory up to so many times KEPT_LOG, and this fraction of the
+ * memory. */
+#define KEPT_DATA 4
+#define KEPT_FRACTION 16
+
 EXPORTED bool quorate_engine_use_disk(struct patches *patches, uint64_t committed, uint64_t term);
 EXPORTED void quorate_engine_set_kept_log(struct patches *patches, size_t bytes);
 
@@ -18,17 +23,24 @@ bool quorate_engine_use_disk(struct patches *patches, uint64_t committed, uint64
 	patches->disk.committed = committed;
 	patches->disk.committed_in = term;
 	queue_init(&patches->disk.files);
-	patches->disk.kept_log = KEPT_LOG;
+	quorate_engine_set_kept_log(patches, KEPT_LOG);
 	/* Raft has a path through a descriptor. */
 	patches->disk.path = realpath(((const struct uv *)patches->node->raft_io.impl)->dir, NULL);
 	return patches->disk.is_used = sizeof(void *) == sizeof(uint64_t) && patches->arena != NULL;
 }
 
-/* For tests, after the above. */
+/* Tests call this after the above. */
 void quorate_engine_set_kept_log(struct patches *patches, size_t bytes)
 {
 	OWNS(patches);
+	int64_t memory = quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size());
 	patches->disk.kept_log = bytes;
+	patches->disk.kept_data = (uint64_t)quorate_least(KEPT_DATA * (int64_t)bytes, memory / KEPT_FRACTION);
+}
+
+bool quorate_keeps_data(const struct patches *patches, uint64_t size)
+{
+	return size <= patches->disk.kept_data && patches->parts.unfinished == NULL && !quorate_is_short_of_memory();
 }
 
 bool quorate_is_on_disk(const struct patches *patches)

@@ -29,6 +29,8 @@ struct on_disk {
 	bool is_used;
 	/* KEPT_LOG, or less in tests. */
 	size_t kept_log;
+	/* The bytes of data up to which all pages stay in memory. */
+	uint64_t kept_data;
 	/* The commit index before the start. */
 	raft_index committed;
 	raft_term committed_in;
@@ -45,6 +47,8 @@ struct on_disk {
 	/* snapshots.c. The thread that writes a snapshot has `layout` until it ends. */
 	struct layout *layout;
 	struct stored_file *newest;
+	/* Whether that takes only the pages which are in other files. */
+	bool keeps_pages;
 	/* The end of the pause after a failure, the bytes of the data then, and how many pauses have ended early since the last success. */
 	uint64_t next_snapshot, failed_size;
 	unsigned early_tries;
@@ -166,7 +170,8 @@ bool quorate_fetch(const struct request_call *call, int type, size_t offset, voi
 bool quorate_has_places(void *const *pages, size_t count);
 void quorate_forget_fetches(struct patches *patches, const struct gateway *gateway);
 
-/* disk.c */
+/* disk.c. Reports whether the pages of so many bytes of data stay in memory, although files have them. */
+bool quorate_keeps_data(const struct patches *patches, uint64_t size);
 void quorate_disk_tick(struct patches *patches);
 void quorate_disk_end(struct patches *patches);
 

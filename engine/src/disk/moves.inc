@@ -65,7 +65,8 @@ void quorate_make_moves(sqlite3_vfs *vfs)
 	}
 }
 
-void quorate_move_to_snapshot(sqlite3_file *held, const struct vfsSnapshot *pages, struct stored_file *file, uint64_t offset)
+void quorate_move_to_snapshot(sqlite3_file *held, const struct vfsSnapshot *pages, struct stored_file *file, uint64_t offset,
+			      bool only_places)
 {
 	struct vfsMainFile *holder = (struct vfsMainFile *)held;
 	struct vfsDatabase *database = holder->home;
@@ -81,7 +82,8 @@ void quorate_move_to_snapshot(sqlite3_file *held, const struct vfsSnapshot *page
 	database->moves.count = kept;
 	for (uint32_t i = 1; i < pages->page_count; i++) {
 		/* A holder has left the database if there was a checkpoint. */
-		if (holder->database == database || page_at(database->pages, database->n_pages, i) == pages->pages[i]) {
+		bool is_current = holder->database == database || page_at(database->pages, database->n_pages, i) == pages->pages[i];
+		if (is_current && (!only_places || quorate_is_place(pages->pages[i]))) {
 			note_move(database, i, pages->pages[i], file, offset + (uint64_t)i * PAGED_STRIDE);
 		}
 	}

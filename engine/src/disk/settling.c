@@ -96,6 +96,13 @@ static bool settle_pages(struct patches *patches, size_t kept)
 	raft_index snapshot = raft->snapshot.pending.term != 0 ? raft->snapshot.pending.index : logSnapshotIndex(raft->log);
 	raft_index due = least(entry_before(raft, raft->last_applied, kept), last_closed(raft));
 	bool has_moves = false;
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	/* If the data grows later, the next snapshot moves these pages. */
+	if (kept > 0 && quorate_keeps_data(patches, pages.data_size)) {
+		disk->settled = most(disk->settled, due);
+		return false;
+	}
 	for (raft_index next; (next = most(disk->settled, snapshot) + 1) <= raft->last_applied;) {
 		struct segment *segment =
 			next <= due ? quorate_want_segment(patches, next, FOR_PAGES) : quorate_cached_segment(patches, next);

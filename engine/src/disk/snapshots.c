@@ -150,16 +150,22 @@ static struct stored_file *adopt(struct patches *patches)
 	return file;
 }
 
+static uint64_t size_of(const struct layout *layout)
+{
+	uint64_t size = 0;
+	for (size_t i = 0; i < layout->count; i++) {
+		size += layout->databases[i].page_count * SLOT_SIZE;
+	}
+	return size;
+}
+
 static void note_snapshot(struct on_disk *disk)
 {
 	disk->snapshot_at = quorate_now();
 	disk->next_measure = disk->next_measure == UINT64_MAX ? UINT64_MAX : 0;
 	if (disk->layout != NULL) {
 		disk->older_size = disk->newer_size;
-		disk->newer_size = 0;
-		for (size_t i = 0; i < disk->layout->count; i++) {
-			disk->newer_size += disk->layout->databases[i].page_count * SLOT_SIZE;
-		}
+		disk->newer_size = size_of(disk->layout);
 	}
 }
 
@@ -194,9 +200,13 @@ bool quorate_may_take_snapshot(struct patches *patches)
 void quorate_snapshot_has(struct patches *patches, size_t database, sqlite3_file *held, const struct vfsSnapshot *pages)
 {
 	struct on_disk *disk = quorate_is_on_disk(patches) ? &patches->disk : NULL;
-	if (disk != NULL && disk->layout != NULL && (database == 0 ? disk->newest = adopt(patches) : disk->newest) != NULL) {
+	if (disk != NULL && disk->layout != NULL && database == 0) {
+		disk->newest = adopt(patches);
+		disk->keeps_pages = quorate_keeps_data(patches, size_of(disk->layout));
+	}
+	if (disk != NULL && disk->newest != NULL) {
 		PRE(database < disk->layout->count && disk->layout->databases[database].page_count == pages->page_count);
-		quorate_move_to_snapshot(held, pages, disk->newest, disk->layout->databases[database].offset);
+		quorate_move_to_snapshot(held, pages, disk->newest, disk->layout->databases[database].offset, disk->keeps_pages);
 	}
 }
 
@@ -257,6 +267,24 @@ static int list_pages(const struct paged_database *database, struct stored_file 
 	return 0;
 }
 
+/* Replaces the places in a list by bytes, and returns the block that has those. Without memory they stay, and a damaged one
+ * stops the node at its next tick. */
+static char *read_pages(struct vfsSnapshot *list)
+{
+	char *bytes = malloc(list->page_count * SLOT_SIZE);
+	if (bytes != NULL) {
+		quorate_expect_filling(bytes, list->page_count * SLOT_SIZE);
+	}
+	bool is_read = bytes != NULL && quorate_read_places(list->pages, list->page_count, bytes);
+	for (size_t i = 0; is_read && i < list->page_count; i++) {
+		if (quorate_is_place(list->pages[i])) {
+			quorate_free_place(list->pages[i]);
+			list->pages[i] = bytes + i * SLOT_SIZE;
+		}
+	}
+	return bytes;
+}
+
 int quorate_restore_paged(struct registry *registry, struct raft_buffer *stand_in,
 			  int (*restore)(struct registry *, const char *, const struct vfsSnapshot *))
 {
@@ -264,11 +292,13 @@ int quorate_restore_paged(struct registry *registry, struct raft_buffer *stand_i
 	struct on_disk *disk = &patches->disk;
 	struct stored_file *file = adopt(patches);
 	int code = file == NULL ? RAFT_NOMEM : 0;
+	bool keeps_pages = quorate_keeps_data(patches, size_of(disk->layout));
 	quorate_restore_begin(registry);
 	for (size_t i = 0; code == 0 && i < disk->layout->count; i++) {
 		const struct paged_database *database = &disk->layout->databases[i];
 		struct vfsSnapshot list = { .page_size = SLOT_SIZE };
-		if ((code = list_pages(database, file, &list)) == 0 && (code = restore(registry, database->name, &list)) == 0) {
+		char *bytes = (code = list_pages(database, file, &list)) == 0 && keeps_pages ? read_pages(&list) : NULL;
+		if (code == 0 && (code = restore(registry, database->name, &list)) == 0) {
 			quorate_restore_keep(registry, database->name);
 		}
 		for (size_t page = 0; page < list.page_count; page++) {
@@ -277,6 +307,7 @@ int quorate_restore_paged(struct registry *registry, struct raft_buffer *stand_i
 			}
 		}
 		free(list.pages);
+		free(bytes);
 	}
 	quorate_release_file(file);
 	note_snapshot(disk);

@@ -399,7 +399,7 @@ size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *seg
 	const struct uv *files = io->impl;
 	int64_t room = quorate_has_quota() ? (int64_t)quorate_memory_size() / TRAILING_FRACTION : UNLIMITED;
 	/* On disk, they would only cost time. */
-	room = io->raft != NULL && quorate_is_on_disk(io->raft->patches) ? quorate_least(room, 4 * KEPT_LOG) : room;
+	room = io->raft != NULL && quorate_is_on_disk(io->raft->patches) ? quorate_least(room, MOST_TRAILING) : room;
 	for (; room < UNLIMITED && last > first; last--) {
 		char path[sizeof files->dir + sizeof segments->filename + 1];
 		struct stat status;

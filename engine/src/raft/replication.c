@@ -204,19 +204,25 @@ void quorate_note_arriving(struct raft_io *io, const struct raft_message *messag
 	}
 }
 
-/* A last defence: its heartbeats would keep the others from electing a leader that works. It also ends all transactions. Ticks are
- * counted, since time passes for a process that is paused too. */
+/* Reports whether an entry has been in the way for so many milliseconds. Ticks are counted, since time passes for a process that is
+ * paused too. */
+static bool has_lasted(const struct raft *raft, struct obstacle *obstacle, raft_index entry, bool is_in_way, raft_time time)
+{
+	obstacle->ticks = is_in_way && obstacle->entry == entry ? obstacle->ticks + 1 : 0;
+	obstacle->entry = entry;
+	return obstacle->ticks * raft->heartbeat_timeout >= time;
+}
+
+/* A last defence: its heartbeats would keep the others from electing a leader that works. It also ends all transactions. */
 static void step_down_if_stuck(struct raft *raft, struct patches *patches)
 {
 	const struct raft_entry *next = logGet(raft->log, raft->last_applied + 1);
 	bool is_loading = next != NULL && quorate_is_cold(next) && patches->disk.loading[FOR_PAGES] != NULL;
 	bool is_stuck = raft->state == RAFT_LEADER && raft->last_applied < raft->commit_index && !patches->is_staging && !is_loading;
-	patches->stuck_ticks = is_stuck && patches->stuck_entry == raft->last_applied + 1 ? patches->stuck_ticks + 1 : 0;
-	patches->stuck_entry = raft->last_applied + 1;
-	if (patches->stuck_ticks * raft->heartbeat_timeout >= STUCK_TIME) {
+	if (has_lasted(raft, &patches->stuck, raft->last_applied + 1, is_stuck, STUCK_TIME)) {
 		snprintf(raft->io->errmsg, sizeof raft->io->errmsg,
 			 "the database of entry %" PRIu64 " stays locked, so it steps down as the leader; restart it if this repeats",
-			 (uint64_t)patches->stuck_entry);
+			 (uint64_t)patches->stuck.entry);
 		quorate_warn(raft->io, "apply its log", 0);
 		convertToFollower(raft);
 	}
@@ -227,12 +233,11 @@ static void step_down_if_refused(struct raft *raft, struct patches *patches)
 {
 	const struct raft_entry *next = raft->state == RAFT_LEADER ? logGet(raft->log, raft->commit_index + 1) : NULL;
 	bool is_refused = next != NULL && (int64_t)next->buf.len > patches->quota.largest_entry;
-	patches->refused_ticks = is_refused && patches->refused_entry == raft->commit_index + 1 ? patches->refused_ticks + 1 : 0;
-	patches->refused_entry = raft->commit_index + 1;
-	if (patches->refused_ticks * raft->heartbeat_timeout >= REFUSED_TIME && configurationVoterCount(&raft->configuration) > 2) {
+	if (has_lasted(raft, &patches->refused, raft->commit_index + 1, is_refused, REFUSED_TIME) &&
+	    configurationVoterCount(&raft->configuration) > 2) {
 		snprintf(raft->io->errmsg, sizeof raft->io->errmsg,
 			 "the other voters lack the memory for entry %" PRIu64 ", so it steps down as the leader; give them more",
-			 (uint64_t)patches->refused_entry);
+			 (uint64_t)patches->refused.entry);
 		quorate_warn(raft->io, "commit its log", 0);
 		convertToFollower(raft);
 		/* With the longest log, it would win again. */

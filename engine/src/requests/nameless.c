@@ -114,7 +114,8 @@ int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, s
 		return 0;
 	}
 	file->dirty = 0;
-	return sync_file_range(file->descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 || errno == ENOSYS ? 0 : errno;
+	return sync_file_range(file->descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 || errno == ENOSYS ? 0
+																    : errno;
 }
 
 void quorate_nameless_close(struct nameless *file)

@@ -22,7 +22,7 @@ struct nameless {
 };
 
 #define LACKS_DISK                                                                                                                         \
-	"database or disk is full: the leader needs free disk space for twice the pages of this transaction; split it, or give the "      \
+	"database or disk is full: the leader needs free disk space for twice the pages of this transaction; split it, or give the "       \
 	"nodes more disk"
 
 /* These return 0 or an errno. The first two open the file if they must; the second is for bytes that go on into the log, and may wait

@@ -141,7 +141,8 @@ void quorate_make_entry(struct client *client)
 {
 	struct vfsTransaction commit = { 0 };
 	struct spill *spill = quorate_take_spill(client->file);
-	if (spill == NULL && (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0)) {
+	if (spill == NULL &&
+	    (quorate_is_loading(client->db) || quorate_take_pages(client->db, &commit) != SQLITE_OK || commit.n_pages == 0)) {
 		return;
 	}
 	client->job.has_entry = true;

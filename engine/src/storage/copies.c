@@ -176,6 +176,9 @@ static int pin_database(struct patches *patches, struct gateway *gateway, const 
 static int pin_all(struct patches *patches, struct gateway *gateway, struct buffer *answer)
 {
 	drop_pins(patches, gateway, 0);
+	if (patches->parts.unfinished != NULL) {
+		return quorate_put_word(answer, NOT_PINNED);
+	}
 	uint64_t count = 0;
 	queue *item;
 	QUEUE_FOREACH (item, &gateway->registry->dbs) {

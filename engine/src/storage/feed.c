@@ -188,8 +188,7 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 		after += offset + part == size;
 		offset = 0;
 	}
-	/* A copy from amid a transaction would lack its first parts. */
-	*is_complete = after == raft->last_applied && patches->parts.unfinished == NULL;
+	*is_complete = after == raft->last_applied;
 	*reader_of(&patches->feed, gateway) = (struct feed_reader){ gateway, asked, after, uv_now(&patches->node->loop) + READER_TIMEOUT };
 	return code;
 }

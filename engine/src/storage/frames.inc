@@ -89,7 +89,8 @@ static bool read_spilled(struct vfsMainFile *file, uint8_t *bytes, size_t size, 
 	BytePutBe32(index + 1 == spill->count ? spill->database_size : 0, header + SIZE_OFFSET);
 	memcpy(header + CHECKSUM_OFFSET, spill->frames[index].checksum, sizeof spill->frames->checksum);
 	memcpy(bytes, header + start, of_header);
-	*code = quorate_explain_spill(quorate_running, size == of_header ? 0 : quorate_spill_read(spill, index, 1, (char *)bytes + of_header));
+	*code = quorate_explain_spill(quorate_running,
+				      size == of_header ? 0 : quorate_spill_read(spill, index, 1, (char *)bytes + of_header));
 	return true;
 }
 

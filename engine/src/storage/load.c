@@ -16,8 +16,8 @@
 
 #include "src/command.h"
 #include "src/db.h"
-#include "src/protocol.h"
 #include "src/lib/byte.h"
+#include "src/protocol.h"
 #include "src/vfs.h"
 
 #define LOAD_DATA "quorate-load"
@@ -86,7 +86,9 @@ static int begin_load(struct leader *connection, uint64_t count, unsigned size, 
 		return lack_memory(connection);
 	}
 	*load = (struct load){ .connection = connection, .count = count, .spill = spills ? quorate_spill_new(patches) : NULL };
-	struct command_frames head = { .filename = connection->db->filename, .is_commit = 1, .frames = { (uint32_t)count, (uint16_t)size } };
+	struct command_frames head = { .filename = connection->db->filename,
+				       .is_commit = 1,
+				       .frames = { (uint32_t)count, (uint16_t)size } };
 	if (spills ? load->spill == NULL : (load->numbers = quorate_begin_entry(&head, &load->entry)) == NULL) {
 		free(load);
 		return lack_memory(connection);
@@ -163,7 +165,8 @@ static void end_upload(struct chore *chore)
 	*place = upload->next;
 	const struct gateway *gateway = upload->call.gateway;
 	/* The loss of the leadership closes the database. */
-	struct leader *connection = gateway == NULL || gateway->leader == NULL || gateway->leader->close_cb != NULL ? NULL : gateway->leader;
+	struct leader *connection =
+		gateway == NULL || gateway->leader == NULL || gateway->leader->close_cb != NULL ? NULL : gateway->leader;
 	int code = connection == NULL ? SQLITE_IOERR_NOT_LEADER : quorate_explain_spill(connection->client, upload->error);
 	if (code == SQLITE_OK) {
 		struct load *load = sqlite3_get_clientdata(connection->conn, LOAD_DATA);
@@ -226,9 +229,8 @@ static bool is_safe(const struct load *load, uint64_t before, unsigned size)
 {
 	const uint8_t *header = load->header, layout[] = { (uint8_t)(size >> 8), (uint8_t)(size >> 16), 2, 2, 0, 64, 32, 32 };
 	uint64_t after = ByteGetBe32(header + 28), lock_page = LOCK_BYTE / size + 1, last = 1, end = before;
-	if (number_of(load, 0) != 1 || memcmp(header, "SQLite format 3", 16) != 0 ||
-	    memcmp(header + 16, layout, sizeof layout) != 0 || memcmp(header + 24, header + 92, 4) != 0 || ByteGetBe32(header + 44) > 4 ||
-	    ByteGetBe32(header + 56) > SQLITE_UTF16BE) {
+	if (number_of(load, 0) != 1 || memcmp(header, "SQLite format 3", 16) != 0 || memcmp(header + 16, layout, sizeof layout) != 0 ||
+	    memcmp(header + 24, header + 92, 4) != 0 || ByteGetBe32(header + 44) > 4 || ByteGetBe32(header + 56) > SQLITE_UTF16BE) {
 		return false;
 	}
 	for (uint64_t i = 1; i < load->count; i++) {

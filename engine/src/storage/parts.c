@@ -72,7 +72,8 @@ static bool add(struct unfinished *unfinished, const struct frames *frames)
 		unfinished->capacity = count + count / 4;
 	}
 	for (uint32_t i = 0; i < frames->n_pages; i++) {
-		void *page = quorate_page_copy(unfinished->table, frames->page_size == 0 ? quorate_blank_page : frames->pages[i], PAGED_SIZE);
+		void *page =
+			quorate_page_copy(unfinished->table, frames->page_size == 0 ? quorate_blank_page : frames->pages[i], PAGED_SIZE);
 		if (page == NULL) {
 			free_pages_from(unfinished, before);
 			return false;

@@ -124,8 +124,7 @@ static struct sender *first_of(struct patches *patches)
 static void refuse(struct sender *sender, struct client *client)
 {
 	if (sender->error != 0) {
-		quorate_fail(client, VERDICT, OVER_LIMIT,
-			     sender->error == ENOMEM ? "out of memory: " LACKS_MEMORY : UNREADABLE_SPILL);
+		quorate_fail(client, VERDICT, OVER_LIMIT, sender->error == ENOMEM ? "out of memory: " LACKS_MEMORY : UNREADABLE_SPILL);
 	} else {
 		quorate_fail_lost_commit(client, sender->status, sender->last != NULL);
 	}

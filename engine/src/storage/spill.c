@@ -1,8 +1,8 @@
 /* Keeps the pages of a large transaction in a file until they are in the log. */
+#include "storage/spill.h"
 #include "disk/runs.h"
 #include "limits/limits.h"
 #include "requests/requests.h"
-#include "storage/spill.h"
 
 #include <errno.h>
 #include <stdlib.h>
