@@ -10,11 +10,13 @@ use serde_json::{Value, json};
 
 use crate::dqlite::copies::commit::Commit;
 use crate::dqlite::copies::feed::Position;
-use crate::dqlite::copies::image::Images;
 use crate::dqlite::copies::pages::{HEADER, invalid, page_count_in, read_word};
+use crate::dqlite::copies::parts::{Finished, Sink, Transaction, Unfinished};
 use crate::dqlite::wire::WORD;
 
 const FORMAT: u64 = 1;
+/// The format of a file that has parts of a transaction, or lies between two. Releases before 0.7 refuse it, and read the other files.
+const FORMAT_WITH_PARTS: u64 = 2;
 /// Begins a frame that LZ4 skips. Its size follows.
 const SKIPPABLE: u32 = 0x184d_2a50;
 const FRAME_HEAD: u64 = 8;
@@ -53,6 +55,28 @@ pub struct Trailer {
     pub interval: Duration,
     /// Whether the archiver was stopped behind this file.
     pub is_last: bool,
+    /// What it has of transactions in parts.
+    pub parts: Parts,
+}
+
+/// The transactions in parts around a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Parts {
+    /// Whether it has any record that is no whole transaction.
+    pub has_any: bool,
+    /// The transaction that is unfinished before its first entry.
+    pub before: Unfinished,
+    /// The one behind its last entry.
+    pub behind: Unfinished,
+    /// The time of the last whole transaction, if parts follow that. It is 0 if it is unknown.
+    pub published: Option<u64>,
+}
+
+impl Parts {
+    /// Reports whether the file can have the last part of a transaction.
+    pub fn may_finish(&self) -> bool {
+        self.has_any && !(self.before.exists() && self.before.first == self.behind.first)
+    }
 }
 
 impl Trailer {
@@ -63,17 +87,48 @@ impl Trailer {
         Trailer::decode(&rest[rest.len().checked_sub(u32::from_le_bytes(*len) as usize)?..])
     }
 
+    /// Returns the time of the last whole transaction up to its end, if that is known.
+    pub fn commit_time(&self) -> Option<u64> {
+        let time = self.parts.published.unwrap_or(self.last.time);
+        Position { time, ..self.last }.commit_time()
+    }
+
+    /// Notes the commit or the part that is the entry `index`.
+    ///
+    /// # Errors
+    ///
+    /// If a part does not follow the one before.
+    pub fn pass(&mut self, index: u64, commit: &Commit) -> io::Result<()> {
+        let published = self.parts.behind.pass(index, commit)?;
+        let earlier = self.parts.published.unwrap_or(self.last.time);
+        self.parts.published = published.is_none().then_some(earlier);
+        self.parts.has_any |= !commit.is_whole();
+        self.last.time = commit.time;
+        Ok(())
+    }
+
     fn encode(&self) -> String {
         let seconds = |time: Duration| {
             time.as_secs()
                 .saturating_add((time.subsec_nanos() > 0).into())
         };
-        let fields = json!({
+        let mut fields = json!({
             "format": FORMAT, "name": self.name, "timeline": self.timeline, "cause": self.cause,
             "previous": self.previous, "base": self.base, "after": self.after, "index": self.last.index,
             "term": self.last.term, "time": self.last.time, "leader_term": self.leader_term,
             "follows": self.follows, "retention": self.retention.map(seconds), "interval": seconds(self.interval), "stopped": self.is_last,
         });
+        let parts = self.parts;
+        if parts.has_any || parts.before.exists() {
+            let list = |one: Unfinished| json!([one.first, one.parts, one.size]);
+            fields["format"] = FORMAT_WITH_PARTS.into();
+            fields["has_parts"] = parts.has_any.into();
+            fields["unfinished_before"] = list(parts.before);
+            fields["unfinished"] = list(parts.behind);
+        }
+        if let Some(time) = parts.published {
+            fields["published"] = time.into();
+        }
         fields.to_string()
     }
 
@@ -81,7 +136,25 @@ impl Trailer {
         let fields: Value = serde_json::from_slice(bytes).ok()?;
         let number = |name: &str| fields.get(name)?.as_u64();
         let text = |name: &str| Some(fields.get(name)?.as_str()?.to_owned());
-        (number("format")? == FORMAT).then_some(Trailer {
+        let unfinished = |name: &str| {
+            let [first, parts, size] = serde_json::from_value(fields.get(name)?.clone()).ok()?;
+            Some(Unfinished { first, parts, size })
+        };
+        let parts = match number("format")? {
+            FORMAT => Parts::default(),
+            FORMAT_WITH_PARTS => Parts {
+                has_any: fields.get("has_parts")?.as_bool()?,
+                before: unfinished("unfinished_before")?,
+                behind: unfinished("unfinished")?,
+                published: None,
+            },
+            _ => return None,
+        };
+        Some(Trailer {
+            parts: Parts {
+                published: number("published"),
+                ..parts
+            },
             name: text("name")?,
             timeline: number("timeline")?,
             cause: text("cause")?,
@@ -228,22 +301,47 @@ impl<R: Read + Seek> Reader<R> {
         })
     }
 
-    /// Calls `visit` with the index of each commit, and the commit, until it returns false. With `images`, applies the others.
-    /// An error of those is inside the one that is returned.
+    /// Calls `visit` with each transaction that the file publishes, until it returns false.
+    pub fn list(self, visit: &mut dyn FnMut(&Transaction<'_>) -> bool) -> io::Result<()> {
+        self.replay(u64::MAX, &Finished::default(), &mut |_, _| Ok(()), visit)
+    }
+
+    /// Likewise up to the entry `last`. `sink` gets the changes of whole commits, and of the parts that are `finished`, be that in a
+    /// later file. Its error is inside the one that is returned.
     pub fn replay(
         self,
-        images: Option<&mut Images<'_>>,
-        visit: &mut dyn FnMut(u64, &Commit) -> bool,
+        last: u64,
+        finished: &Finished,
+        sink: Sink<'_>,
+        visit: &mut dyn FnMut(&Transaction<'_>) -> bool,
     ) -> io::Result<()> {
-        read_commits(&mut FrameDecoder::new(self.content), images, visit)
+        let mut unfinished = self.trailer.parts.before;
+        read_records(
+            &mut FrameDecoder::new(self.content),
+            &mut |index, commit, pages| {
+                Ok(index <= last
+                    && (unfinished.apply((index, commit), pages, finished, sink)?)
+                        .is_none_or(|whole| visit(&whole)))
+            },
+        )
+    }
+
+    /// Calls `visit` with the time of each record, be that a commit or a part, until it returns false.
+    pub fn times(self, visit: &mut dyn FnMut(u64) -> bool) -> io::Result<()> {
+        read_records(
+            &mut FrameDecoder::new(self.content),
+            &mut |_, commit, pages| {
+                commit.read_pages(pages, &mut |_, _| Ok(()))?;
+                Ok(visit(commit.time))
+            },
+        )
     }
 }
 
-fn read_commits(
-    content: &mut dyn BufRead,
-    mut images: Option<&mut Images<'_>>,
-    visit: &mut dyn FnMut(u64, &Commit) -> bool,
-) -> io::Result<()> {
+/// Takes the index and the start of a record, and either reads its pages or returns false.
+type Visit<'a> = &'a mut dyn FnMut(u64, &Commit, &mut dyn Read) -> io::Result<bool>;
+
+fn read_records(content: &mut dyn BufRead, visit: Visit<'_>) -> io::Result<()> {
     while !content.fill_buf()?.is_empty() {
         let (index, size) = (read_word(content)?, read_word(content)?);
         let mut command = content.take(size);
@@ -251,19 +349,15 @@ fn read_commits(
             Commit::read(&mut command)?.ok_or_else(|| invalid("a record is no commit"))?;
         // The number of the only page, and its start.
         let mut ahead = [0; WORD + HEADER];
-        let ahead = &mut ahead[..if commit.pages == 1 { WORD + HEADER } else { 0 }];
+        let is_single = commit.is_whole() && commit.pages == 1;
+        let ahead = &mut ahead[..if is_single { WORD + HEADER } else { 0 }];
         command.read_exact(ahead)?;
         commit.is_deletion = ahead
             .strip_prefix(&1u64.to_le_bytes())
             .is_some_and(|header| page_count_in(header) == 0);
-        if !visit(index, &commit) {
+        if !visit(index, &commit, &mut (&*ahead).chain(&mut command))? {
             break;
         }
-        let mut pages = (&*ahead).chain(&mut command);
-        commit.read_pages(&mut pages, &mut |number, page| match &mut images {
-            Some(images) => images.put(&commit.name, number, page).map(drop),
-            None => Ok(()),
-        })?;
         if command.limit() > 0 {
             return Err(invalid("a record is longer than its commit"));
         }
@@ -275,14 +369,110 @@ fn read_commits(
 #[cfg(any(test, fuzzing))]
 pub(crate) fn read_as_any_part(bytes: &[u8]) {
     let file = [bytes, ring::digest::digest(&SHA256, bytes).as_ref()].concat();
-    let _ = Reader::new(io::Cursor::new(file)).and_then(|file| file.replay(None, &mut |_, _| true));
-    let _ = read_commits(&mut &*bytes, None, &mut |_, _| true);
-    let _ = crate::dqlite::copies::feed::Batch::read(bytes, 0, 0);
+    let _ = Reader::new(io::Cursor::new(file)).and_then(|file| file.list(&mut |_| true));
+    let (mut unfinished, mut finished) = (Unfinished::default(), Finished::default());
+    // The second round has the parts that the first has seen finished.
+    for _ in 0..2 {
+        let _ = read_records(&mut &*bytes, &mut |index, commit, pages| {
+            let whole = unfinished.apply((index, commit), pages, &finished, &mut |_, _| Ok(()))?;
+            whole.inspect(|whole| finished.add(whole));
+            Ok(true)
+        });
+    }
+    let _ = crate::dqlite::copies::feed::Batch::read(bytes, 0, 0, true);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dqlite::copies::commit::Kind;
+    use crate::dqlite::copies::parts::samples;
+
+    /// Writes the entries behind `trailer`, and moves that behind them.
+    fn file_of(commands: &[&[u8]], trailer: &mut Trailer) -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut writer = Writer::new(file.reopen().unwrap());
+        (trailer.parts.has_any, trailer.parts.before) = (false, trailer.parts.behind);
+        for command in commands {
+            trailer.last.index += 1;
+            let commit = Commit::read(&mut &**command).unwrap().unwrap();
+            trailer.pass(trailer.last.index, &commit).unwrap();
+            (writer.begin(trailer.last.index, command.len() as u64)).unwrap();
+            writer.add(command).unwrap();
+        }
+        writer.finish(trailer).unwrap();
+        file
+    }
+
+    #[test]
+    fn only_whole_transactions_show_wherever_files_and_restores_end() {
+        let mut random = fastrand::Rng::with_seed(132);
+        for _ in 0..300 {
+            let (log, mut trailer) = (samples::log(&mut random), Trailer::default());
+            let commands = Vec::from_iter(log.iter().map(|entry| &entry.command[..]));
+            let groups = commands.chunks(random.usize(1..8));
+            let files = Vec::from_iter(groups.map(|group| file_of(group, &mut trailer)));
+            let readers =
+                || (files.iter()).map(|file| Reader::new(file.reopen().unwrap()).unwrap());
+            assert_eq!(readers().next_back().unwrap().trailer, trailer);
+
+            let last = random.u64(1..=log.len() as u64);
+            let (mut listed, mut finished) = (Vec::new(), Finished::default());
+            for file in readers() {
+                let may_finish = file.trailer.parts.may_finish();
+                let read = file.list(&mut |whole| {
+                    if may_finish && whole.index <= last {
+                        finished.add(whole);
+                    }
+                    listed.push((whole.time, whole.size));
+                    true
+                });
+                read.unwrap();
+            }
+            let published = (1..).zip(&log);
+            let published = published.filter_map(|(time, entry)| Some((time, entry.published?)));
+            assert_eq!(listed, Vec::from_iter(published));
+            assert_eq!(
+                trailer.parts.published.unwrap_or(trailer.last.time),
+                listed.last().map_or(0, |whole| whole.0)
+            );
+            let rebuilt = samples::rebuilt(|sink| {
+                readers()
+                    .for_each(|file| file.replay(last, &finished, sink, &mut |_| true).unwrap());
+            });
+            assert!(rebuilt == log[last as usize - 1].files);
+
+            let record = |(index, command): (u64, &&[u8])| {
+                [
+                    [index, command.len() as u64]
+                        .map(u64::to_le_bytes)
+                        .as_flattened(),
+                    command,
+                ]
+                .concat()
+            };
+            let mut records = Vec::from_iter((1..).zip(&commands).flat_map(record));
+            read_as_any_part(&records[..random.usize(..records.len())]);
+            records[random.usize(..56)] = random.u8(..);
+            read_as_any_part(&records);
+        }
+    }
+
+    #[test]
+    fn only_a_file_with_parts_or_between_them_has_the_format_that_0_6_refuses() {
+        let mut trailer = Trailer::default();
+        for (place, format) in [
+            ((0, 0), 1),
+            ((1, 0), 2),
+            ((0, 0), 2),
+            ((3, 0), 2),
+            ((0, 0), 1),
+        ] {
+            file_of(&[&samples::command(b'a', 7, place, &[])], &mut trailer);
+            let fields: Value = serde_json::from_str(&trailer.encode()).unwrap();
+            assert_eq!(fields["format"], format);
+        }
+    }
 
     #[test]
     fn a_file_is_read_back_and_no_cut_or_changed_bit_goes_unnoticed() {
@@ -296,6 +486,7 @@ mod tests {
                     name,
                     time: random.u64(..),
                     is_deletion: false,
+                    kind: Kind::Whole,
                     pages: random.u32(1..400),
                     page_size: 512,
                 };
@@ -304,7 +495,7 @@ mod tests {
                 command
                     .chunks(random.usize(1..9999))
                     .for_each(|part| writer.add(part).unwrap());
-                written.push((index, commit));
+                written.push((index, commit.time, commit.size(), commit.name));
             }
             let trailer = Trailer {
                 timeline: random.u64(..),
@@ -315,11 +506,11 @@ mod tests {
 
             let (reader, mut read) = (Reader::new(file.reopen().unwrap()).unwrap(), Vec::new());
             assert_eq!(reader.trailer, trailer);
-            let mut keep = |index, commit: &Commit| {
-                read.push((index, commit.clone()));
+            let mut keep = |whole: &Transaction<'_>| {
+                read.push((whole.index, whole.time, whole.size, whole.name.to_vec()));
                 true
             };
-            reader.replay(None, &mut keep).unwrap();
+            reader.list(&mut keep).unwrap();
             assert_eq!(read, written);
 
             let bytes = std::fs::read(file.path()).unwrap();

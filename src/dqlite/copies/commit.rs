@@ -1,6 +1,6 @@
-//! A commit, as an entry of the log has it, and an archive. This module does no I/O of its own.
+//! A commit or a part of one, as an entry of the log has it, and an archive. This module does no I/O of its own.
 //!
-//! Sources: `command.h` and `command.c` of dqlite 1.11.1 and 1.18.7.
+//! Sources: `command.h` and `command.c` of dqlite 1.11.1 and 1.18.7. ARCHIVE.md has the fields that the engine adds.
 
 use std::io::{self, Read};
 
@@ -11,6 +11,21 @@ use crate::dqlite::wire::WORD;
 const FRAMES: [u8; 2] = [1, 2];
 /// The word of a command that has a whole transaction.
 const IS_COMMIT: u64 = 1 << 32;
+/// The size of the pages of a part that lists only their numbers, since they are all zeros.
+const ZERO_PAGE: usize = 4096;
+
+/// How much of a transaction an entry has. [`parts`](super::parts) puts those together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Whole,
+    /// The number counts from 0.
+    Part {
+        number: u32,
+        is_last: bool,
+    },
+    /// Nothing: the unfinished transaction is given up.
+    Drop,
+}
 
 /// What a commit has before the numbers of its pages, and the pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,8 +35,10 @@ pub struct Commit {
     /// When the leader proposed it, in microseconds since 1970. Only the engine sets it; others leave 0.
     pub time: u64,
     /// Whether it deletes the database. Only the reader of an archive looks at its page to find out.
-    pub is_deletion: bool,
+    pub(crate) is_deletion: bool,
+    pub(crate) kind: Kind,
     pub(crate) pages: u32,
+    /// 0 in a part whose pages are all zeros.
     pub(crate) page_size: usize,
 }
 
@@ -34,24 +51,55 @@ impl Commit {
             _ => return Err(invalid("it has a command of an unknown version of dqlite")),
         }
         let (name, time) = (read_text(input)?, read_word(input)?);
-        if let [_, _, _, _, 0, ..] = read_word(input)?.to_le_bytes() {
-            return Err(invalid(
-                "it has a part of a transaction, as only early versions of dqlite wrote them",
-            ));
-        }
+        let [a, b, c, d, is_commit, kind, ..] = read_word(input)?.to_le_bytes();
+        let kind = match (is_commit, kind, u32::from_le_bytes([a, b, c, d])) {
+            (1.., ..) => Kind::Whole,
+            (0, 1 | 2, number) => Kind::Part {
+                number,
+                is_last: kind == 2,
+            },
+            (0, 3, 0) => Kind::Drop,
+            (0, 0, _) => {
+                return Err(invalid(
+                    "it has a part of a transaction, as only early versions of dqlite wrote them",
+                ));
+            }
+            _ => return Err(invalid("it has a part of an unknown kind")),
+        };
         let [a, b, c, d, low, high, ..] = read_word(input)?.to_le_bytes();
         Ok(Some(Commit {
             name,
             time,
             is_deletion: false,
+            kind,
             pages: u32::from_le_bytes([a, b, c, d]),
-            page_size: pages::page_size(u16::from_le_bytes([low, high]).into())?,
+            page_size: match u16::from_le_bytes([low, high]) {
+                0 if kind != Kind::Whole => 0,
+                size => pages::page_size(size.into())?,
+            },
         }))
     }
 
+    /// Reports whether it has a transaction of its own, and so is neither a part of one nor drops one.
+    pub fn is_whole(&self) -> bool {
+        self.kind == Kind::Whole
+    }
+
+    /// Reports whether it is the first part of a transaction.
+    pub fn begins_parts(&self) -> bool {
+        matches!(self.kind, Kind::Part { number: 0, .. })
+    }
+
+    fn bytes_per_page(&self) -> usize {
+        match self.page_size {
+            0 => ZERO_PAGE,
+            size => size,
+        }
+    }
+
     /// Returns the size of its pages, in bytes.
-    pub fn size(&self) -> u64 {
-        u64::from(self.pages) * self.page_size as u64
+    pub(super) fn size(&self) -> u64 {
+        u64::from(self.pages) * self.bytes_per_page() as u64
     }
 
     /// Reads the rest of the command.
@@ -60,9 +108,9 @@ impl Commit {
         for _ in 0..self.pages {
             numbers.push(pages::page_number(read_word(input)?)?);
         }
-        let mut page = vec![0; self.page_size];
+        let mut page = vec![0; self.bytes_per_page()];
         numbers.into_iter().try_for_each(|number| {
-            input.read_exact(&mut page)?;
+            input.read_exact(&mut page[..self.page_size])?;
             sink(number, &page).map_err(io::Error::other)
         })
     }

@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use crate::dqlite::cluster::ClusterClient;
-use crate::dqlite::copies::commit::Commit;
+use crate::dqlite::copies::commit::{Commit, Kind};
 use crate::dqlite::copies::engine::{self, Pin, STEP};
 use crate::dqlite::copies::link::Link;
 use crate::dqlite::copies::pages::{invalid, read_text, read_word};
@@ -20,6 +20,8 @@ use crate::error::{Error, ErrorKind, Result};
 const UNKNOWN_ACTION: i32 = 21;
 /// How long the leader may be silent while databases are pinned, since another connection would have to begin again.
 const PINNED_PATIENCE: Duration = Duration::from_secs(10);
+/// In place of the number of pinned databases, while a transaction in parts is unfinished.
+const NOT_PINNED: u64 = u64::MAX;
 
 /// An entry of a log. Its term tells it from that of another cluster, and the time from that of a copy of the same directory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -28,7 +30,7 @@ pub struct Position {
     pub index: u64,
     /// 0 if the log lacks the entry.
     pub term: u64,
-    /// The time of the last commit up to the entry, or 0 if the log has none. For a commit without a time, a hash of it.
+    /// The time of the last commit or part of one up to the entry, or 0 if the log has none. For a commit without a time, a hash of it.
     pub time: u64,
 }
 
@@ -39,14 +41,14 @@ impl Position {
     }
 }
 
-/// An entry, or a part of a large one.
-pub struct Part<'a> {
+/// An entry, or a piece of a large one.
+pub struct Piece<'a> {
     /// The term of the entry.
     pub term: u64,
-    /// The size of the whole entry in bytes, or 0 unless it is a commit.
+    /// The size of the whole entry in bytes, or 0 unless it is a commit or a part of one.
     pub size: u64,
-    /// The time of a commit, in its first part.
-    pub time: Option<u64>,
+    /// What such an entry begins with, in its first piece.
+    pub commit: Option<Commit>,
     /// The next bytes of the entry.
     pub bytes: &'a [u8],
 }
@@ -64,12 +66,19 @@ pub struct Batch<'a> {
     /// The entry that was asked for, as the leader has it.
     pub after: Position,
     /// About 1 MiB of the next entries. There are none if the log has dropped the first.
-    pub parts: Vec<Part<'a>>,
+    pub pieces: Vec<Piece<'a>>,
+    /// Whether all databases are now pinned, as they are after `applied`.
+    pub has_pinned: bool,
     pinned: u64,
 }
 
 impl Batch<'_> {
-    pub(super) fn read(body: &[u8], after: u64, mut offset: u64) -> io::Result<Batch<'_>> {
+    pub(super) fn read(
+        body: &[u8],
+        after: u64,
+        mut offset: u64,
+        pins: bool,
+    ) -> io::Result<Batch<'_>> {
         let cut = || invalid("it is cut short");
         let (mut rest, pinned) = body.split_last_chunk::<WORD>().ok_or_else(cut)?;
         let mut word = || read_word(&mut rest);
@@ -79,7 +88,7 @@ impl Batch<'_> {
             term: word()?,
             time: word()?,
         };
-        let mut parts = Vec::new();
+        let (mut pieces, mut whole) = (Vec::new(), 0);
         while !rest.is_empty() {
             let mut word = || read_word(&mut rest);
             let (term, size, len) = (word()?, word()?, word()?);
@@ -87,7 +96,7 @@ impl Batch<'_> {
             let bytes = rest.split_off(..len).ok_or_else(cut)?;
             let end = offset + len as u64;
             if end > size || end < size && !rest.is_empty() {
-                return Err(invalid("a part does not fit its entry"));
+                return Err(invalid("a piece does not fit its entry"));
             }
             let commit = match offset == 0 && size > 0 {
                 true => Some(
@@ -95,11 +104,11 @@ impl Batch<'_> {
                 ),
                 false => None,
             };
-            let time = commit.map(|commit| commit.time);
-            parts.push(Part {
+            whole += u64::from(end == size);
+            pieces.push(Piece {
                 term,
                 size,
-                time,
+                commit,
                 bytes,
             });
             offset = 0;
@@ -111,7 +120,10 @@ impl Batch<'_> {
             now,
             horizon,
             after,
-            parts,
+            pieces,
+            has_pinned: pins
+                && pinned != NOT_PINNED
+                && after.index.checked_add(whole) == Some(applied),
             pinned,
         })
     }
@@ -151,7 +163,8 @@ impl Feed {
     }
 
     /// Returns what follows the entry `after` and `offset` bytes of the next. 0 stands for the last entry. With `pins`, a batch
-    /// that reaches the last entry also pins all databases as they are then, for [`pages`](Feed::pages).
+    /// that reaches the last entry also pins all databases as they are then, for [`pages`](Feed::pages), unless a
+    /// transaction in parts is unfinished.
     pub fn read(&mut self, after: u64, offset: u64, pins: bool) -> Result<Batch<'_>> {
         if !self.knows_members {
             self.client.within(self.patience).learn_members()?;
@@ -167,11 +180,12 @@ impl Feed {
             }
             other => other?,
         }
-        let batch =
-            Batch::read(self.link.channel.body(), after, offset).map_err(engine::unreadable)?;
-        self.knows_members = batch.parts.iter().all(|part| part.size > 0);
+        let batch = Batch::read(self.link.channel.body(), after, offset, pins)
+            .map_err(engine::unreadable)?;
+        self.knows_members = batch.pieces.iter().all(|piece| piece.size > 0);
         if pins {
-            (self.pinned, self.reading) = ((batch.pinned, batch.horizon), None);
+            let count = if batch.has_pinned { batch.pinned } else { 0 };
+            (self.pinned, self.reading) = ((count, batch.horizon), None);
         }
         Ok(batch)
     }
@@ -196,6 +210,7 @@ impl Feed {
                 name,
                 time: self.pinned.1,
                 is_deletion: false,
+                kind: Kind::Whole,
                 pages,
                 page_size: pin.page_size,
             };

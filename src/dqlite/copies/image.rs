@@ -7,10 +7,12 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::dqlite::copies::pages::{HEADER, invalid, page_count_in, page_size_in};
+use crate::dqlite::copies::parts::Change;
 use crate::error::{Error, ErrorKind, Result};
 
 /// The place of the two bytes in the header that are 2 for a database with a write-ahead log, and 1 for one without.
 const JOURNAL_MODE: u64 = 18;
+const MISSING: &str = "the node is missing pages of the database";
 
 pub(crate) struct Image {
     path: PathBuf,
@@ -42,21 +44,40 @@ impl Image {
         written.map_err(|error| failed(&self.path, error))
     }
 
+    /// Returns the size of the file, and that of the database by its header. That is `None` if the database is deleted or has no page.
+    fn sizes(&self) -> io::Result<(u64, Option<u64>)> {
+        let written = self.file.metadata()?.len();
+        let mut header = [0; HEADER];
+        if written > 0 {
+            self.file.read_exact_at(&mut header, 0)?;
+        }
+        let size = match page_count_in(&header) {
+            0 if written == 0 || header.starts_with(b"SQLite format 3\0") => None,
+            count => Some(u64::from(count) * page_size_in(&header)? as u64),
+        };
+        Ok((written, size))
+    }
+
+    fn change(&self, change: Change<'_>) -> Result<()> {
+        let resize = |(written, size): (u64, Option<u64>)| match size {
+            Some(size) if size > written && change == Change::Begin => Err(invalid(MISSING)),
+            size => self.file.set_len(size.unwrap_or(0)),
+        };
+        match change {
+            Change::Page(number, page) => self.put(number, page),
+            _ => (self.sizes().and_then(resize)).map_err(|error| failed(&self.path, error)),
+        }
+    }
+
     /// Cuts off the pages that the database has given up, and makes it one that needs no other file, and so can be read on
     /// read-only media. Returns false, and removes the file, if the database is deleted or has no page.
     pub(crate) fn finish(self) -> Result<bool> {
         let finish = || {
-            let written = self.file.metadata()?.len();
-            let mut header = [0; HEADER];
-            if written > 0 {
-                self.file.read_exact_at(&mut header, 0)?;
-            }
-            let size = match page_count_in(&header) {
-                0 if written == 0 || header.starts_with(b"SQLite format 3\0") => return Ok(false),
-                count => u64::from(count) * page_size_in(&header)? as u64,
+            let (written, Some(size)) = self.sizes()? else {
+                return Ok(false);
             };
             if size > written || size == 0 {
-                return Err(invalid("the node is missing pages of the database"));
+                return Err(invalid(MISSING));
             }
             self.file.set_len(size)?;
             self.file.write_all_at(&[1, 1], JOURNAL_MODE)?;
@@ -90,13 +111,13 @@ impl<'a> Images<'a> {
         }
     }
 
-    /// Writes a page of the database `name`. Returns false if that is left out.
-    pub(crate) fn put(&mut self, name: &[u8], number: u32, page: &[u8]) -> Result<bool> {
+    /// Changes the file of the database `name`. Returns false if that is left out.
+    pub fn change(&mut self, name: &[u8], change: Change<'_>) -> Result<bool> {
         if self.current.as_ref().is_none_or(|(open, _)| open != name) {
             self.current = Some((name.to_vec(), self.open(name)?));
         }
         match &self.current {
-            Some((_, Some(image))) => image.put(number, page).map(|()| true),
+            Some((_, Some(image))) => image.change(change).map(|()| true),
             _ => Ok(false),
         }
     }

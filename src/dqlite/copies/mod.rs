@@ -11,6 +11,7 @@
 //! | `replace` | the same in one commit, for a database that is in use |
 //! | `compare` | whether two nodes have the same copy |
 //! | `commit` | the layout of a commit in the log |
+//! | `parts` | whole transactions, from commits and from the parts of large ones |
 //! | `feed` | the commits of a cluster, as they are made |
 //! | `archive` | a file of such commits |
 
@@ -26,6 +27,7 @@ mod link;
 #[cfg(feature = "sqlite-store")]
 pub(crate) mod load;
 pub(crate) mod pages;
+pub mod parts;
 #[cfg(feature = "sqlite-store")]
 pub(crate) mod replace;
 

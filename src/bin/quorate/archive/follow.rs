@@ -276,7 +276,14 @@ impl Archiver {
                 },
                 Err(_) if self.must_stop() => return Ok(Halt::Signal),
                 Err(cause) => {
-                    let mut recorder = self.begin_timeline(&feed.read(0, 0, true)?, cause);
+                    self.source.check()?;
+                    let batch = feed.read(0, 0, true)?;
+                    // A transaction in parts is unfinished, whose first ones the timeline would lack.
+                    if !batch.has_pinned {
+                        thread::sleep(PAUSE);
+                        continue;
+                    }
+                    let mut recorder = self.begin_timeline(&batch, cause);
                     base = Some(recorder.begin_base()?);
                     self.announce(&recorder);
                     *state = Ok(recorder);
@@ -343,7 +350,7 @@ impl Archiver {
             let batch = feed.read(last.index, offset, pins)?;
             let is_behind = |one: &Arc<Uploader>| one.has_other_files_for(&recorder.timeline);
             let is_behind = signalled.is_none() && self.uploader.as_ref().is_some_and(is_behind);
-            if let Some(cause) = break_in(&batch).or(is_behind.then_some(REMOTE_AHEAD)) {
+            if let Some(cause) = break_in(&batch, recorder).or(is_behind.then_some(REMOTE_AHEAD)) {
                 // Else an archiver that cannot keep up would never have anything to restore.
                 while base.is_some() && !self.must_stop() {
                     self.continue_base(feed, recorder, &mut base)?;
@@ -351,7 +358,7 @@ impl Archiver {
                 return Ok(Halt::Gap(cause));
             }
             self.verify(recorder, Time(batch.now))?;
-            let is_complete = recorder.add(&batch, asked)?;
+            let (is_complete, has_pinned) = (recorder.add(&batch, asked)?, batch.has_pinned);
             let has_recovered = self
                 .failing
                 .take_if(|_| recorder.base.is_some() && recorder.sealed_until() != resumed);
@@ -362,7 +369,7 @@ impl Archiver {
                     recorder.timeline.display()
                 ));
             }
-            if is_complete && pins {
+            if has_pinned && !recorder.is_amid_parts() {
                 recorder.seal()?;
                 base = Some(recorder.begin_base()?);
             }
@@ -407,12 +414,13 @@ impl Archiver {
     }
 
     fn is_base_due(&self, recorder: &Recorder) -> bool {
-        recorder.base.is_none_or(|(base, size)| {
-            let end = recorder.sealed_until();
-            let is_old = end.since(base.to).max(base.to.since(end)) >= self.base_age();
-            let is_far = recorder.size_since_base >= BASE_DISTANCE.max(4 * size);
-            (is_old || is_far) && Instant::now() >= self.base_paused_until
-        })
+        !recorder.is_amid_parts()
+            && recorder.base.is_none_or(|(base, size)| {
+                let end = recorder.sealed_until();
+                let is_old = end.since(base.to).max(base.to.since(end)) >= self.base_age();
+                let is_far = recorder.size_since_base >= BASE_DISTANCE.max(4 * size);
+                (is_old || is_far) && Instant::now() >= self.base_paused_until
+            })
     }
 
     fn continue_base(
@@ -448,13 +456,14 @@ fn break_before(batch: &Batch<'_>, recorder: &Recorder) -> Option<&'static str> 
     }
 }
 
-fn break_in(batch: &Batch<'_>) -> Option<&'static str> {
-    match batch.parts.is_empty() && batch.after.index != batch.applied {
+fn break_in(batch: &Batch<'_>, recorder: &Recorder) -> Option<&'static str> {
+    let mut commits = batch
+        .pieces
+        .iter()
+        .filter_map(|piece| piece.commit.as_ref());
+    match batch.pieces.is_empty() && batch.after.index != batch.applied || !recorder.can_add(batch)
+    {
         true => Some(MISSED),
-        false => batch
-            .parts
-            .iter()
-            .any(|part| part.time == Some(0))
-            .then_some(NO_TIME),
+        false => commits.any(|commit| commit.time == 0).then_some(NO_TIME),
     }
 }

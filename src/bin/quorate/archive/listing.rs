@@ -109,7 +109,7 @@ fn periods(output: &mut impl Write, timeline: &Timeline) -> io::Result<()> {
 }
 
 fn last_commit(timelines: &[Timeline]) -> Option<Time> {
-    let of = |timeline: &Timeline| timeline.last_trailer()?.last.commit_time().map(Time);
+    let of = |timeline: &Timeline| timeline.last_trailer()?.commit_time().map(Time);
     let (last, time) = (timelines.iter().rev()).find_map(|one| Some((one, of(one)?)))?;
     let longer = (timelines.iter()).filter(|one| one.end() > Some(time) && !succeeds(last, one));
     longer.filter_map(of).chain([time]).max()
@@ -139,19 +139,19 @@ fn commits(
         for name in &files_within(timeline, (from, to)) {
             let mut written = Ok(());
             let read = timeline.open(name).and_then(|file| {
-                let read = file.replay(None, &mut |index, commit| {
+                let read = file.list(&mut |commit| {
                     let (time, database) =
-                        (Time(commit.time), String::from_utf8_lossy(&commit.name));
+                        (Time(commit.time), String::from_utf8_lossy(commit.name));
                     if (from..=to).contains(&time)
                         && only.is_none_or(|only| only == database)
-                        && (!has_copy || listed.insert((index, commit.time)))
+                        && (!has_copy || listed.insert((commit.index, commit.time)))
                     {
                         let note = if commit.is_deletion { " (deleted)" } else { "" };
-                        let id = CommitId(timeline.number, index);
+                        let id = CommitId(timeline.number, commit.index);
                         written = writeln!(
                             output,
                             "{id:<14} {time} {:>12}  {}{note}",
-                            commit.size(),
+                            commit.size,
                             escape(&database)
                         );
                     }

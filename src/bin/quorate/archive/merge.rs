@@ -70,6 +70,8 @@ pub(super) fn merged(
                 break;
             }
             (trailer.previous, trailer.after) = (before.previous.clone(), before.after);
+            trailer.parts.has_any |= before.parts.has_any;
+            trailer.parts.before = before.parts.before;
         }
         draft.append(file)?;
         let (from, parts) = (first.from, name.number - first.after());

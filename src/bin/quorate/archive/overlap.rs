@@ -97,7 +97,7 @@ pub(super) fn differ(one: &Timeline, other: &Timeline) -> bool {
         || have_other_commits().unwrap_or_else(|| lacks_id(one) && lacks_id(other))
 }
 
-/// Returns the time of the last commit up to `time`, if files of commits tell it.
+/// Returns the time of the last commit or part of one up to `time`, if files of commits tell it.
 fn last_commit(timeline: &Timeline, time: Time) -> Option<u64> {
     let files: Vec<_> = (timeline.files.iter())
         .filter(|name| name.kind == Kind::Commits)
@@ -108,9 +108,9 @@ fn last_commit(timeline: &Timeline, time: Time) -> Option<u64> {
     let at = covering.next().filter(|_| covering.next().is_none())?;
     let file = timeline.open(files[at]).ok()?;
     let (at_end, mut last, mut has_later) = (file.trailer.last.commit_time(), None, false);
-    let read = file.replay(None, &mut |_, commit| {
-        has_later = Time(commit.time) > time;
-        last = (!has_later).then_some(commit.time).or(last);
+    let read = file.times(&mut |own| {
+        has_later = Time(own) > time;
+        last = (!has_later).then_some(own).or(last);
         !has_later
     });
     read.ok()?;

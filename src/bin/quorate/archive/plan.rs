@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use quorate::dqlite::copies::Commit;
+use quorate::dqlite::copies::parts::{Finished, Transaction, Unfinished};
 
 use super::layout::{IDLE_INTERVAL, Kind, Name, Timeline};
 use super::overlap::{self, are_copies, check_alone};
@@ -59,9 +59,32 @@ pub(super) struct Plan<'a> {
     pub(super) timeline: &'a Timeline,
     /// A base backup, and the files of commits after it.
     pub(super) files: Vec<Name>,
+    /// Those that can have the last part of a transaction.
+    finishing: Vec<Name>,
     /// The last entry to apply.
     pub(super) index: u64,
     pub(super) time: Time,
+}
+
+impl Plan<'_> {
+    /// Returns the transactions in parts that are whole at its moment.
+    pub(super) fn finished(&self) -> Result<Finished, Stop> {
+        let mut finished = Finished::default();
+        for name in &self.finishing {
+            let read = self
+                .timeline
+                .open(name)
+                .map_err(refused)?
+                .list(&mut |whole| {
+                    if whole.index <= self.index {
+                        finished.add(whole);
+                    }
+                    whole.index < self.index
+                });
+            read.map_err(|error| refused(self.timeline.fault(name, &error)))?;
+        }
+        Ok(finished)
+    }
 }
 
 /// A file, by the place of its timeline in the archive and its own in the timeline.
@@ -109,6 +132,7 @@ impl<'a> Archive<'a> {
             return Ok(Plan {
                 timeline,
                 files: route.files,
+                finishing: route.finishing,
                 index,
                 time,
             });
@@ -226,7 +250,7 @@ impl<'a> Archive<'a> {
             }
             let later = match time == name.to {
                 true => None,
-                false => self.find(place, |_, commit| Time(commit.time) > time)?,
+                false => self.find(place, |commit| Time(commit.time) > time)?,
             };
             let index = later.map_or(name.index, |(index, _)| index.saturating_sub(1));
             found.pop_if(|other| other.index == index);
@@ -301,24 +325,24 @@ impl<'a> Archive<'a> {
             index: index.saturating_sub(1),
             time: Time(time.saturating_sub(1)),
         };
-        Ok(self.find(place, |index, _| index == commit)?.map(point))
+        Ok(self.find(place, |one| one.index == commit)?.map(point))
     }
 
     /// Returns the index and the time of the first commit of a file that is wanted.
     fn find(
         &self,
         place: Place,
-        is_wanted: impl Fn(u64, &Commit) -> bool,
+        is_wanted: impl Fn(&Transaction<'_>) -> bool,
     ) -> Result<Option<(u64, u64)>, Fault> {
         let (timeline, mut found) = (&self.0[place.0], None);
         let name = &timeline.files[place.1];
-        let mut visit = |index, commit: &Commit| {
-            found = is_wanted(index, commit).then_some((index, commit.time));
+        let mut visit = |commit: &Transaction<'_>| {
+            found = is_wanted(commit).then_some((commit.index, commit.time));
             found.is_none()
         };
         let file = timeline.open(name);
         let read = file.and_then(|file| {
-            file.replay(None, &mut visit)
+            file.list(&mut visit)
                 .map_err(|error| timeline.fault(name, &error))
         });
         read.map(|()| found).map_err(|fault| Fault(fault, place))
@@ -387,6 +411,8 @@ pub(super) fn fault_of(timeline: &Timeline) -> Option<String> {
 struct Route {
     /// These are whole, and each continues the one before.
     files: Vec<Name>,
+    /// Those that can have the last part of a transaction.
+    finishing: Vec<Name>,
     /// Why it ends early.
     fault: Option<String>,
     /// The faults of later base backups.
@@ -422,6 +448,8 @@ impl Route {
         };
         route.files.push(files[start]);
         bar.set_length((count - start) as u64);
+        // No transaction is unfinished at a base backup.
+        let mut unfinished = Unfinished::default();
         let step = |pair: &[Name]| {
             let (previous, name) = (&pair[0], &pair[1]);
             if !name.follows(previous) {
@@ -429,13 +457,17 @@ impl Route {
             }
             if name.kind == Kind::Commits {
                 let trailer = timeline.open(name)?.trailer;
-                if (trailer.timeline, trailer.after) != (id, previous.index) {
+                if (trailer.timeline, trailer.after, trailer.parts.before)
+                    != (id, previous.index, unfinished)
+                {
                     return Err(format!(
                         "{} does not continue the file before it",
                         name.path(&timeline.path).display()
                     ));
                 }
+                unfinished = trailer.parts.behind;
                 route.files.push(*name);
+                (route.finishing).extend(trailer.parts.may_finish().then_some(*name));
             }
             Ok(())
         };

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use quorate::dqlite::copies::{Commit, Images};
+use quorate::dqlite::copies::Images;
+use quorate::dqlite::copies::parts::Change;
 use quorate::{Error, ErrorKind};
 
 use super::plan::{Archive, Entry, Moment};
@@ -58,22 +59,26 @@ pub(crate) fn rebuild(
             .then(|| path(name))
     };
     let (mut images, mut seen, mut last_commit) = (Images::new(&path_of), BTreeSet::new(), 0);
+    let finished = plan.finished()?;
     let bar = progress("", "replaying {msg}: {bytes}");
     for (place, name) in plan.files.iter().enumerate() {
         bar.set_message(format!("file {} of {}", place + 1, plan.files.len()));
         let file = timeline.open(name).map_err(refused)?;
         entry.timeline = file.trailer.timeline;
-        let before_base = (place == 0).then(|| file.trailer.last.commit_time().unwrap_or(0));
-        let replayed = file.replay(Some(&mut images), &mut |index, commit: &Commit| {
-            if index <= plan.index {
-                bar.inc(commit.size());
-                last_commit = before_base.unwrap_or(commit.time);
-                match commit.is_deletion {
-                    true => seen.remove(&commit.name),
-                    false => seen.insert(commit.name.clone()),
-                };
+        let before_base = (place == 0).then(|| file.trailer.commit_time().unwrap_or(0));
+        let mut write = |name: &[u8], change: Change<'_>| {
+            if let Change::Page(_, page) = change {
+                bar.inc(page.len() as u64);
             }
-            index <= plan.index
+            images.change(name, change).map(drop)
+        };
+        let replayed = file.replay(plan.index, &finished, &mut write, &mut |commit| {
+            last_commit = before_base.unwrap_or(commit.time);
+            match commit.is_deletion {
+                true => seen.remove(commit.name),
+                false => seen.insert(commit.name.to_vec()),
+            };
+            true
         });
         replayed.map_err(|error| match error.downcast::<Error>() {
             Ok(error) if error.kind() == ErrorKind::Store => refused(format!(

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use quorate::dqlite::copies::archive::Trailer;
-use quorate::dqlite::copies::feed::{Batch, Part, Position};
+use quorate::ErrorKind;
+use quorate::dqlite::copies::archive::{Parts, Trailer};
+use quorate::dqlite::copies::feed::{Batch, Piece, Position};
 
 use super::draft::Draft;
 use super::layout::{IDLE_INTERVAL, Kind, Name, Timeline};
@@ -61,6 +62,11 @@ impl End {
             trailer: Trailer {
                 previous,
                 after,
+                parts: Parts {
+                    has_any: false,
+                    before: self.trailer.parts.behind,
+                    ..self.trailer.parts
+                },
                 ..self.trailer.clone()
             },
             complete_at: self.complete_at,
@@ -118,8 +124,8 @@ impl Recorder {
         }
     }
 
-    /// Begins a timeline at the last entry of the leader. Its first file must be a base backup. `origin` has the fields that the
-    /// leader does not tell.
+    /// Begins a timeline at the last entry of the leader. Its first file must be a base backup, so `batch` has pinned the
+    /// databases. `origin` has the fields that the leader does not tell.
     pub(super) fn begin(
         archive: &Path,
         number: u64,
@@ -216,6 +222,20 @@ impl Recorder {
         self.draft.is_some()
     }
 
+    /// Reports whether a transaction in parts is unfinished. No base backup can be taken then.
+    pub(super) fn is_amid_parts(&self) -> bool {
+        self.open.trailer.parts.behind.exists()
+    }
+
+    /// Reports whether each part of a transaction in an answer follows the one before.
+    pub(super) fn can_add(&self, batch: &Batch<'_>) -> bool {
+        let mut unfinished = self.open.trailer.parts.behind;
+        let mut entries = (self.open.name.index + 1..).zip(&batch.pieces);
+        entries.all(|(index, piece)| {
+            (piece.commit.as_ref()).is_none_or(|commit| unfinished.pass(index, commit).is_ok())
+        })
+    }
+
     /// Adds the answer to a request that was sent at this instant. Reports whether it reaches the leader's last entry.
     pub(super) fn add(&mut self, batch: &Batch<'_>, asked: Instant) -> Result<bool, Stop> {
         let expected = self.clock.replace((Time(batch.now), asked));
@@ -224,8 +244,8 @@ impl Recorder {
             .jump
             .or(latest.filter(|latest| Time(batch.now) > *latest));
         self.open.trailer.leader_term = batch.term;
-        for part in &batch.parts {
-            self.add_part(part).inspect_err(|_| self.discard())?;
+        for piece in &batch.pieces {
+            self.add_piece(piece).inspect_err(|_| self.discard())?;
         }
         let is_complete = self.open.name.index == batch.applied;
         if is_complete {
@@ -246,31 +266,38 @@ impl Recorder {
         Ok(is_complete)
     }
 
-    fn add_part(&mut self, part: &Part<'_>) -> Result<(), Stop> {
+    fn add_piece(&mut self, piece: &Piece<'_>) -> Result<(), Stop> {
         let index = self.open.name.index + 1;
-        if let Some(time) = part.time {
-            // A large commit may be the accident, and may never arrive. The moment before it is kept anyway.
-            if (part.bytes.len() as u64) < part.size {
-                self.advance(Time(time - 1))?;
+        if let Some(commit) = &piece.commit {
+            // A large commit may be the accident, and may never arrive. The moment before it is kept anyway. Later parts need no
+            // file each, unless other commits lie between them.
+            let is_large = (piece.bytes.len() as u64) < piece.size;
+            let is_due = commit.is_whole()
+                || self.open.trailer.commit_time() != self.sealed.trailer.commit_time()
+                || self.sealed_at.elapsed() >= BUSY_INTERVAL;
+            if commit.begins_parts() || is_large && is_due {
+                self.advance(Time(commit.time - 1))?;
                 self.seal()?;
             }
-            self.advance(Time(time))?;
-            self.open.trailer.last.time = time;
+            self.advance(Time(commit.time))?;
+            (self.open.trailer.pass(index, commit))
+                .map_err(Stop::cannot(ErrorKind::Protocol, "archive the log"))?;
         }
-        if part.size > 0 {
+        if piece.size > 0 {
             let draft = match &mut self.draft {
                 Some(draft) => draft,
                 none => none.insert(Draft::new(&self.timeline, "commits")?),
             };
-            draft.add(part.time.map(|_| (index, part.size)), part.bytes)?;
+            let start = piece.commit.as_ref().map(|_| (index, piece.size));
+            draft.add(start, piece.bytes)?;
         }
-        self.offset += part.bytes.len() as u64;
-        if self.offset == part.size {
+        self.offset += piece.bytes.len() as u64;
+        if self.offset == piece.size {
             self.offset = 0;
             self.open.name.index = index;
             self.open.trailer.last = Position {
                 index,
-                term: part.term,
+                term: piece.term,
                 ..self.open.trailer.last
             };
         }

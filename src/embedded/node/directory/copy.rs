@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::dqlite::copies::image::Images;
+use crate::dqlite::copies::parts::Change;
 use crate::embedded::node::directory::files::{is_written_by_node, names, unreadable};
 use crate::embedded::node::directory::holder;
 use crate::embedded::node::directory::marks::{Mark, Marks};
@@ -130,8 +131,10 @@ fn copy(
         return Err(salvage::refusal(directory, &survey.damage));
     }
     let (mut images, mut done) = (Images::new(&path_of), 0);
-    replay(directory, &survey, &mut |name, number, page| {
-        if images.put(name, number, page)? {
+    replay(directory, &survey, &mut |name, change| {
+        if images.change(name, change)?
+            && let Change::Page(_, page) = change
+        {
             done += page.len() as u64;
             progress(done);
         }
