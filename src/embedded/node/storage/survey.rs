@@ -179,10 +179,7 @@ impl Survey {
     /// Reports whether the files that are whole have every entry, and the term: only snapshots are damaged, or segments that one has.
     pub(crate) fn loses_nothing(&self) -> bool {
         let snapshots = self.listing.snapshots.iter().flat_map(|one| one.names());
-        // The open segments follow the last closed one.
-        let is_spare =
-            |one: &&Closed| one.last <= self.snapshot_index() && one.last < self.closed_end();
-        let segments = self.listing.closed.iter().filter(is_spare);
+        let segments = (self.listing.closed.iter()).filter(|one| self.is_spare(one));
         let spare = Vec::from_iter(snapshots.chain(segments.map(|one| one.name())));
         self.damage
             .iter()
@@ -245,6 +242,11 @@ impl Survey {
         last.map_or(self.known_end, |closed| closed.last)
     }
 
+    /// Reports whether the snapshot has all entries of a segment, and that is not the last closed one, which the open ones follow.
+    fn is_spare(&self, closed: &Closed) -> bool {
+        closed.last <= self.snapshot_index() && closed.last < self.closed_end()
+    }
+
     /// Finds the newest whole snapshot. Returns the files that newer ones lack: libdqlite passes over these snapshots,
     /// which matters only if the log does not reach back to an older one.
     fn read_snapshots(&mut self, directory: &Path, seal: &Seal) -> Result<Vec<Damage>> {
@@ -286,9 +288,8 @@ impl Survey {
             let file = closed.name();
             // libdqlite drops the last closed segment if it is damaged, and fails for any other.
             let is_covered = closed.last < self.snapshot_index().min(self.closed_end());
-            let is_spare = closed.last <= self.snapshot_index() && closed.last < self.closed_end();
             if is_covered && seal.has(directory, &file)
-                || is_spare && seal.is_too_large(directory, &file)
+                || self.is_spare(&closed) && seal.is_too_large(directory, &file)
             {
                 continue;
             }
