@@ -142,7 +142,7 @@ impl Load<'_> {
 
 pub(super) fn lost_each_time() -> Error {
     let message = "the leader was lost at each attempt of a restore: check the logs of the nodes, and their free disk space \
-        and memory. Data that exceeds the memory needs storage=disk; for a directory, restore into dqlite:///DIRECTORY/?storage=disk";
+        and memory. With storage=memory, all data has to fit in that";
     Error::new(ErrorKind::Node, message)
 }
 

@@ -10,18 +10,16 @@ use crate::dqlite::channel::Channel;
 use crate::dqlite::cluster::ClusterClient;
 use crate::dqlite::copies::link::select;
 use crate::dqlite::copies::load::{
-    ATTEMPTS, BUSY, PAGE_SIZE, Page, Pages, exec, lost_each_time, open, schema_version, set_header,
-    used,
+    ATTEMPTS, BUSY, Page, Pages, exec, lost_each_time, open, schema_version, set_header, used,
 };
 use crate::dqlite::probe::within;
-use crate::dqlite::wire::WORD;
-use crate::dqlite::wire::extensions::{COPY_LOAD, COPY_STAGE, LARGEST_ENTRY, THE_STAGED};
+use crate::dqlite::wire::extensions::{COPY_LOAD, COPY_STAGE, THE_STAGED};
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
 
 /// The pages of one request.
-const STEP: usize = 512;
+const STEP: u32 = 512;
 /// A leader that takes longer for a step is looked up again. The commit has more time for each page: 4 MB/s.
 const PATIENCE: Duration = Duration::from_secs(15);
 const FOR_PAGE: Duration = Duration::from_millis(1);
@@ -29,6 +27,8 @@ const FOR_PAGE: Duration = Duration::from_millis(1);
 const CHANGES: u32 = 1 << 16;
 /// `SQLITE_MISUSE`, with which an earlier engine answers an action that it lacks.
 const UNKNOWN_ACTION: i32 = 21;
+/// `SQLITE_TOOBIG`: the pages do not fit one entry, and the leader cannot send them in parts.
+const TOO_LARGE: i32 = 18;
 
 pub(crate) struct Replacement<'a> {
     pub(crate) client: &'a ClusterClient,
@@ -49,9 +49,6 @@ struct Versions {
 impl Replacement<'_> {
     /// Tells `progress` how many pages it has sent. Fails with [`ErrorKind::Unsupported`] if the leader cannot take them at once.
     pub(crate) fn run(&self, progress: impl FnMut(u32)) -> Result<()> {
-        if u64::from(self.count) * (PAGE_SIZE + WORD) as u64 > LARGEST_ENTRY {
-            return Err(unsupported("the file is too large for one commit of 2 GiB"));
-        }
         let (attempts, in_doubt, progress) =
             (Cell::new(0), Cell::new(None), RefCell::new(progress));
         let attempt = |channel: &mut Channel, call: &Call<'_>| {
@@ -122,11 +119,11 @@ impl Replacement<'_> {
         if !channel.has_own_engine() {
             return Err(too_old());
         }
-        let numbers: Vec<_> = used(1..self.count + 1).collect();
-        let mut total = numbers.len() as u64;
-        for step in numbers.chunks(STEP) {
+        let mut total = used(1..self.count + 1).count() as u64;
+        for start in (1..=self.count).step_by(STEP as usize) {
+            let last = self.count.min(start.saturating_add(STEP - 1));
             let (mut pages, mut digest) = (Pages::default(), 0);
-            for &number in step {
+            for number in used(start..last + 1) {
                 let mut page = (self.read)(number)?;
                 if number == 1 {
                     set_header(&mut page, self.count, version);
@@ -141,6 +138,9 @@ impl Replacement<'_> {
                 let error = channel.unexpected("COPY");
                 return Err(match error.code() {
                     Some(UNKNOWN_ACTION) => too_old(),
+                    Some(TOO_LARGE) => unsupported(
+                        "a file of more than 2 GiB needs a leader with storage=disk, and quorate 0.7 or later on all nodes",
+                    ),
                     _ => error,
                 });
             }
@@ -148,7 +148,7 @@ impl Replacement<'_> {
                 let message = "pages were damaged on their way to the leader: check the network, and try again";
                 return Err(Error::new(ErrorKind::Protocol, message));
             }
-            progress(step[step.len() - 1]);
+            progress(last);
         }
         Ok(())
     }

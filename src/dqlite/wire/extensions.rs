@@ -26,7 +26,6 @@ from_header! {
     COPY_LOAD: u64,
     COPY_STAGE: u64,
     THE_STAGED: u64,
-    LARGEST_ENTRY: u64,
 }
 
 from_header! {
