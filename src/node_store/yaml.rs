@@ -92,7 +92,11 @@ impl YamlNodeStore {
     /// Reads the file and decodes its text.
     fn load<T>(&self, decode: fn(&str) -> yaml_serde::Result<T>) -> Result<T> {
         let text = self.read().map_err(|error| self.failed("read", error))?;
-        decode(&text).map_err(|error| {
+        self.decoded(decode(&text))
+    }
+
+    fn decoded<T>(&self, result: yaml_serde::Result<T>) -> Result<T> {
+        result.map_err(|error| {
             let message = format!("{}: {error}; {FORM}", self.path.display());
             Error::new(ErrorKind::Store, message).with_source(error)
         })
@@ -123,6 +127,33 @@ impl NodeStore for YamlNodeStore {
         }
         self.save(&nodes.iter().map(encode).collect())
     }
+}
+
+/// Reads a list of nodes whose last line may be a note that begins with `prefix`. Returns the rest of that line too.
+pub(crate) fn nodes_and_note(path: &Path, prefix: &str) -> Result<(Vec<NodeInfo>, Option<String>)> {
+    let store = YamlNodeStore {
+        path: path.to_owned(),
+    };
+    let text = store.read().map_err(|error| store.failed("read", error))?;
+    let lines = text.trim_end();
+    let (before, last) = lines.rsplit_once('\n').unwrap_or(("", lines));
+    let note = last.strip_prefix(prefix);
+    let nodes = store.decoded(decode(note.map_or(&text, |_| before)))?;
+    Ok((nodes, note.map(str::to_owned)))
+}
+
+/// Writes the file that [`nodes_and_note`] reads.
+pub(crate) fn set_nodes_and_note(path: &Path, nodes: &[NodeInfo], line: &str) -> Result<()> {
+    let store = YamlNodeStore {
+        path: path.to_owned(),
+    };
+    let list = match nodes {
+        [] => Ok(String::new()),
+        _ => yaml_serde::to_string(&Value::from_iter(checked(nodes)?.iter().map(encode)))
+            .map_err(io::Error::other),
+    };
+    list.and_then(|list| replace_file(path, format!("{list}{line}\n").as_bytes()))
+        .map_err(|error| store.failed("write", error))
 }
 
 /// Reads the node in the file at `path`, such as go-dqlite's `info.yaml`: a map, like one item of a store's list.

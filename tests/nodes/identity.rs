@@ -124,6 +124,38 @@ fn a_directory_without_a_record_is_identified_by_its_log() {
 }
 
 #[test]
+fn a_directory_states_its_format_and_one_of_a_later_release_is_refused() {
+    let place = Place::new();
+    let (record, node) = (place.path().join("quorate-node.yaml"), || {
+        place.node(1, &place.address)
+    });
+    place.run(node());
+    let text = fs::read_to_string(&record).unwrap();
+    let (owner, format) = text.trim_end().rsplit_once('\n').unwrap();
+    assert!(format.starts_with("- ID: format 9 "), "{text}");
+    // That of an earlier release, and that of a directory without an owner.
+    for earlier in [owner, format] {
+        fs::write(&record, earlier).unwrap();
+        assert_eq!(
+            quorate::dqlite::node::inspect(place.path()).unwrap().damage,
+            []
+        );
+        place.run(node());
+        assert_eq!(fs::read_to_string(&record).unwrap(), text);
+    }
+    let later = text.replace("format 9", "format 10");
+    fs::write(&record, &later).unwrap();
+    let salvaged = quorate::dqlite::node::salvage(place.path());
+    for error in [node().start().err().unwrap(), salvaged.unwrap_err()] {
+        assert!(
+            error.message().contains("format 10 of a later release"),
+            "{error}"
+        );
+    }
+    assert_eq!(fs::read_to_string(&record).unwrap(), later);
+}
+
+#[test]
 fn the_records_of_go_dqlite_are_used() {
     let place = Place::new();
     fs::create_dir(place.path()).unwrap();

@@ -86,7 +86,7 @@ pub(super) fn of_nodes(named: Option<&Path>) -> Vec<Local> {
     let mut paths = locked_directories();
     paths.extend(named.clone().filter(|path| !paths.contains(path)));
     let local = |path: PathBuf| {
-        let address = addresses_in(&path.join("quorate-node.yaml")).pop()?;
+        let address = node::copy::recorded_address(&path)?;
         let is_named = Some(&path) == named.as_ref();
         Some(Local {
             path,

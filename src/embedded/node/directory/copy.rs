@@ -52,6 +52,11 @@ pub fn network_address(directory: &Path) -> Result<Option<String>> {
     Ok(address.filter(|address| !address.starts_with('@')))
 }
 
+/// Returns the address with which a node of this library has last run in a directory, be that an abstract socket.
+pub fn recorded_address(directory: &Path) -> Option<String> {
+    Some(identity::recorded(directory).ok()??.address)
+}
+
 /// Returns the term of the node of a directory, or 0 if that cannot be read.
 pub(crate) fn stored_term(directory: &Path) -> u64 {
     let read = |name| Some(Metadata::decode(&fs::read(directory.join(name)).ok()?)?.term);

@@ -3,16 +3,22 @@
 //! Two processes that run with the same id could both vote in an election. A directory therefore records its owner
 //! once its node has started. For a directory that was made without this library, other records are read: go-dqlite
 //! writes the same in `info.yaml`, and the log has the nodes of the cluster.
+//!
+//! The last line of the record states the format of the directory. Each release reads the record before it changes a file, and those up
+//! to 0.6 know no formats. So the line is a node whose id is a text: they refuse that, and quote it.
 
 use std::path::Path;
 
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::files::{has_log, is_empty_file, refuse};
+use crate::embedded::node::storage::format::DIRECTORY_FORMAT;
 use crate::embedded::node::storage::survey::Damage;
 use crate::embedded::node::storage::{listing, repair};
 use crate::embedded::node::transport::address::Address;
 use crate::error::{Error, ErrorKind, Result};
-use crate::node_store::yaml::{YamlNodeStore, one_node, set_one_node};
+use crate::node_store::yaml::{
+    YamlNodeStore, nodes_and_note, one_node, set_nodes_and_note, set_one_node,
+};
 use crate::node_store::{NodeInfo, NodeStore};
 
 /// The id of a node that starts a cluster. A new data directory is set up with this node as the only voter. Every
@@ -22,8 +28,10 @@ pub const BOOTSTRAP_ID: u64 = 1;
 /// The other id that starts a cluster: the hash that go-dqlite and the original driver give their first node.
 pub const BOOTSTRAP_ID_HASHED: u64 = 0x2dc1_7185_8c31_55be;
 
-/// The file in which this library records the owner: a list with one node, in the format of [`YamlNodeStore`].
+/// The file in which this library records the owner: a list with one node, in the format of [`YamlNodeStore`], and the format.
 const OWN: &str = "quorate-node.yaml";
+/// The line with the format begins so. Its number and a space follow.
+const FORMAT_LINE: &str = "- ID: format ";
 /// The file in which go-dqlite's `app` records the owner: a map with `ID`, `Address` and `Role`.
 const GO_DQLITE: &str = "info.yaml";
 /// The file in which an app of either library keeps the nodes of the cluster.
@@ -36,6 +44,7 @@ pub(crate) const RECORDS: [&str; 3] = [OWN, GO_DQLITE, CLUSTER];
 /// Fails if the data in `directory` belongs to a node other than `id` at `address`. `moved` allows another address.
 pub(crate) fn check(directory: &Directory, id: u64, address: &str, moved: bool) -> Result<()> {
     let path = directory.path();
+    check_format(path)?;
     let Some(owner) = owner(path, id)? else {
         return Ok(());
     };
@@ -43,10 +52,11 @@ pub(crate) fn check(directory: &Directory, id: u64, address: &str, moved: bool) 
     if is_owner || was_given_to(path, id, address)? {
         return Ok(());
     }
-    let mut records = [OWN, GO_DQLITE].into_iter();
-    let source = records
-        .find(|name| path.join(name).exists())
-        .unwrap_or("its log");
+    let source = match recorded(path)? {
+        Some(_) => OWN,
+        None if path.join(GO_DQLITE).exists() => GO_DQLITE,
+        None => "its log",
+    };
     let its = format!(
         "the data directory {} belongs to node {} at {}, not to node {id} at {address}, according to {source}",
         path.display(),
@@ -73,7 +83,43 @@ fn was_given_to(directory: &Path, id: u64, address: &str) -> Result<bool> {
 
 /// Records that the data in `directory` belongs to node `id` at `address`.
 pub(crate) fn note(directory: &Directory, id: u64, address: &str) -> Result<()> {
-    YamlNodeStore::open(directory.path().join(OWN))?.set(&[NodeInfo::voter(id, address)])
+    write(directory.path(), Some(NodeInfo::voter(id, address)))
+}
+
+/// Records that a directory has today's format. Its owner stays as it is.
+pub(crate) fn note_format(directory: &Path) -> Result<()> {
+    write(directory, recorded(directory)?)
+}
+
+fn write(directory: &Path, owner: Option<NodeInfo>) -> Result<()> {
+    if read(directory)? == (owner.clone(), Some(DIRECTORY_FORMAT)) {
+        return Ok(());
+    }
+    let line =
+        format!("{FORMAT_LINE}{DIRECTORY_FORMAT} of this directory needs quorate 0.7 or later");
+    set_nodes_and_note(&directory.join(OWN), owner.as_slice(), &line)
+}
+
+/// Returns the owner and the format, as far as they are recorded.
+fn read(directory: &Path) -> Result<(Option<NodeInfo>, Option<u32>)> {
+    let (nodes, line) = nodes_and_note(&directory.join(OWN), FORMAT_LINE)?;
+    let format = line.and_then(|line| line.split(' ').next()?.parse().ok());
+    Ok((nodes.into_iter().next(), format))
+}
+
+/// Fails if a later release has written the directory. A record that cannot be read is [damage](damaged_records).
+pub(crate) fn check_format(directory: &Path) -> Result<()> {
+    match read(directory) {
+        Ok((_, Some(format))) if format > DIRECTORY_FORMAT => {
+            let message = format!(
+                "the data directory {} has the format {format} of a later release of quorate: use that release, or restore a backup \
+                 into a new directory",
+                directory.display()
+            );
+            Err(Error::new(ErrorKind::Node, message))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Removes that record, from a directory without data.
@@ -101,18 +147,18 @@ pub(crate) fn renew(directory: &Directory, nodes: &[NodeInfo]) -> Result<()> {
     // This comes last: after an interruption, only this record may have an older address than the other.
     match recorded.and_then(own) {
         Some(own) if nodes.len() == 1 => note(directory, own.id, &own.address),
-        _ => repair::remove(path, OWN),
+        _ => write(path, None),
     }
 }
 
 /// Returns the node that this library has recorded in the directory.
 pub(crate) fn recorded(directory: &Path) -> Result<Option<NodeInfo>> {
     let path = directory.join(OWN);
-    let recorded = YamlNodeStore::open(&path)?.get()?;
-    if recorded.is_empty() && path.exists() && !is_empty_file(&path) {
+    let (owner, format) = read(directory)?;
+    if owner.is_none() && format.is_none() && path.exists() && !is_empty_file(&path) {
         refuse(directory, vec![OWN.into()])?;
     }
-    Ok(recorded.into_iter().next())
+    Ok(owner)
 }
 
 /// Like [`recorded`], but also for a directory that only go-dqlite has used.
@@ -200,6 +246,8 @@ pub(crate) fn damaged_records(directory: &Path, members: &[NodeInfo]) -> Vec<Dam
         // Beside a plain node, this file may be the user's.
         _ if name == CLUSTER && !is_app => None,
         Ok(None) if !directory.join(name).exists() || is_empty_file(&directory.join(name)) => None,
+        // It has only the format.
+        Ok(None) if name == OWN => None,
         Ok(Some(node)) if node.id != 0 || name == CLUSTER => Some(node),
         _ => {
             damage.push(Damage::new(name, "does not describe a node"));

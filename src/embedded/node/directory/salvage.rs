@@ -129,6 +129,9 @@ pub(crate) fn apply(directory: &Path, survey: &Survey, records: &[Damage]) -> Re
     for record in records {
         repair::remove(directory, &record.file)?;
     }
+    if !records.is_empty() {
+        identity::note_format(directory)?;
+    }
     if survey.damage.is_empty() {
         return Ok(copy);
     }

@@ -105,6 +105,8 @@ impl NodeBuilder {
             };
             if is_new {
                 election::mark(directory.path())?;
+            } else {
+                identity::note_format(directory.path())?;
             }
             let callbacks = Callbacks {
                 filter: Arc::new(startup.guard(&own, self.logger.clone())?),

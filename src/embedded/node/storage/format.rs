@@ -12,7 +12,10 @@ use crate::dqlite::copies::pages::{read_text, read_word};
 use crate::embedded::node::storage::checksum;
 use crate::node_store::{NodeInfo, NodeRole};
 
-/// The number of the format, with which segments, metadata and uncompressed snapshots begin.
+/// The format of a data directory as a whole, which [its record](crate::embedded::node::directory::identity) states. Those up to 8 state
+/// none. From 9 on, the log may have transactions in parts, which an earlier release would apply as they come.
+pub(crate) const DIRECTORY_FORMAT: u32 = 9;
+/// raft's number of the format, with which segments, metadata and uncompressed snapshots begin.
 pub(crate) const FORMAT: [u8; 8] = 1u64.to_le_bytes();
 /// The first bytes of a compressed snapshot (LZ4's frame format).
 pub(crate) const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];

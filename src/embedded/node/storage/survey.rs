@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::Path;
 
 use crate::embedded::node::directory::files::{unreadable, unrecognised};
+use crate::embedded::node::directory::identity::check_format;
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run, whole_end};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
@@ -110,6 +111,7 @@ impl Survey {
 
     /// Likewise, but leaves out the snapshot and the segments before it, as far as they are sealed.
     pub(crate) fn trusting(directory: &Path, seal: &Seal) -> Result<Survey> {
+        check_format(directory)?;
         // In this order, the log of a node that runs is not behind its record.
         let record = Record::read(directory);
         let listing = Listing::of(directory)?;
