@@ -106,13 +106,13 @@ power-programs: engine faults-judge
 	$(DEBUG_BUILD)
 
 test-power-cluster: power-programs
-	$(POWER) --seed $(SEED) --lives cluster crowd rot
+	$(POWER) --seed $(SEED) --lives cluster crowd rot cluster-parts
 
 test-power-xfs test-power-btrfs: power-programs
 	$(POWER) --seed $(SEED) --file-system $(@:test-power-%=%) --cuts 30
 
 test-power-single: power-programs
-	$(POWER) --seed $(SEED) --lives alone embedded restore convert
+	$(POWER) --seed $(SEED) --lives alone embedded restore convert parts
 	$(POWER) --lives alone --operations write --no-sync '*/open-*'
 	$(POWER) --lives embedded --operations write --no-sync '*/open-*'
 	$(POWER) --lives alone --operations create --no-sync '*/.quorate-*.tmp'
@@ -121,13 +121,13 @@ test-power-single: power-programs
 test-power-quick: faults-judge
 	@scripts/install-deps.sh power
 	$(DEBUG_BUILD)
-	printf '%s\n' 'cluster convert' 'alone embedded' 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
+	printf '%s\n' 'cluster convert' 'alone embedded parts' 'rot restore crowd' | xargs -L 1 -P 3 $(POWER) --cuts 1 --lives
 
 # Continuous backup and point-in-time recovery: tests/archive/README.md.
 .PHONY: test-archive test-archive-brief archive-campaign test-offsite
 test-archive: engine
 test-archive-brief: PYTEST = -k 'commands_of_the_manual or each_moment_and_its_parts or wait_behind \
-	or any_machine or keeps_off and False-False or is_resumed or list_of_nodes'
+	or any_machine or keeps_off and False-False or is_resumed or list_of_nodes or time_of_its_last_part'
 test-archive test-archive-brief:
 	@scripts/install-deps.sh python
 	@scripts/install-deps.sh archive

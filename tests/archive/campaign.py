@@ -43,7 +43,7 @@ class Site(Nodes):
         self.network = Network(4)
         # An unmount has to reach the namespace of each node.
         run("mount", "--make-shared", "-t", "tmpfs", "tmpfs", top)
-        super().__init__(top, len(NODES))
+        super().__init__(top, len(NODES), ["--storage", "disk"])
         for machine in [*NODES, ARCHIVER]:
             (top / str(machine)).mkdir()
             run("mkfs.ext4", "-q", top / f"{machine}.image", "1G")

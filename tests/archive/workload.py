@@ -12,6 +12,9 @@ from datetime import datetime
 
 from archives import DELETE_DATABASE, causes, digest, now, quorate
 
+# isort: split
+import sheets
+
 # The seconds for which one commit is tried.
 PATIENCE = 120
 
@@ -41,6 +44,8 @@ class Workload:
             "alter table": (3, f"ALTER TABLE {table} ADD COLUMN c{step} DEFAULT {step}"),
             "create index": (2, f"CREATE INDEX i{step} ON {table} (id, length(body))"),
             "large": (0.5, "CREATE TABLE large AS SELECT zeroblob(2500000); DROP TABLE large"),
+            "parts": (2, f"{sheets.TABLE}; {sheets.write(step + 1)}"),
+            "drop parts": (4, "DROP TABLE IF EXISTS sheet"),
             "vacuum": (3, "VACUUM"),
             "delete database": (1, DELETE_DATABASE),
         }

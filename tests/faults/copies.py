@@ -17,25 +17,25 @@ from dqlite_testing.wire import ask_once
 CATCHING_UP, SILENCE = 60.0, 10.0
 
 
-def rows_of(address: str) -> list[str] | None:
+def rows_of(address: str, name: str) -> list[str] | None:
     """Return the content of a node's own copy, or None if it sends none."""
-    files = ask_once(address, SILENCE, lambda client: client.dump("test"))
+    files = ask_once(address, SILENCE, lambda client: client.dump(name))
     if not files:
         return None
     with tempfile.TemporaryDirectory() as folder:
-        for name, content in files.items():
-            Path(folder, Path(name).name).write_bytes(content)
-        with closing(sqlite3.connect(Path(folder, "test"))) as database:
+        for file, content in files.items():
+            Path(folder, Path(file).name).write_bytes(content)
+        with closing(sqlite3.connect(Path(folder, name))) as database:
             return list(database.iterdump())
 
 
-def await_equal(servers: Dqlite) -> tuple[bool, str]:
+def await_equal(servers: Dqlite, name: str) -> tuple[bool, str]:
     """Wait until all voters and stand-bys have the same rows; a spare gets none. Return whether they have, and their sizes."""
     began = time.monotonic()
     while True:
         roles, running = servers.members(), (index for index in range(servers.count) if servers.processes[index] is not None)
         replicas = [index for index in running if roles.get(servers.node_id(index)) in ("voter", "stand-by")]
-        copies = {servers.node_id(index): rows_of(servers.address(index)) for index in replicas}
+        copies = {servers.node_id(index): rows_of(servers.address(index), name) for index in replicas}
         first = next(iter(copies.values()), None)
         are_equal = len(copies) > 1 and first is not None and all(copy == first for copy in copies.values())
         seconds = time.monotonic() - began

@@ -34,6 +34,8 @@ On the engine, each fault waits for a moment at which several writes are open, a
     missed    no fault has met several open writes, or no commit was shared
     diverged  a voter or stand-by whose own copy still differs a minute after the clients have ended
 
+There another database gets a transaction of 9 MB each second, which goes in parts. None may be `torn` or `lost`.
+
 With `--repeat-unknown` the client in Python repeats calls that may have been applied, which the campaign must find.
 
 With `--linearizable` the clients have `consistency=linearizable`. On Picodata that refuses a query of several buckets, so they
@@ -70,6 +72,7 @@ import copies
 from checker import RECOVERY, Checker, Found, calls, is_writing
 from commits import SEVERAL
 from dqlite_testing import is_stock
+from large import DATABASE, Large
 from network import Network
 from resources import Resources, grew
 from schedule import carry_out
@@ -156,6 +159,8 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
         resources.start()
         counted = servers if isinstance(servers, Dqlite) and not is_stock() else None
         open_writes: list[int] = []
+        if large := Large(counted) if counted else None:
+            large.start()
 
         def aim() -> None:
             if counted:
@@ -173,9 +178,17 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
                 journal.write_text(re.sub(r"(?m)^(begin\tmany\t.*\nend\tunknown)=[\w-]+", r"\1", journal.read_text()))
         applied, not_applied = settle(url, directory, arguments)
         checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE, servers.has_transactions)
-        are_equal, replicas = copies.await_equal(counted) if counted else (True, "")
-        if not are_equal:
-            checker.fault("diverged", replicas)
+        if large:
+            large.finish()
+            for kind, text in large.faults:
+                checker.fault(kind, text)
+        replicas = []
+        if counted:
+            for name in "test", DATABASE:
+                are_equal, sizes = copies.await_equal(counted, name)
+                replicas.append(f"{name}: {sizes}")
+                if not are_equal:
+                    checker.fault("diverged", replicas[-1])
     finally:
         for client in clients.values():
             client.kill()
@@ -203,7 +216,9 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
     print("  faults:", ", ".join(f"{name} {count}" for name, count in sorted(faults.items())))
     if commits:
         print(f"  {amid} of {len(open_writes)} faults amid several open writes, at most {max(open_writes)}; {commits}")
-        print(f"  {replicas}")
+        print("".join(f"  {line}\n" for line in replicas), end="")
+    if large:
+        print(f"  {large.count} of {large.sent} large transactions were acknowledged")
     for language, (_, after) in used.items():
         print(f"  {language}: {after.descriptors:.0f} descriptors, {after.threads:.0f} threads, {after.memory:.0f} MiB")
     for example in checker.examples:

@@ -16,6 +16,8 @@ use rustix::process::Signal;
 type Files = BTreeMap<String, Vec<u8>>;
 
 const ROWS: i64 = 30;
+/// The rows of the table `large`, of a page each. With `storage=disk`, they go in three parts.
+const PAGES: i64 = 2200;
 
 fn read(path: &Path) -> Files {
     let entries = fs::read_dir(path).unwrap().map(Result::unwrap);
@@ -40,18 +42,40 @@ fn write(files: &Files) -> TempDir {
 
 /// Writes the rows in three sessions. Returns the files as a kill would have left them, and after the last close.
 fn directory_with_rows(snapshot_threshold: u32) -> (Files, Files) {
+    directory_with(snapshot_threshold, false)
+}
+
+/// With `has_parts`, the last row of each session also replaces all of the table `large`.
+fn directory_with(snapshot_threshold: u32, has_parts: bool) -> (Files, Files) {
     let directory = TempDir::new();
     let address = format!("@quorate-{:016x}", fastrand::u64(..));
     let mut killed = Files::new();
     for session in 0..3 {
         let app = App::builder(directory.path()).address(&address);
         let app = app.node(|node| node.snapshot_params(snapshot_threshold, snapshot_threshold));
+        let app = app.node(|node| {
+            if has_parts {
+                node.storage("disk")
+            } else {
+                node
+            }
+        });
         let app = app.start().unwrap();
         let pool = app.open("main").unwrap();
         let bounded = pool.within(DEADLINE);
         bounded
             .exec("CREATE TABLE IF NOT EXISTS t (n)", ())
             .unwrap();
+        if has_parts && session == 0 {
+            let tables = format!(
+                "BEGIN; CREATE TABLE large (id INTEGER PRIMARY KEY, filling); \
+                 CREATE TRIGGER fill AFTER INSERT ON t WHEN new.n % {} = 0 BEGIN REPLACE INTO large \
+                 SELECT key, printf('%03900d', new.n) FROM json_each('[0' || replace(hex(zeroblob({PAGES} - 1)), '00', ',0') || ']'); \
+                 END; COMMIT",
+                ROWS / 3
+            );
+            bounded.exec(&tables, ()).unwrap();
+        }
         for row in 1..=ROWS / 3 {
             bounded
                 .exec("INSERT INTO t VALUES (?)", (session * ROWS / 3 + row,))
@@ -72,6 +96,20 @@ fn rows(path: &Path) -> quorate::Result<i64> {
     let (count, sum): (i64, i64) =
         bounded.query_row("SELECT count(*), coalesce(sum(n), 0) FROM t", ())?;
     assert_eq!(sum, count * (count + 1) / 2);
+    let (has_large,): (bool,) = bounded.query_row(
+        "SELECT count(*) FROM sqlite_master WHERE name = 'large'",
+        (),
+    )?;
+    if has_large {
+        let last = count - count % (ROWS / 3);
+        let pages = if last > 0 { PAGES } else { 0 };
+        let sql =
+            "SELECT count(*), count(*) FILTER (WHERE filling = printf('%03900d', ?)) FROM large";
+        assert_eq!(
+            bounded.query_row::<(i64, i64)>(sql, (last,))?,
+            (pages, pages)
+        );
+    }
     pool.close()?;
     Ok(count)
 }
@@ -107,9 +145,9 @@ fn open_or_salvage(files: &Files, name: &str, what: &str) -> Option<i64> {
     Some(count)
 }
 
-fn damage_each_file(snapshot_threshold: u32) {
+fn damage_each_file(snapshot_threshold: u32, has_parts: bool) {
     let rounds = std::env::var("QUORATE_DAMAGE_ROUNDS").map_or(1, |text| text.parse().unwrap());
-    let (_, whole) = directory_with_rows(snapshot_threshold);
+    let (_, whole) = directory_with(snapshot_threshold, has_parts);
     let mut random = fastrand::Rng::with_seed(quorate_testing::seed(29));
     let mut results = Vec::new();
     for _ in 0..rounds {
@@ -147,12 +185,17 @@ fn damage_each_file(snapshot_threshold: u32) {
 
 #[test]
 fn each_file_of_a_log_is_damaged() {
-    damage_each_file(1024);
+    damage_each_file(1024, false);
 }
 
 #[test]
 fn each_file_of_a_log_with_snapshots_is_damaged() {
-    damage_each_file(12);
+    damage_each_file(12, false);
+}
+
+#[test]
+fn each_file_of_a_log_with_transactions_in_parts_is_damaged() {
+    damage_each_file(1024, true);
 }
 
 #[test]

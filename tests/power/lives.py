@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import probe
+import sheets
 from commits import MONITOR_PORT, Commits
 from crowd import Crowd
 from dqlite_testing import ROOT
@@ -50,6 +51,7 @@ class Life:
     | `damaged` | whether the disk has damaged a file |
     | `crowd` | whether the cut needs several open writes, and Porcupine judges the calls |
     | `released` | whether the database `main` has the table of a release |
+    | `edition` | the last large transaction that was acknowledged; the next may be there too |
     """
 
     def __init__(self, journal: Journal, nodes: Nodes) -> None:
@@ -223,6 +225,23 @@ def crowd(life: Life) -> None:
     print(f"    the leaders have made {commits}", flush=True)
 
 
+def parts(count: int, life: Life) -> None:
+    """Transactions that go in parts, with small commits to the other databases between those."""
+    life.begin(None, nodes=[[*member, "--storage", "disk"] for member in MEMBERS[:count]])
+    for number in range(count):
+        life.start(number)
+    if count > 1:
+        life.wait_for_voters()
+    with life.nodes.pool("large") as pool, ThreadPoolExecutor() as background:
+        life.nodes.execute(pool, sheets.TABLE)
+        life.begin("parts", edition=0, any_two=count > 1)
+        for edition in 1, 2:
+            small = background.submit(life.write, 1, 100, lambda edition=edition: life.plan["edition"] >= edition)
+            life.nodes.execute(pool, sheets.write(edition))
+            life.begin("parts", edition=edition)
+            small.result()
+
+
 def rot(life: Life) -> None:
     """A bit flips in the last entry, which only one other node has. It is acknowledged, and has blank sectors."""
     life.begin(None, nodes=MEMBERS)
@@ -295,6 +314,8 @@ LIVES: dict[str, tuple[int, Callable[[Life], None]]] = {
     "embedded": (1, partial(alone, address="@quorate-power")),
     "cluster": (3, cluster),
     "crowd": (3, crowd),
+    "parts": (1, partial(parts, 1)),
+    "cluster-parts": (3, partial(parts, 3)),
     "rot": (3, rot),
     "restore": (1, restore),
     "convert": (1, convert),

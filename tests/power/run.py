@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import random
+import shutil
 import subprocess
 import sys
 from collections import Counter, defaultdict
@@ -19,16 +20,22 @@ os.environ["PATH"] += ":/usr/sbin:/sbin"
 import causes  # noqa: E402
 import crowd  # noqa: E402
 import mounts  # noqa: E402
+import sheets  # noqa: E402
 from commits import SEVERAL  # noqa: E402
 from journal import Cut, Journal, cuts  # noqa: E402
-from lives import LIVES, Life  # noqa: E402
+from lives import LIVES, Life, directory  # noqa: E402
 from nodes import DATABASES, TABLE, Failure, Nodes, command, content  # noqa: E402
 from not_run import not_run  # noqa: E402
 
 # The end of the first process there ends all others, and with them the mounts.
 NAMESPACES = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc"]
 # The cuts of each operation unless `--cuts` is given, for a life whose flushes are many and alike.
-SAMPLES = {"crowd": 30}
+SAMPLES = {"crowd": 30, "parts": 60, "cluster-parts": 30}
+
+
+def check_edition(edition: int, acknowledged: int) -> None:
+    if edition - acknowledged not in (0, 1):
+        raise Failure(f"the large transaction {acknowledged} was acknowledged, and {edition} is there")
 
 
 def check(cut: Cut, chance: random.Random, counts: Counter[str]) -> list[str]:
@@ -36,6 +43,10 @@ def check(cut: Cut, chance: random.Random, counts: Counter[str]) -> list[str]:
     plan = cut.plan
     if plan.get("again"):
         command(plan["again"])
+    if "edition" in plan and len(plan["nodes"]) == 1:
+        shutil.rmtree("closed", ignore_errors=True)
+        command(["backup", str(directory(0)), "closed"])
+        check_edition(sheets.edition_in_file(next(Path("closed").glob("*/large.sqlite"))), plan["edition"])
     order = chance.sample(range(len(plan["nodes"])), len(plan["nodes"]))
     late = order[2:] if plan.get("any_two") else []
     with Nodes() as nodes:
@@ -57,6 +68,12 @@ def check(cut: Cut, chance: random.Random, counts: Counter[str]) -> list[str]:
                     raise Failure(f"{database} is corrupt: {verdict}")
                 if plan.get("released") and database == "main" and len(nodes.select(pool, "SELECT 1 FROM fruit")) != 2:
                     raise Failure("the rows of the release are lost")
+        if "edition" in plan:
+            with nodes.pool("large") as pool:
+                check_edition(sheets.edition_of(nodes.select(pool, sheets.SUMMARY)[0]), plan["edition"])
+                if (verdict := nodes.select(pool, "PRAGMA integrity_check")) != [("ok",)]:
+                    raise Failure(f"large is corrupt: {verdict}")
+                nodes.execute(pool, sheets.write(3))
         if plan.get("crowd"):
             counts.update(crowd.check(cut.calls, nodes))
         for number in late:
@@ -108,7 +125,7 @@ def try_life(name: str, options: argparse.Namespace, counts: Counter[str]) -> No
             left = ", ".join(sorted(f"{file} ({file.stat().st_size})" for file in Path().glob("disk*/*/data/*")))
             try:
                 counts["with a torn write"] += any("is incomplete" in text for text in check(cut, chance, counts))
-            except Failure as failure:
+            except (Failure, sheets.Torn) as failure:
                 counts["failed"] += 1
                 print(f"FAILED: cut {cut.number}, in {cut.operation}: {failure}\n    it has left {left}", flush=True)
                 if options.no_sync:

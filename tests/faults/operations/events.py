@@ -17,6 +17,9 @@ from manual import Operator
 from network import run
 from strikes import CUT, Strike, open_at
 
+# isort: split
+import sheets
+
 LARGE_WRITE = "INSERT OR REPLACE INTO large VALUES (1, randomblob(2000000))"
 # As much in commits that are small enough to share an entry with those of the clients.
 SHARED_WRITES = 10 * ["INSERT OR REPLACE INTO large VALUES (2, randomblob(200000))"]
@@ -69,6 +72,9 @@ class Event:
         self.cluster.stop(machine)
         self.operator.wait_for_writes(self.chance.randrange(10, 60))
 
+    def write_parts(self) -> None:
+        self.cluster.sql(sheets.TABLE, sheets.write(time.monotonic_ns()))
+
     def damage_stopped(self, victims: list[Machine], damage: Damage) -> None:
         """Damage directories while no node runs, and excuse the writes that no disk holds afterwards."""
         before = {machine: disks.survey(machine.directory) for machine in self.cluster.machines}
@@ -85,6 +91,7 @@ class Event:
         if self.maybe(0.4):
             for _ in range(FILL_SEGMENT):
                 self.cluster.sql(LARGE_WRITE)
+            self.write_parts()
             self.operator.wait_for_writes(10)
         if self.voters != [victim] and self.maybe(0.3):
             self.cluster.stop(victim, gently=self.maybe(0.3))
@@ -229,12 +236,18 @@ class Event:
             time.sleep(self.chance.uniform(0, 2))
 
     def kill_in_large_write(self) -> None:
+        self.kill_in(lambda: self.cluster.sql(LARGE_WRITE))
+
+    def kill_in_parts(self) -> None:
+        self.kill_in(self.write_parts)
+
+    def kill_in(self, write: Callable[[], object]) -> None:
         victims = self.nodes if self.maybe(0.3) else [self.victim()]
         began = time.monotonic()
-        self.cluster.sql(LARGE_WRITE)
+        write()
         takes = time.monotonic() - began
         with ThreadPoolExecutor() as background:
-            background.submit(self.cluster.sql, LARGE_WRITE)
+            background.submit(write)
             time.sleep(takes * self.chance.uniform(0.4, 1))
             for machine in victims:
                 self.cluster.stop(machine)
@@ -337,6 +350,7 @@ EVENTS: dict[str, tuple[Callable[[Event], None], int, int]] = {
     "old-image": (Event.old_image, 1, 1),
     "full-disk": (Event.full_disk, 1, 2),
     "kill-in-large-write": (Event.kill_in_large_write, 1, 2),
+    "kill-in-parts": (Event.kill_in_parts, 1, 2),
     "kill-amid-commits": (Event.kill_amid_commits, 1, 1),
     "transfer-amid-commits": (Event.transfer_amid_commits, 3, 1),
     CUT: (Event.cut_amid_commits, 3, 2),

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 sys.path.append(str(Path(__file__).resolve().parents[3] / "bindings/testing"))
 
+import sheets
 from dqlite_testing.wire import Client, ask_once
 
 DATABASE = "app"
@@ -40,7 +41,7 @@ class Copy(NamedTuple):
     mark: int = 0
     # Of all rows of all tables.
     digest: str = ""
-    # What SQLite finds wrong with the file.
+    # What SQLite finds wrong with the file, or the half of a large transaction that it has.
     flaw: str = ""
 
     def __str__(self) -> str:
@@ -81,12 +82,13 @@ def read(file: Path) -> Copy:
             (verdict,) = database.execute("PRAGMA integrity_check(1)").fetchone()
             if verdict != "ok":
                 return Copy(flaw=" ".join(verdict.split()))
+            sheets.edition_in(database)
             found = "SELECT name, sql LIKE '%WITHOUT ROWID' FROM sqlite_master WHERE type = 'table' ORDER BY 1"
             tables = {
                 name: database.execute(f"SELECT {'*' if lacks_rowid else 'rowid, *'} FROM {name} ORDER BY 1").fetchall()
                 for name, lacks_rowid in database.execute(found)
             }
-        except sqlite3.DatabaseError as error:
+        except (sqlite3.DatabaseError, sheets.Torn) as error:
             return Copy(flaw=str(error))
     digest = hashlib.sha256(repr(list(tables)).encode())
     for value in (value for rows in tables.values() for row in rows for value in row):

@@ -15,6 +15,9 @@ from pathlib import Path
 import disks
 import probe
 
+# isort: split
+import sheets
+
 
 def value(number: int) -> str:
     return f"#w0-{number:06}#"
@@ -42,6 +45,13 @@ class Files(unittest.TestCase):
         (self.directory / "open-9").write_bytes(segment(4) + bytes(64))
         (self.directory / "open-10").write_bytes(segment(5, 6)[:-8] + b"torn" + bytes(64))
         return disks.survey(self.directory)
+
+    def test_half_of_a_large_transaction_is_a_flaw(self) -> None:
+        halves = ["DELETE FROM sheet WHERE id > 2", "UPDATE sheet SET filling = '' WHERE id = 3", sheets.write(8, 2)]
+        for number, sql in enumerate(["", *halves]):
+            with closing(sqlite3.connect(file := self.directory / str(number))) as database:
+                database.executescript(f"{sheets.TABLE}; {sheets.write(7, 4)}; {sql}")
+            self.assertEqual("of them sound" in probe.read(file).flaw, bool(sql), sql)
 
     def test_the_checksum_is_that_of_raft(self) -> None:
         self.assertEqual(disks.checksum(b"123456789"), 0x89A1897F)
