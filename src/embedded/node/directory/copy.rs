@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::dqlite::copies::image::Images;
+use crate::dqlite::copies::parts::Change;
 use crate::embedded::node::directory::files::{is_written_by_node, names, unreadable};
 use crate::embedded::node::directory::holder;
 use crate::embedded::node::directory::marks::{Mark, Marks};
@@ -49,6 +50,11 @@ pub fn activity(directory: &Path) -> Result<Activity> {
 pub fn network_address(directory: &Path) -> Result<Option<String>> {
     let address = identity::recorded_by_any(directory)?.map(|node| node.address);
     Ok(address.filter(|address| !address.starts_with('@')))
+}
+
+/// Returns the address with which a node of this library has last run in a directory, be that an abstract socket.
+pub fn recorded_address(directory: &Path) -> Option<String> {
+    Some(identity::recorded(directory).ok()??.address)
 }
 
 /// Returns the term of the node of a directory, or 0 if that cannot be read.
@@ -130,8 +136,10 @@ fn copy(
         return Err(salvage::refusal(directory, &survey.damage));
     }
     let (mut images, mut done) = (Images::new(&path_of), 0);
-    replay(directory, &survey, &mut |name, number, page| {
-        if images.put(name, number, page)? {
+    replay(directory, &survey, &mut |name, change| {
+        if images.change(name, change)?
+            && let Change::Page(_, page) = change
+        {
             done += page.len() as u64;
             progress(done);
         }

@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::Path;
 
 use crate::embedded::node::directory::files::{unreadable, unrecognised};
+use crate::embedded::node::directory::identity::check_format;
 use crate::embedded::node::storage::format::{self, FORMAT, Metadata, Run, whole_end};
 use crate::embedded::node::storage::listing::{
     self, Closed, END, Listing, METADATA, Snapshot, read,
@@ -110,6 +111,7 @@ impl Survey {
 
     /// Likewise, but leaves out the snapshot and the segments before it, as far as they are sealed.
     pub(crate) fn trusting(directory: &Path, seal: &Seal) -> Result<Survey> {
+        check_format(directory)?;
         // In this order, the log of a node that runs is not behind its record.
         let record = Record::read(directory);
         let listing = Listing::of(directory)?;
@@ -179,10 +181,7 @@ impl Survey {
     /// Reports whether the files that are whole have every entry, and the term: only snapshots are damaged, or segments that one has.
     pub(crate) fn loses_nothing(&self) -> bool {
         let snapshots = self.listing.snapshots.iter().flat_map(|one| one.names());
-        // The open segments follow the last closed one.
-        let is_spare =
-            |one: &&Closed| one.last <= self.snapshot_index() && one.last < self.closed_end();
-        let segments = self.listing.closed.iter().filter(is_spare);
+        let segments = (self.listing.closed.iter()).filter(|one| self.is_spare(one));
         let spare = Vec::from_iter(snapshots.chain(segments.map(|one| one.name())));
         self.damage
             .iter()
@@ -245,6 +244,11 @@ impl Survey {
         last.map_or(self.known_end, |closed| closed.last)
     }
 
+    /// Reports whether the snapshot has all entries of a segment, and that is not the last closed one, which the open ones follow.
+    fn is_spare(&self, closed: &Closed) -> bool {
+        closed.last <= self.snapshot_index() && closed.last < self.closed_end()
+    }
+
     /// Finds the newest whole snapshot. Returns the files that newer ones lack: libdqlite passes over these snapshots,
     /// which matters only if the log does not reach back to an older one.
     fn read_snapshots(&mut self, directory: &Path, seal: &Seal) -> Result<Vec<Damage>> {
@@ -286,9 +290,8 @@ impl Survey {
             let file = closed.name();
             // libdqlite drops the last closed segment if it is damaged, and fails for any other.
             let is_covered = closed.last < self.snapshot_index().min(self.closed_end());
-            let is_spare = closed.last <= self.snapshot_index() && closed.last < self.closed_end();
             if is_covered && seal.has(directory, &file)
-                || is_spare && seal.is_too_large(directory, &file)
+                || self.is_spare(&closed) && seal.is_too_large(directory, &file)
             {
                 continue;
             }
