@@ -96,10 +96,9 @@ static void refuse_call(sqlite3_context *context, int count, sqlite3_value **arg
 int quorate_restrict(struct client *client, sqlite3 *db)
 {
 	/* Only then does SQLite open the files of temporary.c. */
-	client->memory.spills = client->replica == NULL && quorate_has_quota();
 	int code = sqlite3_exec(db,
-				client->memory.spills ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE"
-						      : "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
+				client->replica == NULL ? "PRAGMA cache_spill = OFF; PRAGMA temp_store = FILE"
+							: "PRAGMA cache_spill = OFF; PRAGMA temp_store = MEMORY",
 				NULL, NULL, NULL);
 	/* Otherwise DROP TABLE would write, and hold in memory, each page of the table. */
 	if (code == SQLITE_OK && client->is_on_disk) {

@@ -54,7 +54,7 @@ static int find_room(struct client *client, struct nameless *file, uint64_t byte
 	if (fstatfs(file->descriptor, &disk) != 0) {
 		return errno;
 	}
-	if (quorate_has_quota() && disk.f_type == TMPFS_MAGIC && !quorate_has_room(BULK, (int64_t)bytes)) {
+	if (disk.f_type == TMPFS_MAGIC && !quorate_has_room(BULK, (int64_t)bytes)) {
 		return ENOMEM;
 	}
 	uint64_t needed =

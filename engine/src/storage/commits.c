@@ -30,9 +30,6 @@ bool quorate_may_commit(unsigned count, unsigned page_size)
 static bool claim_entry(struct client *client, uint32_t pages, int64_t size)
 {
 	int64_t *claim = &client->memory.for_commit, page_size = client->gateway->config->vfs.page_size;
-	if (!quorate_has_quota()) {
-		return size > LARGE_WORK || quorate_has_room(LIGHT_WORK, 2 * size);
-	}
 	bool adds_data = pages * page_size > client->memory.database_size && !client->transaction.deletes;
 	return size > LARGE_WORK ? quorate_await_claim(client, claim, LARGE_COMMIT, size)
 				 : quorate_await_claim(client, claim, adds_data ? MORE_DATA : LIGHT_WORK, 3 * (size + page_size));
@@ -77,16 +74,15 @@ bool quorate_claim_for_commit(struct client *client, uint64_t size)
 {
 	int64_t *claim = &client->memory.for_commit;
 	if (size <= LARGE_WORK) {
-		return *claim > 0 || !quorate_has_quota() || quorate_claim(claim, LIGHT_WORK, 2 * (int64_t)size);
+		return *claim > 0 || quorate_claim(claim, LIGHT_WORK, 2 * (int64_t)size);
 	}
 	if (!quorate_is_on_loop(client) && !quorate_claim(claim, LARGE_COMMIT, 2 * (int64_t)size)) {
 		quorate_memory_free_cache(client);
 	}
-	/* The copy is padded, and the loop allocates other blocks before it. A thread may start too, for which only a quota keeps room. */
+	/* The copy is padded, and the loop allocates other blocks before it. */
 	bool fits = quorate_await_claim(client, claim, LARGE_COMMIT, 2 * (int64_t)size) &&
-		    quorate_has_addresses(size + size / 256 + LARGE_WORK + (quorate_has_quota() ? 0 : STACK_SIZE));
-	/* What is filled counts twice. Without a quota, that must not have other work refused. */
-	quorate_set_claim(claim, fits && quorate_has_quota() ? *claim : 0);
+		    quorate_has_addresses(size + size / 256 + LARGE_WORK);
+	quorate_set_claim(claim, fits ? *claim : 0);
 	return fits;
 }
 

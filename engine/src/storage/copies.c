@@ -245,7 +245,7 @@ static int put_pages(struct patches *patches, const struct request_call *call, u
 	}
 	/* intake.c has found room for the usual sizes. */
 	int64_t size = action == COPY_DIGESTS ? 0 : (int64_t)(count * snapshot->page_size);
-	bool fits = size <= LARGE_WORK || !quorate_has_quota() || quorate_has_room(LAST_RESORT, size);
+	bool fits = size <= LARGE_WORK || quorate_has_room(LAST_RESORT, size);
 	int code = fits ? SQLITE_OK : SQLITE_NOMEM;
 	if (fits && action == COPY_DIGESTS && pin->later.file == NULL) {
 		code = quorate_hold(&pin->later, pin->db);

@@ -109,8 +109,7 @@ bool quorate_dumps_handle(const struct request_call *call)
 	*dump = (struct dump){ .patches = patches, .call = *call, .next = patches->dumps };
 	bool is_held = quorate_hold(&dump->moment, db) == SQLITE_OK;
 	int64_t size = (int64_t)dump->moment.snapshot.page_count * (int64_t)dump->moment.snapshot.page_size;
-	bool lacks_room = is_held && (size > LARGE_WORK || quorate_has_quota()) &&
-			  !quorate_claim(&dump->claim, size > LARGE_WORK ? BULK : LONG_ANSWER, size);
+	bool lacks_room = is_held && !quorate_claim(&dump->claim, size > LARGE_WORK ? BULK : LONG_ANSWER, size);
 	if (!is_held || lacks_room || !lay_out(dump, request.filename) || !quorate_begin_slices(patches, copy_pages, dump)) {
 		call->buffer->offset = start;
 		quorate_release(&dump->moment);

@@ -90,10 +90,9 @@ int quorate_stage_pages(struct gateway *gateway, uint64_t total, uint64_t count,
 	if (code != SQLITE_OK || load == NULL || count > load->count - load->given) {
 		return code != SQLITE_OK ? code : SQLITE_MISUSE;
 	}
-	/* With a quota, intake.c has waited for this from the second request on. */
+	/* intake.c has waited for this from the second request on. */
 	int64_t needed = quorate_load_needs(connection->client);
-	if (load->count > count && needed > 2 * LARGE_WORK && (total == 0 || !quorate_has_quota()) &&
-	    !quorate_has_room(LARGE_COMMIT, needed)) {
+	if (load->count > count && needed > 2 * LARGE_WORK && total == 0 && !quorate_has_room(LARGE_COMMIT, needed)) {
 		return lack_memory(connection);
 	}
 	for (*digest = 0; count > 0; count--, load->given++) {
@@ -142,7 +141,7 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 	if (load->given < load->count || !is_safe(load, before, size)) {
 		return SQLITE_NOTADB;
 	}
-	if ((count == 0 || quorate_has_quota()) && !quorate_claim_for_commit(connection->client, load->entry.len)) {
+	if (!quorate_claim_for_commit(connection->client, load->entry.len)) {
 		return lack_memory(connection);
 	}
 	quorate_write_all(connection->client);
