@@ -18,8 +18,8 @@ pub(crate) fn parse_storage(text: &str) -> Option<Storage> {
     }
 }
 
-/// Returns the bytes in `QUORATE_TEST_DISK`, which only a debug build reads. With it, `disk` is the default, and keeps only so many bytes
-/// of the log and of its pages in memory. So any test can run in that mode.
+/// Returns the bytes in `QUORATE_TEST_DISK`, which only a debug build reads. With it, `disk` keeps only so many bytes of the log and
+/// of its pages in memory. So any test can read from files.
 pub(crate) fn cache_of_tests() -> Option<usize> {
     let value = cfg!(debug_assertions).then(|| std::env::var("QUORATE_TEST_DISK").ok());
     value.flatten()?.parse().ok()

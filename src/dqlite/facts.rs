@@ -9,7 +9,7 @@ use crate::net::tls::contents::{Entry, Kind, Trust};
 pub struct Facts {
     /// The version of quorate.
     pub release: String,
-    /// Its option `quota`: `none`, `auto`, or a number of bytes.
+    /// Its option `quota`: `auto` or a number of bytes, or `none` from a node of 0.6.
     pub quota: String,
     /// `None` unless the node itself does TLS.
     pub trust: Option<Trust>,

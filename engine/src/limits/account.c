@@ -13,16 +13,14 @@
 #define CREDIT_TIME 100
 /* The milliseconds within which a large claim is usually filled. */
 #define FILLING_TIME 10000
-/* With a quota, this stays for what nobody claims between two looks, and for the pages of files that are being written. */
+/* This stays for what nobody claims between two looks, and for the pages of files that are being written. */
 #define UNCLAIMED (8 * MIB)
 /* Connections that hold less together are not the cause of a shortage. */
 #define LEAST_CROWD (8 * MIB)
 /* Between two kinds of demand lies a fraction of what connections hold, up to so many bytes. */
 #define MARGIN_FRACTION 12
 #define WIDEST_MARGIN (4 * MIB)
-/* Without a quota, it only covers what grows between two looks: the heaps of the threads, and their stacks. */
-#define BARE_MARGIN (2 * MIB)
-/* A node with a quota frees what it can once less is left than this fraction of the memory, above what large work leaves. */
+/* A node frees what it can once less is left than this fraction of the memory, above what large work leaves. */
 #define EARLY_FRACTION 8
 
 /* `total` is the sum of all claims that were ever granted, and `base` what it was at the last look. It may reach each ceiling. */
@@ -40,9 +38,8 @@ struct floor {
 static int64_t floor_beside_crowd(enum demand demand, int64_t held, int64_t lent)
 {
 	int64_t room = quorate_room_for_data(), for_data = quorate_least(held, room - quorate_least(room, lent));
-	int64_t margin = quorate_least(held / MARGIN_FRACTION, room == 0 ? BARE_MARGIN : WIDEST_MARGIN);
-	/* Without a quota, each refused statement still leaves a little with its connection, which must not be the room for commits. */
-	switch (room == 0 && demand != LIGHT_WORK ? NEW_CONNECTION : demand) {
+	int64_t margin = quorate_least(held / MARGIN_FRACTION, WIDEST_MARGIN);
+	switch (demand) {
 	case WORK_ON_DATA:
 		return 2 * margin;
 	case OTHER_WORK:
@@ -54,26 +51,24 @@ static int64_t floor_beside_crowd(enum demand demand, int64_t held, int64_t lent
 	}
 }
 
-/* A floor of -UNLIMITED is not looked at. */
+/* A floor of -UNLIMITED addresses is not looked at. */
 static struct floor floor_of(enum demand demand)
 {
-	static const int64_t with_quota[DEMANDS] = {
+	static const int64_t beyond_unclaimed[DEMANDS] = {
 		[LAST_RESORT] = -6 * MIB,  [LONG_ANSWER] = 6 * MIB,  [MORE_DATA] = 10 * MIB,
 		[LARGE_COMMIT] = 10 * MIB, [LARGE_WRITE] = 12 * MIB, [BULK] = 16 * MIB,
 	};
-	int64_t held = crowd + connections * PER_CONNECTION, own = UNCLAIMED + with_quota[demand];
-	bool has_quota = quorate_has_quota();
+	int64_t held = crowd + connections * PER_CONNECTION, own = UNCLAIMED + beyond_unclaimed[demand];
 	if (demand >= LARGE_COMMIT) {
-		return (struct floor){ has_quota ? own : LEAST_RESERVE, demand == LARGE_COMMIT ? -UNLIMITED : 0 };
+		return (struct floor){ own, demand == LARGE_COMMIT ? -UNLIMITED : 0 };
 	}
 	/* Whether a block fits the heap is best known by trying. */
 	if (demand == LAST_RESORT) {
 		return (struct floor){ own, -UNLIMITED };
 	}
 	if (held < LEAST_CROWD) {
-		return has_quota ? (struct floor){ own, own } : (struct floor){ -UNLIMITED, -UNLIMITED };
+		return (struct floor){ own, own };
 	}
-	own = has_quota ? own : 0;
 	/* The heap may not give lent addresses back. */
 	return (struct floor){ own + floor_beside_crowd(demand, held, passing + large + open_claims),
 			       own + floor_beside_crowd(demand, held, 0) };
@@ -101,8 +96,7 @@ static _Atomic int64_t *addresses_of(enum demand demand)
 
 static bool is_within(enum demand demand, struct floor floor, int64_t sum)
 {
-	return (floor.pages == -UNLIMITED || sum <= ceiling - floor.pages) &&
-	       (floor.addresses == -UNLIMITED || sum <= *addresses_of(demand) - floor.addresses);
+	return sum <= ceiling - floor.pages && (floor.addresses == -UNLIMITED || sum <= *addresses_of(demand) - floor.addresses);
 }
 
 /* A claim that cannot fit is never counted, so that it makes no other fail. */
@@ -137,9 +131,6 @@ bool quorate_claim(int64_t *claim, enum demand demand, int64_t bytes)
 {
 	quorate_end_claim(claim);
 	struct floor floor = floor_of(demand);
-	if (floor.pages == -UNLIMITED) {
-		return true;
-	}
 	int64_t from = base, since = total + bytes - from;
 	bool has_credit = quorate_now() < next_look && is_within(demand, floor, from + CREDIT_FRACTION * since);
 	bool fits = (has_credit && take(demand, floor, bytes)) || take_after_look(demand, floor, bytes);
@@ -183,10 +174,16 @@ int64_t quorate_memory_left(void)
 	return quorate_least(ceiling, ceiling_of_addresses) - base;
 }
 
+int64_t quorate_known_memory_size(void)
+{
+	quorate_memory_left();
+	return size;
+}
+
 bool quorate_is_short_of_memory(void)
 {
 	quorate_memory_left();
-	return quorate_has_quota() && ceiling - base < floor_of(BULK).pages + size / EARLY_FRACTION;
+	return ceiling - base < floor_of(BULK).pages + size / EARLY_FRACTION;
 }
 
 void quorate_crowd_count(struct share *share, int64_t bytes)

@@ -50,7 +50,7 @@ void quorate_crowd_join(struct conn *connection)
 
 void quorate_crowd_limit_socket(struct conn *connection)
 {
-	int socket = quorate_has_quota() ? quorate_outer_socket(connection) : -1;
+	int socket = quorate_outer_socket(connection);
 	if (socket >= 0) {
 		/* Without it, only the next look sees those bytes. */
 		setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_BYTES }, sizeof(int));

@@ -110,7 +110,7 @@ bool quorate_descriptors_refuse(const struct request_call *call)
 	char message[REFUSAL_SIZE];
 	bool lacks_memory = !origin->is_guest || origin->lacks_memory;
 	/* The client tries again. */
-	if (lacks_memory && quorate_has_quota()) {
+	if (lacks_memory) {
 		quorate_relieve(call->gateway->raft->patches, URGENT);
 	}
 	warn(call->gateway->raft->patches, lacks_memory, message);

@@ -16,10 +16,14 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-/* With a quota, the addresses that stay for the log and for small statements: so many, and a fraction of the limit. That fraction of the
- * memory stays for the lists of pages. */
+/* The addresses that stay for the log and for small statements: so many, and a fraction of the limit. That fraction of the memory stays
+ * for the lists of pages. */
 #define RESERVE (24 * MIB)
 #define RESERVE_FRACTION 64
+/* Of a larger memory, only as much counts as the data needs. Other programs may fill a large machine, and leave a small node enough. */
+#define COUNTED_MEMORY (1024 * MIB)
+/* A block or a stack leaves this much of the addresses. */
+#define LEAST_RESERVE MIB
 /* What the commit that deletes all data needs beside its entry: the padding of its copy, and the stacks of threads that start meanwhile. */
 #define BESIDE_COMMIT (LARGE_WORK + INT64_C(3) * STACK_SIZE)
 /* A cgroup is also charged for the code that runs, for the page tables of the heap and of the shared pages, and for each socket. */
@@ -44,7 +48,7 @@ static const struct hierarchy {
 	  "\ntotal_active_anon ", "\ntotal_inactive_anon ", "\ntotal_unevictable " },
 };
 
-static _Atomic int64_t kept_addresses, room_for_data;
+static _Atomic int64_t kept_addresses, room_for_data, all_data;
 
 /* Each line of the text follows a line feed. */
 static const char *read_text(const char *folder, const char *name, char text[TEXT_SIZE])
@@ -68,7 +72,7 @@ static int64_t number_after(const char *text, const char *label, int64_t otherwi
 
 static void narrow(struct memory_amounts *amounts, int64_t size, int64_t used, int64_t spare)
 {
-	int64_t left = size - used + spare - (quorate_has_quota() ? size / RESERVE_FRACTION : 0);
+	int64_t left = size - used + spare - quorate_least(size, COUNTED_MEMORY + all_data) / RESERVE_FRACTION;
 	amounts->size = quorate_least(amounts->size, size);
 	if (left < amounts->left) {
 		amounts->left = left;
@@ -84,17 +88,16 @@ static int64_t held_by_kernel(const char *statistics, int64_t otherwise)
 	     *label != NULL; label++) {
 		sum += number_after(statistics, *label, 0);
 	}
-	return sum > otherwise && quorate_has_quota() ? sum : otherwise;
+	return sum > otherwise ? sum : otherwise;
 }
 
 static void narrow_by_group(struct memory_amounts *amounts, const struct hierarchy *kind, const char *folder, int64_t swap, int64_t sockets)
 {
 	char text[TEXT_SIZE];
 	int64_t limit = number_after(read_text(folder, kind->limit, text), "\n", UNLIMITED);
-	/* Above this, Linux all but stops the group. It kills nothing, so only a quota has work refused for it. */
+	/* Above this, Linux all but stops the group. */
 	int64_t high = kind == hierarchies ? number_after(read_text(folder, "memory.high", text), "\n", UNLIMITED) : UNLIMITED;
-	amounts->size = quorate_least(amounts->size, high);
-	limit = quorate_has_quota() ? quorate_least(limit, high) : limit;
+	limit = quorate_least(limit, high);
 	if (limit == UNLIMITED) {
 		return;
 	}
@@ -163,8 +166,7 @@ static struct amounts measure_addresses(void)
 		struct rlimit limit;
 		if (getrlimit(is_data ? RLIMIT_DATA : RLIMIT_AS, &limit) == 0 && limit.rlim_cur < (uint64_t)UNLIMITED) {
 			int64_t used = KIB * number_after(read_text("/proc/self", "status", text), is_data ? "\nVmData:" : "\nVmSize:", 0);
-			int64_t size = (int64_t)limit.rlim_cur,
-				reserve = quorate_has_quota() ? RESERVE + size / RESERVE_FRACTION : LEAST_RESERVE;
+			int64_t size = (int64_t)limit.rlim_cur, reserve = RESERVE + size / RESERVE_FRACTION;
 			amounts.size = quorate_least(amounts.size, size);
 			amounts.left = quorate_least(amounts.left, size - used);
 			amounts.room = quorate_least(amounts.room, size - used - reserve);
@@ -183,20 +185,13 @@ uint64_t quorate_address_size(void)
 	return (uint64_t)measure_addresses().size;
 }
 
-bool quorate_has_quota(void)
+void quorate_count_data(int64_t more)
 {
-	return kept_addresses > 0;
+	all_data += more;
 }
 
 void quorate_keep_addresses(uint64_t bytes)
 {
-#ifdef __GLIBC__
-	/* Otherwise the heap of each thread keeps up to 64 MiB at its end, which no trimming returns. */
-	if (kept_addresses == 0 && measure_addresses().size == UNLIMITED) {
-		mallopt(M_MMAP_THRESHOLD, LARGE_WORK);
-		mallopt(M_TRIM_THRESHOLD, LARGE_WORK / 2);
-	}
-#endif
 	kept_addresses = (int64_t)bytes;
 	room_for_data =
 		RESERVE + quorate_least(kept_addresses, quorate_least(quorate_measure_memory(0).size, measure_addresses().size) / 4);
@@ -280,7 +275,7 @@ int64_t quorate_addresses_left(int64_t wanted, int64_t block)
 int64_t quorate_addresses_for_bulk(int64_t bytes)
 {
 	struct amounts addresses = measure_addresses();
-	addresses.room -= kept_addresses == 0 ? 0 : quorate_least(kept_addresses + BESIDE_COMMIT, addresses.size / 4);
+	addresses.room -= quorate_least(kept_addresses + BESIDE_COMMIT, addresses.size / 4);
 	return addresses.room < bytes && fits_addresses(addresses, bytes) ? bytes : addresses.room;
 }
 

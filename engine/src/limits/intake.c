@@ -1,6 +1,6 @@
 /* Reads the body of a request, or of a message of raft, only once it has a claim: README.md.
  *
- * With a quota, one that does not fit stays in its socket, which slows its sender down, while relief.c frees memory. */
+ * One that does not fit stays in its socket, which slows its sender down, while relief.c frees memory. */
 #include "node.h"
 #include "raft/raft.h"
 #include "requests/requests.h"
@@ -130,16 +130,17 @@ enum admission quorate_admit_request(struct conn *connection, int64_t size)
 {
 	struct origin *origin = &connection->origin;
 	struct patches *patches = connection->gateway.raft->patches;
-	bool has_quota = quorate_has_quota() && patches != NULL, is_large = size > LARGE_WORK;
+	bool is_large = size > LARGE_WORK;
 	enum demand demand = is_large ? BULK : OTHER_WORK;
-	if (has_quota && size <= CROWD_STEP && connection->request.type == REQUEST_COPY && quorate_has_pin(patches, &connection->gateway)) {
+	if (patches != NULL && size <= CROWD_STEP && connection->request.type == REQUEST_COPY &&
+	    quorate_has_pin(patches, &connection->gateway)) {
 		return admit_backup(patches, origin);
 	}
-	if (has_quota && waits_for_room(connection, demand, size)) {
+	if (patches != NULL && waits_for_room(connection, demand, size)) {
 		return WAITS;
 	}
 	origin->waits_since = 0;
-	if (size <= CROWD_STEP || (!has_quota && !is_large && size <= quorate_size_of_buffer(&connection->read))) {
+	if (size <= CROWD_STEP) {
 		return ADMITTED;
 	}
 	/* A buffer grows by doubling. */
@@ -148,12 +149,11 @@ enum admission quorate_admit_request(struct conn *connection, int64_t size)
 		quorate_end_claim(&origin->claim);
 		return NOT_ADMITTED;
 	}
-	/* What has arrived counts twice. Without a quota, that must not have other work refused. */
-	quorate_set_claim(&origin->claim, has_quota || !is_large ? size : 0);
-	if (size > quorate_size_of_buffer(&connection->read) && (has_quota || !is_large)) {
+	quorate_set_claim(&origin->claim, size);
+	if (size > quorate_size_of_buffer(&connection->read)) {
 		quorate_crowd_count(&origin->buffers, origin->buffers.held + size);
 	}
-	if (has_quota) {
+	if (patches != NULL) {
 		origin->is_upload = true;
 		origin->arrived_at = quorate_now();
 		patches->limits.intake.uploads++;
@@ -196,7 +196,7 @@ bool quorate_end_stalled_uploads(struct patches *patches)
 static int64_t need_of_backlog(const struct raft *raft, int64_t for_others)
 {
 	int64_t sum = 0, largest = 0;
-	raft_index index = quorate_has_quota() && raft->state == RAFT_FOLLOWER ? logLastIndex(raft->log) : 0;
+	raft_index index = raft->state == RAFT_FOLLOWER ? logLastIndex(raft->log) : 0;
 	for (const struct raft_entry *entry; index > raft->last_applied && (entry = logGet(raft->log, index)) != NULL; index--) {
 		int64_t need = quorate_is_cold(entry) ? 0 : (int64_t)entry->buf.len * (index > raft->last_stored ? 2 : 1);
 		sum += need;
@@ -222,7 +222,7 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 				     struct arrival *arrival)
 {
 	struct patches *patches = io->raft == NULL ? NULL : io->raft->patches;
-	if (patches == NULL || !quorate_has_quota()) {
+	if (patches == NULL) {
 		return ADMITTED;
 	}
 	if (patches->disk.is_used && message->type == RAFT_IO_INSTALL_SNAPSHOT) {
@@ -269,13 +269,10 @@ enum admission quorate_admit_payload(struct raft_io *io, const struct raft_messa
 /* All else that the node holds can be freed, so no commit is refused for a moment's use. What other programs hold shows by a refusal. */
 int64_t quorate_largest_intake(struct patches *patches)
 {
-	if (!quorate_has_quota()) {
-		return UNLIMITED;
-	}
 	const struct intake *intake = &patches->limits.intake;
 	struct page_totals pages;
 	quorate_count_pages(&patches->node->vfs, &pages);
-	int64_t size = quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size());
+	int64_t size = quorate_least(quorate_known_memory_size(), (int64_t)quorate_address_size());
 	int64_t room = size - size / USE_FRACTION - LEAST_USE - (patches->disk.is_used ? 0 : (int64_t)pages.data_size),
 		left = quorate_memory_left();
 	/* With swap, more may be left than the memory has. */

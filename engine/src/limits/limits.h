@@ -103,10 +103,10 @@ void quorate_start_pool(struct patches *patches);
 /* For any thread. These return the bytes that the process may use: of memory without swap, and of addresses by its rlimits. */
 uint64_t quorate_memory_size(void);
 uint64_t quorate_address_size(void);
-/* Gives the process a quota, and has claims leave so many addresses: the heap keeps what a statement has taken, and may have no large gap.
- */
+/* Has claims leave so many addresses: the heap keeps what a statement has taken, and may have no large gap. */
 void quorate_keep_addresses(uint64_t bytes);
-bool quorate_has_quota(void);
+/* Adds to the bytes of the databases of all nodes in the process. */
+void quorate_count_data(int64_t more);
 /* `used` is of the machine or the cgroup that has the least left. */
 struct memory_amounts {
 	int64_t size, used, left;
@@ -122,10 +122,8 @@ bool quorate_has_addresses(uint64_t bytes);
 bool quorate_may_map(uint64_t bytes);
 /* Reports whether the stack of a new thread leaves so many addresses. */
 bool quorate_has_room_for_stack(int64_t beside);
-/* Returns what the data of a quota and their log may need, or 0. */
+/* Returns what the data of a quota and their log may need. */
 int64_t quorate_room_for_data(void);
-/* Without a quota, work is refused only where it would end the process. */
-#define LEAST_RESERVE MIB
 
 /* account.c, for any thread. README.md says which demand gives way to which. The last three are for more than LARGE_WORK. */
 enum demand {
@@ -151,6 +149,7 @@ void quorate_set_claim(int64_t *claim, int64_t bytes);
 bool quorate_has_room(enum demand demand, int64_t bytes);
 /* As of the last look, or of a new one if that is old. */
 int64_t quorate_memory_left(void);
+int64_t quorate_known_memory_size(void);
 bool quorate_is_short_of_memory(void);
 /* For the owner of a share: sets what it holds. The more connections hold, the more each demand leaves for those before it. */
 void quorate_crowd_count(struct share *share, int64_t bytes);
@@ -206,10 +205,14 @@ void quorate_free_idle_buffers(struct conn *connection);
 
 /* The state of quota.c. Sizes are bytes. */
 struct quota {
-	/* The option: 0, AUTOMATIC_QUOTA or a size. */
+	/* The option: AUTOMATIC_QUOTA or a size. */
 	uint64_t option;
+	/* Whether the automatic limit is all that the node has room for, since its data has grown without one. */
+	bool takes_all_room;
 	/* The limit of this node, and when it is next derived from the memory. */
 	uint64_t own, next_look, next_warning;
+	/* What quorate_count_data has of this node. */
+	uint64_t told_size;
 	/* Whether the option was compared with the memory. */
 	bool is_judged;
 	/* What the other members have reported last. */
@@ -219,7 +222,6 @@ struct quota {
 	unsigned member_count;
 	/* The term in which `size` was counted, or 0 if a commit has made it too large. */
 	uint64_t counted_term;
-	atomic_bool is_enforced;
 	/* Whether this leader has nearly reached the limit, and has lately refused a commit. As of the last tick. */
 	bool is_full;
 	/* For the rest, and for the counted pages of each database. */
@@ -255,7 +257,7 @@ bool quorate_quorum_takes(struct client *client, int64_t size);
 
 /* sizes.inc, under the lock of the quota. The first returns the pages of all databases. The second returns those that are counted for
  * one, and sets those that its writer has found. The third counts those of a commit. */
-uint64_t quorate_count_sizes(sqlite3_vfs *vfs, bool were_admitted);
+uint64_t quorate_count_sizes(sqlite3_vfs *vfs);
 uint32_t quorate_counted_pages(sqlite3_file *file, uint32_t *before);
 void quorate_admit_pages(sqlite3_file *file, uint32_t pages);
 

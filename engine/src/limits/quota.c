@@ -1,18 +1,24 @@
 /* The limit for the size of all databases: docs/sizing.md.
  *
- * Each follower tells its leader its own limit. If any voter has the option, the smallest limit of such a voter is enforced. Otherwise
- * the smallest of all only causes a warning, since a node may run with more data than it can delete at once. */
+ * Each follower tells its leader its own limit, and the smallest of a voter is enforced. A node of 0.6 without the option reports one
+ * without HAS_QUOTA, which its data may have passed long ago. That does not count.
+ *
+ * The automatic limit is safe for a statement that changes all the data. A directory that was written without a limit keeps all the room
+ * that it has had: its limit is what small commits can reach. */
 #include "limits/limits.h"
 #include "node.h"
 #include "requests/requests.h"
 
 #include <inttypes.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 
 #include "src/db.h"
 #include "src/raft/configuration.h"
+#include "src/raft/uv.h"
 
 /* What a node needs without data: its code, its threads, and the least log. */
 #define BASE_MEMORY (UINT64_C(192) * MIB)
@@ -21,6 +27,16 @@
 /* The heap may not use the addresses of one copy for the next. */
 #define COPIES_OF_ADDRESSES 8
 #define LEAST_LIMIT ((uint64_t)MIB)
+/* The least log has room for a commit of so much data, so it needs no more than small commits do. */
+#define SMALL_DATA (UINT64_C(8) * MIB)
+/* For small commits. The directory has the open segments and the least log, and a snapshot leaves its own size for the log, up to the
+ * second. The memory has the least log, and on disk the lists of pages, with 84 bytes for each. */
+#define LEAST_DIRECTORY (40 * MIB)
+#define BESIDE_SNAPSHOT (32 * MIB)
+#define LEAST_MEMORY (32 * MIB)
+#define DATA_FOR_LISTS 40
+/* Data in memory leaves this fraction of it. */
+#define FREE_FRACTION 3
 /* Deletions may need pages too, as for a full-text index. Together they get a fraction of the limit beyond it. The second is for those
  * beside other writes, such as a receipt. */
 #define FOR_DELETIONS 2
@@ -41,38 +57,93 @@
 
 #define MORE_DISK "more disk, which needs five times the data beside other files and quorate-copy-* folders, and memory for a twentieth"
 
-EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option);
+EXPORTED uint64_t quorate_engine_safe_on_disk(struct patches *patches);
+EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option, bool takes_all_room);
+
+/* Returns the memory for the copies of the data. */
+static uint64_t memory_for_copies(void)
+{
+	uint64_t memory = quorate_memory_size();
+	return memory - (memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY);
+}
+
+/* The files of a tmpfs take memory, of which a cgroup may allow less than the file system shows. */
+static bool has_files_in_memory(const struct patches *patches)
+{
+	struct statfs disk;
+	return statfs(((const struct uv *)patches->node->raft_io.impl)->dir, &disk) == 0 && IN(disk.f_type, TMPFS_MAGIC, RAMFS_MAGIC);
+}
+
+static uint64_t safe_on_disk(struct patches *patches)
+{
+	int64_t limit = (int64_t)quorate_disk_limit(patches);
+	return (uint64_t)quorate_least(limit, has_files_in_memory(patches) ? (int64_t)memory_for_copies() / COPIES / MIB * MIB : limit);
+}
+
+static uint64_t safe_in_memory(void)
+{
+	uint64_t addresses = quorate_address_size(), by_memory = memory_for_copies() / COPIES;
+	uint64_t by_addresses = addresses < BASE_MEMORY ? 0 : (addresses - BASE_MEMORY) / COPIES_OF_ADDRESSES;
+	return (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
+}
+
+/* Returns the size that small commits can reach. The disk is measured. */
+static uint64_t all_room(struct patches *patches)
+{
+	int64_t memory = quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size()), room;
+	if (patches->disk.is_used) {
+		/* A snapshot, the next one, and a third of the data in the log. The older snapshot gives way. */
+		int64_t files = quorate_least((int64_t)patches->disk.capacity,
+					      has_files_in_memory(patches) ? (int64_t)quorate_memory_size() - 2 * LEAST_MEMORY : UNLIMITED);
+		int64_t small = (files - LEAST_DIRECTORY) / 10 * 3, large = (files - LEAST_DIRECTORY - BESIDE_SNAPSHOT) / 7 * 3;
+		room = small > large ? small : large;
+		room = quorate_least(room / DATA_FOR_LISTS, memory - LEAST_MEMORY) * DATA_FOR_LISTS;
+	} else {
+		/* The data, and two thirds of it in the log. Swap, or a shorter log, may leave more. */
+		struct page_totals pages;
+		quorate_count_pages(&patches->node->vfs, &pages);
+		int64_t planned = (memory - LEAST_MEMORY) / 5 * 3;
+		int64_t found = (int64_t)pages.data_size + quorate_memory_left() - memory / FREE_FRACTION;
+		room = planned > found ? planned : found;
+	}
+	return room < 0 ? 0 : (uint64_t)(room / MIB * MIB);
+}
 
 static uint64_t safe_size(struct patches *patches)
 {
-	if (patches->disk.is_used) {
-		return quorate_disk_limit(patches);
+	if (!patches->disk.is_used) {
+		return safe_in_memory();
 	}
-	uint64_t memory = quorate_memory_size(), base = memory / 2 < BASE_MEMORY ? memory / 2 : BASE_MEMORY;
-	uint64_t addresses = quorate_address_size(), by_memory = (memory - base) / COPIES;
-	uint64_t by_addresses = addresses < BASE_MEMORY ? 0 : (addresses - BASE_MEMORY) / COPIES_OF_ADDRESSES;
-	return (by_memory < by_addresses ? by_memory : by_addresses) / MIB * MIB;
+	uint64_t safe = safe_on_disk(patches), room = safe < SMALL_DATA ? all_room(patches) : 0;
+	room = room < SMALL_DATA ? room : SMALL_DATA;
+	return safe > room ? safe : room;
 }
 
 static void derive(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
 	quota->next_look = quorate_now() + LOOK_PAUSE;
-	quota->own = IN(quota->option, 0, AUTOMATIC_QUOTA) ? safe_size(patches) : quota->option;
-	quota->own = quota->own < LEAST_LIMIT ? LEAST_LIMIT : quota->own;
-	if (patches->disk.is_used) {
-		quorate_keep_addresses(2 * KEPT_LOG);
-	} else if (quota->option != 0) {
-		/* For the entry that deletes everything, and raft's copy of it. */
-		quorate_keep_addresses(2 * quota->own);
-	}
+	quota->own = quota->option == AUTOMATIC_QUOTA ? safe_size(patches) : quota->option;
+	/* For the entry that deletes everything, and raft's copy of it. */
+	quorate_keep_addresses(2 * (patches->disk.is_used ? KEPT_LOG : quota->own));
+	uint64_t least = quota->takes_all_room ? all_room(patches) : 0;
+	least = least < LEAST_LIMIT ? LEAST_LIMIT : least;
+	quota->own = quota->own < least ? least : quota->own;
+}
+
+/* For a node that is not started, and has no mode yet. Returns the bytes of data for which `storage=disk` would be safe. */
+uint64_t quorate_engine_safe_on_disk(struct patches *patches)
+{
+	OWNS(patches);
+	return safe_on_disk(patches);
 }
 
 /* For a node that is not started. */
-void quorate_engine_set_quota(struct patches *patches, uint64_t option)
+void quorate_engine_set_quota(struct patches *patches, uint64_t option, bool takes_all_room)
 {
 	OWNS(patches);
 	patches->quota.option = option;
+	patches->quota.takes_all_room = takes_all_room;
 	/* A node that runs measures its disk in the background, and its first tick would judge the option by nothing. */
 	safe_size(patches);
 	derive(patches);
@@ -82,11 +153,13 @@ void quorate_engine_set_quota(struct patches *patches, uint64_t option)
 void quorate_quota_begin(struct patches *patches)
 {
 	pthread_mutex_init(&patches->quota.lock, NULL);
+	patches->quota.option = AUTOMATIC_QUOTA;
 	patches->quota.largest_entry = UNLIMITED;
 }
 
 void quorate_quota_end(struct patches *patches)
 {
+	quorate_count_data(-(int64_t)patches->quota.told_size);
 	pthread_mutex_destroy(&patches->quota.lock);
 	free(patches->quota.members);
 }
@@ -94,8 +167,7 @@ void quorate_quota_end(struct patches *patches)
 uint64_t quorate_quota_features(const struct patches *patches)
 {
 	uint64_t limit = patches->quota.own;
-	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | (patches->quota.option != 0 ? HAS_QUOTA : 0) |
-	       patches->quota.entry_limit;
+	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | HAS_QUOTA | patches->quota.entry_limit;
 }
 
 /* A voter that is down keeps its limit, since it has to hold the data when it is back. */
@@ -193,7 +265,6 @@ static void count(struct patches *patches)
 	}
 	quota->largest_entry = largest_of_quorum(patches);
 	uint64_t limit = quota->own;
-	bool is_enforced = quota->option != 0;
 	const char *voter = "";
 	for (unsigned i = 0; raft->state == RAFT_LEADER && i < quota->member_count; i++) {
 		const struct raft_server *member = configurationGet(&raft->configuration, quota->members[i].id);
@@ -201,20 +272,19 @@ static void count(struct patches *patches)
 		bool has_quota = (quota->members[i].features & HAS_QUOTA) != 0;
 		/* A report lacks the last bits. */
 		bool is_smaller = other < (limit & DATA_LIMIT_MASK) || limit > DATA_LIMIT_MASK;
-		if (member != NULL && member->role == RAFT_VOTER && (has_quota == is_enforced ? is_smaller : has_quota)) {
+		if (member != NULL && member->role == RAFT_VOTER && has_quota && is_smaller) {
 			limit = other;
-			is_enforced = has_quota;
 			voter = member->address;
 		}
 	}
 	pthread_mutex_lock(&quota->lock);
-	quota->size = quorate_count_sizes(&patches->node->vfs, quota->is_enforced) * patches->node->config.vfs.page_size;
-	quota->is_enforced = is_enforced;
+	quota->size = quorate_count_sizes(&patches->node->vfs) * patches->node->config.vfs.page_size;
+	quorate_count_data((int64_t)quota->size - (int64_t)quota->told_size);
+	quota->told_size = quota->size;
 	quota->limit = limit;
 	snprintf(quota->voter, sizeof quota->voter, "%s", voter);
 	quota->borrowed = quota->size <= limit ? 0 : quota->borrowed;
-	quota->is_full =
-		is_enforced && raft->state == RAFT_LEADER && quorate_now() < quota->full_until && quota->size / FULL_PERCENT >= limit / 100;
+	quota->is_full = raft->state == RAFT_LEADER && quorate_now() < quota->full_until && quota->size / FULL_PERCENT >= limit / 100;
 	pthread_mutex_unlock(&quota->lock);
 }
 
@@ -224,7 +294,7 @@ int quorate_put_limits(struct patches *patches, struct buffer *answer)
 	struct page_totals pages;
 	count(patches);
 	quorate_count_pages(&patches->node->vfs, &pages);
-	const uint64_t words[] = { pages.data_size, quota->is_enforced ? quota->limit : 0, quota->is_full, patches->node->raft.id,
+	const uint64_t words[] = { pages.data_size, quota->limit, quota->is_full, patches->node->raft.id,
 				   quorate_quota_features(patches) };
 	int code = SQLITE_OK;
 	for (unsigned i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
@@ -252,7 +322,7 @@ void quorate_quota_tick(struct patches *patches)
 	int64_t intake = quorate_largest_intake(patches);
 	quota->entry_limit = intake >= LARGEST_ENTRY ? 0 : (uint64_t)(intake < 0 ? 0 : intake) / MIB + 1;
 	count(patches);
-	if (!quota->is_judged && !IN(quota->option, 0, AUTOMATIC_QUOTA) && quota->own > LEAST_LIMIT && quota->own > safe_size(patches)) {
+	if (!quota->is_judged && quota->option != AUTOMATIC_QUOTA && quota->own > LEAST_LIMIT && quota->own > safe_size(patches)) {
 		quorate_tell(
 			"the quota of %" PRIu64 " MiB is above the %" PRIu64 " MiB that suit the %s", quota->own / MIB,
 			safe_size(patches) / MIB,
@@ -260,7 +330,7 @@ void quorate_quota_tick(struct patches *patches)
 				? "disk and the memory: snapshots may fail; lower it, or give the node more"
 				: "memory: large statements, DROP TABLE and restore --replace may be refused; lower it, or add memory");
 	}
-	if (!quota->is_judged && quota->option != 0 && quorate_address_size() < quorate_memory_size()) {
+	if (!quota->is_judged && quorate_address_size() < quorate_memory_size()) {
 		quorate_tell("a ulimit bounds the memory, and also counts the gaps of the heap: after heavy load, large commits may be "
 			     "refused until a restart; prefer a cgroup, as with MemoryMax=");
 	}
@@ -272,28 +342,17 @@ void quorate_quota_tick(struct patches *patches)
 		return;
 	}
 	quota->next_warning = quorate_now() + WARNING_PAUSE;
-	if (quota->is_enforced) {
-		quorate_tell("the databases have %" PRIu64 " MiB, and cannot grow beyond the quota of %" PRIu64
-			     " MiB: delete data, or raise "
-			     "the option quota",
-			     size / MIB, quota->limit / MIB);
-	} else if (patches->disk.is_used) {
-		quorate_tell("the databases have %" PRIu64 " MiB, and the disk or the memory of a voter is safe for %" PRIu64
-			     " MiB: give it more, or set "
-			     "the option quota, so that writes are refused before it runs out",
-			     size / MIB, quota->limit / MIB);
-	} else {
-		quorate_tell("the databases have %" PRIu64 " MiB, and the memory is safe for %" PRIu64
-			     " MiB: add memory, use storage=disk, or set the option "
-			     "quota, so that writes are refused before the node runs out",
-			     size / MIB, quota->limit / MIB);
-	}
+	quorate_tell("the databases have %" PRIu64 " MiB, and cannot grow beyond the quota of %" PRIu64 " MiB: delete data, or %s",
+		     size / MIB, quota->limit / MIB,
+		     quota->option != AUTOMATIC_QUOTA ? "raise the option quota"
+		     : patches->disk.is_used	      ? "give the voters more disk or memory"
+						      : "give the voters more memory, or storage=disk");
 }
 
 /* A text that only looks like a deletion gains no more than the allowance. */
 void quorate_quota_note(struct client *client, sqlite3_stmt *statement)
 {
-	if (!client->patches->quota.is_enforced || sqlite3_stmt_readonly(statement)) {
+	if (sqlite3_stmt_readonly(statement)) {
 		return;
 	}
 	const char *text = quorate_skip_blanks(sqlite3_sql(statement));
@@ -320,9 +379,6 @@ static bool fits_allowance(const struct quota *quota, uint64_t allowance, uint64
 bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 {
 	struct quota *quota = &client->patches->quota;
-	if (!quota->is_enforced) {
-		return true;
-	}
 	uint64_t page_size = client->patches->node->config.vfs.page_size;
 	pthread_mutex_lock(&quota->lock);
 	uint32_t before, counted = quorate_counted_pages(client->file, &before);

@@ -300,7 +300,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 		bool has_pages = quorate_free_old_pages(&patches->node->vfs) >= LEAST_LOG;
 		has_freed = (patches->disk.is_used ? quorate_settle_log(patches, true) : shorten_log(patches, urgency, now)) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
-		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT && quorate_has_quota()) {
+		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT) {
 			has_freed = end_stalled_links(patches, now) || quorate_end_stalled_uploads(patches) ||
 				    end_stalled_downloads(patches, now) || end_old_versions(patches, now);
 		}
@@ -320,9 +320,6 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 
 void quorate_relief_tick(struct patches *patches)
 {
-	if (!quorate_has_quota()) {
-		return;
-	}
 	review_downloads(patches, quorate_now());
 	if (quorate_has_crowd()) {
 		const struct raft *raft = &patches->node->raft;
@@ -359,9 +356,7 @@ static bool gives_up(struct client *client, uint64_t patience)
 bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes)
 {
 	bool fits = quorate_claim(claim, demand, bytes), has_hope = true, writes = client->has_lock;
-	/* Without a quota nothing is kept free, so others could die of what a statement holds while it waits. */
-	bool may_wait = quorate_has_quota() || (writes && demand >= LARGE_COMMIT);
-	if (fits || !may_wait || client->patches == NULL || quorate_is_on_loop(client) || (uint64_t)bytes > quorate_memory_size()) {
+	if (fits || client->patches == NULL || quorate_is_on_loop(client) || (uint64_t)bytes > quorate_memory_size()) {
 		return fits;
 	}
 	struct relief *relief = &client->patches->limits.relief;
@@ -397,9 +392,10 @@ bool quorate_await_claim(struct client *client, int64_t *claim, enum demand dema
 size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *segments, size_t first, size_t last, uint64_t snapshot)
 {
 	const struct uv *files = io->impl;
-	int64_t room = quorate_has_quota() ? (int64_t)quorate_memory_size() / TRAILING_FRACTION : UNLIMITED;
+	const struct patches *patches = io->raft == NULL ? NULL : io->raft->patches;
+	int64_t room = patches == NULL ? UNLIMITED : (int64_t)quorate_memory_size() / TRAILING_FRACTION;
 	/* On disk, they would only cost time. */
-	room = io->raft != NULL && quorate_is_on_disk(io->raft->patches) ? quorate_least(room, 4 * KEPT_LOG) : room;
+	room = quorate_is_on_disk(patches) ? quorate_least(room, 4 * KEPT_LOG) : room;
 	for (; room < UNLIMITED && last > first; last--) {
 		char path[sizeof files->dir + sizeof segments->filename + 1];
 		struct stat status;

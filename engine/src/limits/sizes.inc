@@ -1,14 +1,13 @@
 /* The sizes of the databases, for quota.c. This is a part of dqlite's vfs.c. */
 
-uint64_t quorate_count_sizes(sqlite3_vfs *vfs, bool were_admitted)
+uint64_t quorate_count_sizes(sqlite3_vfs *vfs)
 {
 	const struct vfs *all = vfs->pAppData;
 	uint64_t total = 0;
 	for (unsigned i = 0; i < all->n_databases; i++) {
 		struct vfsDatabase *database = all->databases[i];
-		/* Without a head, each commit that was admitted is applied or lost, or is a load, which counts once it is applied. A
-		 * quota that is not enforced sees no commits. */
-		if (!were_admitted || !database->ahead.is_counted) {
+		/* Without a head, each commit that was admitted is applied or lost, or is a load, which counts once it is applied. */
+		if (!database->ahead.is_counted) {
 			database->counted_pages = vfsDatabaseNumPages(database, true);
 		}
 		total += database->counted_pages;

@@ -46,8 +46,8 @@ struct memory {
 	/* The milliseconds for which its statement has waited for memory, and the bytes of rows that it may send without a claim. */
 	uint64_t waited;
 	int64_t sendable;
-	/* Whether its job is counted among the large readers, and whether it has temporary files. */
-	bool is_large_reader, spills;
+	/* Whether its job is counted among the large readers. */
+	bool is_large_reader;
 	/* Whether the statement is one that frees memory. Refusing it would keep that, and the write lock. */
 	bool frees;
 	/* Where the statement's part of the stack begins. */

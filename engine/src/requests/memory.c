@@ -51,6 +51,12 @@ static void charge(struct account *account, int64_t bytes)
 	}
 }
 
+/* A local reader runs in the process of a client, which keeps no account. */
+static bool has_claims(const struct client *client)
+{
+	return client != NULL && client->replica == NULL;
+}
+
 static bool deny(struct client *client, const char *reason)
 {
 	quorate_explain(client, SQLITE_NOMEM, OVER_LIMIT, "out of memory: %s", reason);
@@ -132,11 +138,9 @@ static bool may_take(struct client *client, int size, int old_size)
 	if (memory->frees && taken <= CROWD_STEP) {
 		return true;
 	}
-	if (memory->spills) {
-		/* Others may have got what it has freed. */
-		memory->admitted = quorate_least(memory->admitted, held - more + CROWD_STEP);
-		memory->cleared = quorate_least(memory->cleared, held - more + CLAIM_STEP);
-	}
+	/* Others may have got what it has freed. */
+	memory->admitted = quorate_least(memory->admitted, held - more + CROWD_STEP);
+	memory->cleared = quorate_least(memory->cleared, held - more + CLAIM_STEP);
 	if (!fits_beside_others(client, held, more)) {
 		return deny(client, CROWDED);
 	}
@@ -162,8 +166,7 @@ static void *assign(void *block, struct client *client, int old_size)
 		struct account *account = client == NULL ? NULL : client->memory.account;
 		int size = size_of(block);
 		/* Its claim ends with the next, although SQLite may fill it much later. */
-		for (int64_t at = old_size; size - old_size > CROWD_STEP && client != NULL && client->memory.spills && at < size;
-		     at += 4096) {
+		for (int64_t at = old_size; size - old_size > CROWD_STEP && has_claims(client) && at < size; at += 4096) {
 			((volatile char *)block)[at] = 0;
 		}
 		memcpy((char *)block + size, &account, sizeof account);
@@ -229,7 +232,7 @@ void quorate_memory_expect(struct client *client, const char *sql)
 	client->memory.waited = 0;
 	client->memory.sendable = FREE_ROWS;
 	/* The threads of a sort would take memory unseen. */
-	if (client->memory.spills) {
+	if (has_claims(client)) {
 		sqlite3_limit(client->db, SQLITE_LIMIT_WORKER_THREADS, 0);
 	}
 }
@@ -241,7 +244,7 @@ bool quorate_has_room_for_row(struct client *client, const struct buffer *buffer
 	if (total > LARGE_WORK) {
 		return size == 0 || claim_large(client, size > LARGE_WORK ? size : LARGE_WORK);
 	}
-	if (total <= CROWD_STEP || (total <= quorate_size_of_buffer(buffer) && !client->memory.spills)) {
+	if (total <= CROWD_STEP || (total <= quorate_size_of_buffer(buffer) && !has_claims(client))) {
 		return true;
 	}
 	/* A buffer grows by doubling. */
@@ -256,7 +259,7 @@ bool quorate_has_room_for_row(struct client *client, const struct buffer *buffer
 bool quorate_may_send_rows(struct client *client, int64_t size)
 {
 	struct memory *memory = &client->memory;
-	if (!memory->spills || (memory->sendable -= size) >= 0) {
+	if (!has_claims(client) || (memory->sendable -= size) >= 0) {
 		return true;
 	}
 	memory->sendable = IN_TRANSIT;
@@ -267,7 +270,7 @@ bool quorate_may_send_rows(struct client *client, int64_t size)
 bool quorate_engine_claim(size_t bytes)
 {
 	struct client *client = quorate_running;
-	if (client == NULL || !client->memory.spills || bytes <= CROWD_STEP) {
+	if (!has_claims(client) || bytes <= CROWD_STEP) {
 		return true;
 	}
 	bool fits = bytes > LARGE_WORK ? claim_large(client, (int64_t)bytes)

@@ -202,7 +202,7 @@ static bool grow(struct patches *patches)
 		return false;
 	}
 	int64_t beside = FOR_STATEMENT * quorate_least(threads->count, COUNTED_THREADS) + quorate_room_for_data() / 2;
-	bool has_room = quorate_has_room_for_stack(beside) && (!quorate_has_quota() || quorate_has_room(LIGHT_WORK, USED_STACK));
+	bool has_room = quorate_has_room_for_stack(beside) && quorate_has_room(LIGHT_WORK, USED_STACK);
 	bool is_started = has_room && quorate_start_thread(NULL, serve, patches);
 	threads->count += is_started;
 	threads->idle += is_started;

@@ -88,12 +88,12 @@ pub(crate) struct Options {
     /// Serve /livez, /readyz and Prometheus's /metrics over HTTP at this address, without TLS
     #[arg(long, value_name = "HOST:PORT")]
     monitor: Option<String>,
-    /// Refuse writes that would make all databases larger than SIZE, such as 2GiB; auto derives it from the memory or
-    /// the disk of the voters. By default the node only warns
+    /// Refuse writes that would make all databases larger than SIZE, such as 2GiB; auto, the default, derives it from
+    /// the disk or the memory of the voters
     #[arg(long, value_name = "SIZE")]
     quota: Option<String>,
-    /// Keep the databases in memory, or on disk, where they may be larger than the memory. --dir is converted, and
-    /// keeps its mode; a new one has memory
+    /// Keep the databases on disk (the default), where they may be larger than the memory, or in memory. --dir is
+    /// converted, and remembers the choice
     #[arg(long, value_name = "MODE", value_parser = ["memory", "disk"], ignore_case = true)]
     storage: Option<String>,
     /// Give each connection this loadable extension of SQLite; may be repeated, and must be the same for all nodes. By

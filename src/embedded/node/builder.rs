@@ -130,8 +130,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Refuses writes that would make all databases together larger than a size such as `2GiB`. With `auto`, the size follows from the
-    /// memory of the voters, or from their disks: see `docs/sizing.md`.
+    /// Refuses writes that would make all databases together larger than a size such as `2GiB`. With `auto`, the default, the size
+    /// follows from the disks of the voters, or from their memory: see `docs/sizing.md`.
     pub fn quota(mut self, size: &str) -> Self {
         self.quota = Some(size.into());
         self
@@ -145,7 +145,8 @@ impl NodeBuilder {
     }
 
     /// Sets where the node keeps its databases while it runs: `memory`, or `disk`, where they may be larger than the memory. The
-    /// directory is converted at the start, and keeps its mode if this is not set; a new one has `memory`. See `docs/sizing.md`.
+    /// directory is converted at the start, and remembers the choice. Without one it has `disk`, if there is room for that. See
+    /// `docs/sizing.md`.
     pub fn storage(mut self, mode: &str) -> Self {
         self.storage = Some(mode.into());
         self

@@ -157,12 +157,12 @@ pub(crate) fn keep_copy(directory: &Path) -> Result<PathBuf> {
         directory,
         &[
             &identity::RECORDS[..],
+            &crate::embedded::node::storage::mode::RECORDS,
             &[
                 history::FOUNDED,
                 crate::embedded::node::directory::unjoined::NAME,
                 BEHIND,
                 election::MARK.0,
-                crate::embedded::node::storage::mode::ON_DISK,
                 crate::embedded::node::directory::plain_port::NAME,
                 crate::embedded::node::directory::tls_record::NAME,
             ],

@@ -111,10 +111,11 @@ linked! {
     last_heard(patches: Pointer) -> u64;
     on_failure(patches: Pointer, tell: unsafe extern "C" fn(*const c_void, *const c_char), context: *const c_void);
     pages(patches: Pointer) -> c_int;
+    safe_on_disk(patches: Pointer) -> u64;
     set_filter(patches: Pointer, calls: *const c_void, context: *const c_void);
     set_kept_log(patches: Pointer, bytes: usize);
     set_loadables(patches: Pointer, all: *const c_void, count: usize) -> bool;
-    set_quota(patches: Pointer, option: u64);
+    set_quota(patches: Pointer, option: u64, takes_all_room: bool);
     follow_data(patches: Pointer);
     silence(patches: Pointer) -> u64;
     use_disk(patches: Pointer, committed: u64, term: u64) -> bool;

@@ -68,9 +68,6 @@ fn no_memory() -> Error {
 pub(crate) struct Setup<'a> {
     /// Whether each value is sent as it is stored.
     pub(crate) has_exact_values: bool,
-    /// With `storage=disk`, the index and the term up to which the log is known to be committed.
-    pub(crate) on_disk: Option<(u64, u64)>,
-    pub(crate) quota: Option<Quota>,
     pub(crate) loadables: &'a [&'static Loadable],
     pub(crate) is_withheld: bool,
     /// Whether the watcher gets the figures that only metrics need.
@@ -111,11 +108,6 @@ impl Patches {
     /// The node must not be started, and `callbacks` must stay in their place while its threads run.
     pub(super) unsafe fn set_up(self, setup: &Setup<'_>, callbacks: &Callbacks) -> Result<()> {
         let patches = self.0.as_ptr();
-        let quota = match setup.quota {
-            None => 0,
-            Some(Quota::Automatic) => AUTOMATIC_QUOTA,
-            Some(Quota::Bytes(bytes)) => bytes,
-        };
         let loadables: Vec<_> = setup.loadables.iter().map(|one| one.raw()).collect();
         let (filter, watcher) = (
             ptr::from_ref(&callbacks.filter),
@@ -125,17 +117,6 @@ impl Patches {
         // copied, and its pointers stay valid.
         unsafe {
             calls::on_failure(patches, tell, Arc::as_ptr(&callbacks.failure).cast());
-            // The quota depends on the mode.
-            if let Some((index, term)) = setup.on_disk {
-                if !calls::use_disk(patches, index, term) {
-                    let message = "storage=disk needs a file descriptor and the system call memfd_create, which the node did not get";
-                    return Err(Error::new(ErrorKind::Node, message));
-                }
-                if let Some(bytes) = cache_of_tests() {
-                    calls::set_kept_log(patches, bytes);
-                }
-            }
-            calls::set_quota(patches, quota);
             if !loadables.is_empty()
                 && !calls::set_loadables(patches, loadables.as_ptr().cast(), loadables.len())
             {
@@ -156,6 +137,35 @@ impl Patches {
             );
         }
         Ok(())
+    }
+
+    /// Returns the bytes of data for which `storage=disk` would be safe, for a node that is not started.
+    pub(crate) fn safe_on_disk(self) -> u64 {
+        // SAFETY: the patches are not detached.
+        unsafe { calls::safe_on_disk(self.0.as_ptr()) }
+    }
+
+    /// Gives `storage=disk` to a node that is not started, and reports whether the system allows that. Its log is known to be
+    /// committed up to `index`, since `term`.
+    pub(crate) fn use_disk(self, (index, term): (u64, u64)) -> bool {
+        // SAFETY: the patches are not detached.
+        unsafe {
+            let is_used = calls::use_disk(self.0.as_ptr(), index, term);
+            if let Some(bytes) = cache_of_tests() {
+                calls::set_kept_log(self.0.as_ptr(), bytes);
+            }
+            is_used
+        }
+    }
+
+    /// Sets the quota of a node that has its mode, and is not started. With `None`, it is all that the node has room for.
+    pub(crate) fn set_quota(self, quota: Option<Quota>) {
+        let option = match quota {
+            None | Some(Quota::Automatic) => AUTOMATIC_QUOTA,
+            Some(Quota::Bytes(bytes)) => bytes,
+        };
+        // SAFETY: the patches are not detached.
+        unsafe { calls::set_quota(self.0.as_ptr(), option, quota.is_none()) }
     }
 
     /// Lets the size of the data decide on snapshots, for a node that is not started.

@@ -85,7 +85,7 @@ pub(crate) struct Report {
     pub(crate) log: Log,
     pub(crate) totals: Totals,
     pub(crate) commits: Commits,
-    /// The quota in bytes, or else the size for which the memory or the disk is safe.
+    /// The quota in bytes.
     pub(crate) data_limit: u64,
     pub(crate) memory: Memory,
     /// Whether the node leads, and the quota refuses writes.

@@ -17,13 +17,32 @@ pub fn use_limits() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     let _ = setrlimit(Resource::Nofile, limit);
+    return_memory_soon();
     // glibc would set aside 64 MiB of addresses for each thread, give none what another has freed, and keep those of large blocks.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    if getrlimit(Resource::As).current.is_some() || getrlimit(Resource::Data).current.is_some() {
+    if has_few_addresses() {
         // SAFETY: no other thread allocates.
         unsafe {
             libc::mallopt(libc::M_ARENA_MAX, 1);
             libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
+        }
+    }
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn has_few_addresses() -> bool {
+    getrlimit(Resource::As).current.is_some() || getrlimit(Resource::Data).current.is_some()
+}
+
+/// Makes the heap of the whole process give back what it has freed, which a node counts as used until then.
+pub(super) fn return_memory_soon() {
+    // The heap of each thread would keep up to 64 MiB at its end, which no trimming returns.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if !has_few_addresses() {
+        // SAFETY: glibc takes its lock, and these only change when it maps and unmaps.
+        unsafe {
+            libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
+            libc::mallopt(libc::M_TRIM_THRESHOLD, 2 << 20);
         }
     }
 }

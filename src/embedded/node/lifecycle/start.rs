@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use crate::config::Storage;
+use crate::config::{Quota, Storage};
 use crate::embedded::node::consensus::election::{self, Follower};
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::{identity, tls_record};
 use crate::embedded::node::engine::patches::{Callbacks, Patches, Setup};
 use crate::embedded::node::engine::raw::{RawNode, text};
+use crate::embedded::node::lifecycle::daemon::return_memory_soon;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::lifecycle::startup::Startup;
 use crate::embedded::node::monitor::{Starting, Subject};
-use crate::embedded::node::storage::mode;
+use crate::embedded::node::storage::mode::Mode;
 use crate::embedded::node::transport::Transport;
 use crate::embedded::node::transport::address::{Address, Bindable};
 use crate::embedded::node::{Node, NodeBuilder};
@@ -25,6 +26,12 @@ use crate::thread::with_signals_blocked;
 /// hang in `dqlite_node_start`.
 static STARTING: Mutex<()> = Mutex::new(());
 
+enum Attempt {
+    Started(Box<Node>),
+    /// The files are as they were, and nobody has asked for another mode.
+    NotConverted(Directory, Error),
+}
+
 impl NodeBuilder {
     /// Starts the node in a directory that the caller has prepared.
     pub(crate) fn start_in(self, directory: Directory) -> Result<Node> {
@@ -34,6 +41,25 @@ impl NodeBuilder {
     /// `local` is the abstract socket at which libdqlite has listened before a restart.
     pub(super) fn start_at(self, directory: Directory, local: Option<Bindable>) -> Result<Node> {
         self.check()?;
+        match self.clone().try_start(directory, local.clone(), None)? {
+            Attempt::Started(node) => Ok(*node),
+            Attempt::NotConverted(directory, error) => {
+                match self.try_start(directory, local, Some(&error))? {
+                    Attempt::Started(node) => Ok(*node),
+                    Attempt::NotConverted(_, error) => Err(error),
+                }
+            }
+        }
+    }
+
+    /// After the `failure` of a conversion, the node keeps its databases in memory.
+    fn try_start(
+        self,
+        directory: Directory,
+        local: Option<Bindable>,
+        failure: Option<&Error>,
+    ) -> Result<Attempt> {
+        let (storage, quota) = (self.parsed_storage()?, self.parsed_quota()?);
         identity::check(&directory, self.id, &self.address, self.moved)?;
         let loadables = self.loadables()?;
         let subject = Subject {
@@ -41,18 +67,22 @@ impl NodeBuilder {
             address: self.address.clone(),
             directory: directory.path().to_owned(),
             tls: self.tls.clone(),
-            quota: self.parsed_quota()?,
+            quota: quota.unwrap_or(Quota::Automatic),
             extensions: loadables.iter().map(|one| one.describe()).collect(),
         };
         let monitor = Starting::new(subject, self.monitor.as_deref())?;
         let own = NodeInfo::voter(self.id, &self.address);
-        let storage = mode::choose(directory.path(), self.parsed_storage()?);
+        let mode = Mode::of(directory.path(), storage, quota);
+        // The process may be the user's, whose heap is left alone unless the options ask for a bound on its memory.
+        if quota.is_some() || storage == Some(Storage::Disk) {
+            return_memory_soon();
+        }
         let mut startup = Startup::begin(
             directory.path(),
             &own,
             self.auto_recovery,
             self.peers.as_deref(),
-            storage,
+            mode.of_files(),
         )?;
         let port = self.port(&self.address)?;
 
@@ -84,7 +114,7 @@ impl NodeBuilder {
         // The threads of libdqlite and libuv inherit the mask. It keeps the program's signals away from them, and
         // SIGPIPE too: libuv writes without `MSG_NOSIGNAL`, and a client that disconnects at the wrong moment would
         // otherwise end a host that keeps the default disposition.
-        let (raw, bound, bind_address) = with_signals_blocked(|| {
+        let started = with_signals_blocked(|| {
             let mut raw = RawNode::create(
                 self.id,
                 &text(&self.address)?,
@@ -94,17 +124,16 @@ impl NodeBuilder {
             )?;
             self.configure(&mut raw)?;
             let (bound, bind_address) = raw.bind(local.unwrap_or_else(|| transport.inner()))?;
-            let on_disk = (storage == Storage::Disk).then(|| startup.known_commit());
+            let known_commit = startup.known_commit()?;
             let setup = Setup {
                 has_exact_values: self.has_exact_values,
-                on_disk: on_disk.transpose()?,
-                quota: self.parsed_quota()?,
                 loadables: &loadables,
                 is_withheld: self.is_withheld,
                 wants_totals: self.monitor.is_some(),
             };
             if is_new {
                 election::mark(directory.path())?;
+                mode.begin_new()?;
             }
             let callbacks = Callbacks {
                 filter: Arc::new(startup.guard(&own, self.logger.clone())?),
@@ -112,16 +141,25 @@ impl NodeBuilder {
                 failure: startup.failure(),
             };
             let patches = raw.patch(&setup, callbacks)?;
+            let size = (!is_new).then(|| startup.most_data());
+            let choice = mode.apply(patches, size, known_commit, failure)?;
             if follows_data {
                 patches.follow_data();
             }
             raw.start()?;
             startup.keep_log();
-            mode::record(directory.path(), storage)?;
+            mode.record(choice.storage)?;
+            startup.note(choice.message);
             self.watch_leader(&mut raw, patches, &directory, &bind_address)?;
-            Ok::<_, Error>((raw, bound, bind_address))
-        })
-        .map_err(|error| error.with_node(&self.address))?;
+            Ok::<_, Error>((raw, bound, bind_address, choice.storage))
+        });
+        let (raw, bound, bind_address, storage) = match started {
+            Ok(started) => started,
+            Err(error) if mode.has_failed_to_convert(&error) => {
+                return Ok(Attempt::NotConverted(directory, error));
+            }
+            Err(error) => return Err(error.with_node(&self.address)),
+        };
         let outer = transport.outer();
         let running = Arc::new(Running::new(raw, transport.start(bound)?));
         let mut node = Node {
@@ -141,7 +179,7 @@ impl NodeBuilder {
         node.monitor = Some(Own::new(monitor.finish(self.logger)?));
         // This comes last, because a directory in which no node has run yet has no owner.
         identity::note(&node.directory, node.id, &node.address)?;
-        Ok(node)
+        Ok(Attempt::Started(Box::new(node)))
     }
 
     /// Starts the thread for [`fast_election`](NodeBuilder::fast_election), if the node is to have it.

@@ -149,6 +149,16 @@ impl Startup {
         Ok((known.filter(|(index, _)| *index <= self.survey.last_entry().1)).unwrap_or_default())
     }
 
+    /// Returns the most bytes that the databases can have.
+    pub(crate) fn most_data(&self) -> u64 {
+        mode::most_data(&self.directory, &self.survey.listing, self.survey.snapshot)
+    }
+
+    /// Keeps a message for the operator.
+    pub(crate) fn note(&mut self, message: Option<(LogLevel, String)>) {
+        self.messages.extend(message);
+    }
+
     /// Begins the log of a first node, unless it has one.
     pub(crate) fn found(&mut self, own: &NodeInfo) -> Result<()> {
         // No other machine can call a node at an abstract socket, and libdqlite begins its log.

@@ -30,7 +30,7 @@ pub(crate) struct Subject {
     pub(crate) address: String,
     pub(crate) directory: PathBuf,
     pub(crate) tls: TlsConfig,
-    pub(crate) quota: Option<Quota>,
+    pub(crate) quota: Quota,
     pub(crate) extensions: Vec<Extension>,
 }
 
@@ -159,9 +159,8 @@ impl Watcher for Board {
         Facts {
             release: env!("CARGO_PKG_VERSION").into(),
             quota: match self.subject.quota {
-                None => "none".into(),
-                Some(Quota::Automatic) => "auto".into(),
-                Some(Quota::Bytes(bytes)) => bytes.to_string(),
+                Quota::Automatic => "auto".into(),
+                Quota::Bytes(bytes) => bytes.to_string(),
             },
             extensions: self.subject.extensions.clone(),
             is_founder: self.subject.directory.join(FOUNDED).exists(),

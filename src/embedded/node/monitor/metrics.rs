@@ -277,8 +277,7 @@ fn work(text: &mut Text, report: &Report) {
     ] {
         text.one(&format!("quorate_{name}"), value, help);
     }
-    let help =
-        "The quota for all databases, or else the size for which the memory or the disk is safe.";
+    let help = "The quota for all databases.";
     text.one("quorate_data_limit_bytes", report.data_limit, help);
     let help = "Whether the node leads, and its quota refuses writes.";
     text.one("quorate_quota_exhausted", u8::from(report.is_full), help);

@@ -15,7 +15,7 @@
 //! | `survey` | what is damaged, and what is whole |
 //! | `replay` | the pages of the databases that a log has |
 //! | `repair` | everything that changes the files |
-//! | `mode` | the record of `storage=disk` |
+//! | `mode` | the choice of `storage` and `quota`, and its records |
 
 mod checksum;
 pub(crate) mod format;
