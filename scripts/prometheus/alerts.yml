@@ -77,13 +77,13 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The databases of {{ $labels.instance }} take more than 1.5 GB of its memory."
+          summary: "The databases of {{ $labels.instance }} take more than 1.5 GB."
       - alert: QuorateDataNearLimit
         expr: quorate_data_size_bytes > 0.8 * quorate_data_limit_bytes
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The databases of {{ $labels.instance }} are close to their limit. Delete data and run VACUUM, or add memory."
+          summary: "The databases of {{ $labels.instance }} are close to their limit. Delete data and run VACUUM, or give the nodes more room."
       - alert: QuorateOpenFilesNearLimit
         expr: process_open_fds > 0.8 * process_max_fds and quorate_live
         for: 1m

@@ -2,7 +2,7 @@
 
 import os
 import signal
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import quorate
 from dqlite_testing import wire
@@ -49,6 +49,16 @@ class DiskNodes(Nodes):
             return cli("check", self.url(), status=None).count("the leader's") >= self.count - 1 and cli("check", self.url())
 
         assert "not compared" not in until("equal replicas", is_equal)
+
+
+@contextmanager
+def mounted(disk, mebibytes):
+    disk.mkdir()
+    assert os.system(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {disk}") == 0
+    try:
+        yield disk
+    finally:
+        assert os.system(f"umount {disk}") == 0
 
 
 def fill(db, mebibytes, rows=1024):

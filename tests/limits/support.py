@@ -7,6 +7,7 @@ import socket
 import ssl
 import subprocess
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 
 from dqlite_testing import DqliteNodes, default_program, wire
@@ -74,16 +75,17 @@ class Certificates:
 class Nodes(DqliteNodes):
     """`limits` has the beginning of each node's command."""
 
-    def __init__(self, folder, quotas, limits=None, tls=None):
+    def __init__(self, folder, quotas, limits=None, tls=None, storage=None):
         super().__init__(folder, host().rpartition(".")[0], len(quotas))
-        self.quotas, self.limits, self.tls = quotas, limits, tls
+        self.quotas, self.limits, self.tls, self.storage = quotas, limits, tls, storage
 
     def host_of(self, index):
         return f"{self.host}.{index + 1}"
 
     def options(self, index):
         quota = ["--quota", self.quotas[index]] * bool(self.quotas[index])
-        return ["--monitor", f"{self.host_of(index)}:9101", *quota, *(self.tls.of_node if self.tls else [])]
+        storage = ["--storage", self.storage] * bool(self.storage)
+        return ["--monitor", f"{self.host_of(index)}:9101", *quota, *storage, *(self.tls.of_node if self.tls else [])]
 
     def named_leader(self, index):
         context = self.tls and self.tls.context()
@@ -105,6 +107,9 @@ class Nodes(DqliteNodes):
     def check(self):
         ended = [(node.poll(), node.output()[-2000:]) for node in self.processes if node and node.poll() is not None]
         assert not ended, ended
+
+
+InMemory = partial(Nodes, storage="memory")
 
 
 def preloading(name, fails):

@@ -1,4 +1,4 @@
-"""What a node with a quota frees, spills and allows before it refuses. test_campaign.py has all of it at once."""
+"""What a node frees, spills and allows before it refuses. test_campaign.py has all of it at once."""
 
 import os
 import signal
@@ -16,7 +16,7 @@ import pytest
 import quorate
 from dqlite_testing import wire
 from owners import MIB, ROWS, SORT
-from support import PATIENCE, Nodes, cli, until
+from support import PATIENCE, InMemory, Nodes, cli, until
 
 MEMORY = 400 * MIB
 
@@ -54,7 +54,7 @@ def version_of(reader):
 # `ulimit -d` does not count the shared pages, so old versions would fill the machine before they reach it.
 @pytest.mark.parametrize("limit", ["as", pytest.param("cgroup", marks=pytest.mark.long)], indirect=True)
 def test_the_oldest_idle_readers_are_ended_and_told_why(tmp_path, limit, request):
-    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
+    with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
         db, readers = stack.enter_context(connect(nodes)), []
         fill(db, 20)
         plain = stack.enter_context(closing(wire.Client(nodes.address(0), PATIENCE))).open("test")
@@ -88,7 +88,7 @@ def test_uploads_take_turns(tmp_path, limit, request):
         with connect(nodes) as db:
             db.execute("REPLACE INTO file VALUES (1, ?)", [bytes(8 * MIB)])
 
-    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ThreadPoolExecutor(40) as threads:
+    with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ThreadPoolExecutor(40) as threads:
         db.execute("CREATE TABLE file (id INTEGER PRIMARY KEY, body)")
         failures = [call.exception() for call in [threads.submit(upload, number) for number in range(40)]]
         assert [error for error in failures if error and "memory limit" not in str(error) and error.kind != "busy"] == []
@@ -120,7 +120,7 @@ def test_what_spills_has_the_results_of_sqlite(tmp_path, limit, name):
     def run(db):
         return [db.execute(sql) for sql in SPILLING[name]][-1].fetchall()
 
-    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ThreadPoolExecutor() as threads:
+    with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ThreadPoolExecutor() as threads:
         with connect(nodes) as db, closing(sqlite3.connect(":memory:", isolation_level=None)) as judge:
             ours, has_spilled = threads.submit(run, db), False
             while not ours.done():
@@ -134,7 +134,7 @@ def test_what_spills_has_the_results_of_sqlite(tmp_path, limit, name):
 def test_a_full_disk_fails_only_what_does_not_fit_the_memory(tmp_path, limit):
     assert os.system(f"mount -t tmpfs -o size=100m none {tmp_path}") == 0
     try:
-        with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db:
+        with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db:
             assert db.execute(SORT.format(12_000)).fetchone() == (11_999,)
             with pytest.raises(quorate.OperationalError, match="memory limit"):
                 db.execute(SORT.format(200_000))
@@ -145,7 +145,7 @@ def test_a_full_disk_fails_only_what_does_not_fit_the_memory(tmp_path, limit):
 
 
 def test_a_follower_with_less_memory_keeps_up(tmp_path, limit):
-    with Nodes(tmp_path, ["auto"] * 2, [limit(8 * MEMORY), limit(MEMORY)]) as nodes, connect(nodes) as db:
+    with InMemory(tmp_path, ["auto"] * 2, [limit(8 * MEMORY), limit(MEMORY)]) as nodes, connect(nodes) as db:
         fill(db, 20)
         for _ in range(15):
             db.execute("UPDATE t SET n = n + 1")
@@ -155,7 +155,7 @@ def test_a_follower_with_less_memory_keeps_up(tmp_path, limit):
 
 
 def test_a_quota_that_is_too_large_is_told(tmp_path, limit):
-    with Nodes(tmp_path, ["150MiB", "10MiB"], [limit(MEMORY), limit(MEMORY)]) as nodes:
+    with InMemory(tmp_path, ["150MiB", "10MiB"], [limit(MEMORY), limit(MEMORY)]) as nodes:
         until("the warning", lambda: "the quota of 150 MiB is above" in nodes.running(0).output())
         assert "is above" not in nodes.running(1).output()
 
@@ -185,7 +185,7 @@ def test_the_backup_of_a_full_node_fits_its_quota(tmp_path, adds):
 
 
 def test_a_stalled_upload_gives_way(tmp_path, limit):
-    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ExitStack() as stack:
+    with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ExitStack() as stack:
         db.execute("CREATE TABLE t (a)")
         for size in (128, 64, 64, 32, 32, 16, 16, 16):
             client = stack.enter_context(closing(wire.Client(nodes.address(0), PATIENCE)))
@@ -204,7 +204,7 @@ def test_a_paused_follower_stops_no_writer_and_survives_its_backlog(tmp_path, li
             for _ in range(12):
                 db.execute("UPDATE t SET n = n + 1")
 
-    with Nodes(tmp_path, ["auto"] * 3, [limit(200 * MIB) for _ in range(3)]) as nodes, ThreadPoolExecutor(8) as threads:
+    with InMemory(tmp_path, ["auto"] * 3, [limit(200 * MIB) for _ in range(3)]) as nodes, ThreadPoolExecutor(8) as threads:
         follower = (nodes.leader() + 1) % 3
         for turn in range(3):
             writers = threads.map(write, [f"tenant{number}" for number in range(8)])
@@ -224,7 +224,7 @@ def test_stalled_downloads_give_way(tmp_path, limit):
         client.start_query(f"SELECT zeroblob({size})")
         return client.socket.recv(8, socket.MSG_PEEK)[4] != wire.FAILURE
 
-    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ExitStack() as stack:
+    with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, connect(nodes) as db, ExitStack() as stack:
         db.execute("CREATE TABLE t (a)")
         while is_admitted(16 * MIB):
             pass
@@ -275,7 +275,7 @@ def test_busy_readers_of_old_versions_give_way_to_a_writer(tmp_path, limit):
             pass
 
     stop = threading.Event()
-    with Nodes(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
+    with InMemory(tmp_path, ["auto"], [limit(MEMORY)]) as nodes, ExitStack() as stack:
         db, threads = stack.enter_context(connect(nodes)), ThreadPoolExecutor(40)
         fill(db, 20)
         try:

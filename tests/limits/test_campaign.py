@@ -9,11 +9,12 @@ from owners import AFTER_FAULT, MIB, Owners
 from support import Certificates, Nodes, cli, until
 
 SEED = int(os.environ.get("SEED", "1"))
+STORAGE = "disk" if "QUORATE_TEST_DISK" in os.environ else "memory"
 
 
 def campaign(folder, limit, memory, quota, has_tls, seconds):
     tls = Certificates(folder / "tls") if has_tls else None
-    with Nodes(folder, [quota] * 3, [limit(memory) for _ in range(3)], tls) as nodes:
+    with Nodes(folder, [quota] * 3, [limit(memory) for _ in range(3)], tls, STORAGE) as nodes:
         owners, differences = Owners(nodes, tls, memory, SEED), []
         watcher = threading.Thread(target=owners.watch, args=(differences,))
         watcher.start()
@@ -44,7 +45,7 @@ def go_down(nodes, owners, is_advised):
             db.execute("DROP TABLE item")
             way = "--replace"
             # On disk, the data need not fit in one transaction: docs/sizing.md.
-            if "QUORATE_TEST_DISK" in os.environ:
+            if STORAGE == "disk":
                 db.executescript("BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")
                 way = "--skip-existing"
             cli("restore", nodes.directory / "backup", everything, way)

@@ -18,25 +18,23 @@ class Crowd:
     def __init__(self, node, tls, stack):
         self.node, self.context, self.stack = node, tls and tls.context(), stack
         self.url = f"dqlite://{node.address}/test" + (f"?{tls.options()}" if tls else "")
-        # With a quota, temporary tables would move to the disk.
-        self.own = "own" if tls else "temp"
 
     def connect(self, name="test"):
         return self.stack.enter_context(closing(quorate.connect(self.url.replace("/test", f"/{name}", 1), autocommit=True)))
 
     def plain(self):
         client = self.stack.enter_context(closing(wire.Client(self.node.address, PATIENCE, self.context))).open("test")
-        if self.own != "temp":
-            client.exec(f"ATTACH ':memory:' AS {self.own}")
+        # Temporary tables would move to the disk.
+        client.exec("ATTACH ':memory:' AS own")
         return client
 
 
-@pytest.fixture(params=["no quota", "quota and TLS"])
+@pytest.fixture(params=["defaults", "memory and TLS"])
 def crowd(request, tmp_path, limit):
     """At the end, the node commits beside the connections, and takes new ones once they are closed."""
     resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
     tls = Certificates(tmp_path / "tls") if "TLS" in request.param else None
-    arguments = ["--quota", "auto", *tls.of_node] if tls else []
+    arguments = ["--storage", "memory", *tls.of_node] if tls else []
     # A cgroup is charged for neither the code nor the stacks.
     prefix = limit((128 if request.node.callspec.params["limit"] == "cgroup" else 280) * MIB)
     with Node(f"{host()}:9001", tmp_path / "data", tmp_path / "log", node_id=1, arguments=arguments, prefix=prefix) as node:
@@ -69,7 +67,7 @@ def test_caches_and_buffers_make_room(crowd):
         assert connection.execute("SELECT ?", [bytes(MIB)]).fetchall() == [(bytes(MIB),)]
 
 
-@pytest.mark.parametrize("crowd", ["quota and TLS"], indirect=True)
+@pytest.mark.parametrize("crowd", ["memory and TLS"], indirect=True)
 def test_connections_are_refused_before_their_statements(crowd):
     clients = []
     while not is_refused(lambda: clients.append(crowd.plain())):
@@ -82,7 +80,7 @@ def test_connections_are_refused_before_their_statements(crowd):
 
 def test_temporary_tables_are_refused(crowd):
     clients = [crowd.plain() for _ in range(100)]
-    assert 5 < sum(is_refused(client.exec, f"CREATE TABLE {crowd.own}.x AS {ROWS}") for client in clients) < 90
+    assert 5 < sum(is_refused(client.exec, f"CREATE TABLE own.x AS {ROWS}") for client in clients) < 90
 
 
 def test_what_frees_memory_is_not_refused(crowd):
@@ -93,7 +91,7 @@ def test_what_frees_memory_is_not_refused(crowd):
         own.execute(f"SELECT i + {number}, v FROM t WHERE rowid = ?", [1]).fetchall()
     own.executescript(f"BEGIN; INSERT INTO t {ROWS} LIMIT 700; SAVEPOINT s; INSERT INTO t VALUES (-1, 0)")
     for rows in (3000, 300, 60, 30):
-        tables = (f"CREATE TABLE {crowd.own}.x{rows}_{turn} AS {ROWS} LIMIT {rows}" for turn in range(20))
+        tables = (f"CREATE TABLE own.x{rows}_{turn} AS {ROWS} LIMIT {rows}" for turn in range(20))
         assert any(sum(is_refused(one.exec, sql) for one in clients) for sql in tables)
     for sql in ("ROLLBACK TO s", "RELEASE s", "ROLLBACK"):
         own.execute(sql)

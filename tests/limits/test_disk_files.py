@@ -7,12 +7,12 @@ import sqlite3
 import tarfile
 import tempfile
 import time
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
 import quorate
-from disks import FREQUENT, RARE, DiskNodes, count_right, fill
+from disks import FREQUENT, RARE, DiskNodes, count_right, fill, mounted
 from dqlite_testing import NotReady
 from owners import MIB
 from support import cli, until
@@ -34,9 +34,9 @@ def test_a_released_directory_converts_there_and_back(tmp_path, sample):
         with tarfile.open(sample) as archive:
             archive.extractall(tmp_path / copy, filter="tar")
     (judge,), (ours,) = ([*(tmp_path / copy).glob("**/alone")] for copy in ("judge", "ours"))
-    expected = content(judge)
+    expected = content(judge, storage="memory")
     assert len(expected["counted"]) == 1100
-    for options in {"storage": "disk"}, {}:
+    for options in {}, {"storage": "disk"}:
         assert content(ours, **options) == expected
         newest = max(ours.glob("snapshot-*[0-9]"), key=lambda path: [*map(int, path.name.split("-")[1:])])
         assert (ours / "quorate-on-disk").exists() and newest.read_bytes().startswith(PAGED)
@@ -168,16 +168,6 @@ def test_the_directory_shrinks_with_its_data(tmp_path):
         until("a snapshot", lambda: nodes.snapshots(0)[-1].stat().st_size < MIB)
         db.execute("PRAGMA user_version = 1")
         until("a small directory", has_shrunk)
-
-
-@contextmanager
-def mounted(disk, mebibytes):
-    disk.mkdir()
-    assert os.system(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {disk}") == 0
-    try:
-        yield disk
-    finally:
-        assert os.system(f"umount {disk}") == 0
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 import pytest
 import quorate
 from dqlite_testing import wire
-from support import PATIENCE, Nodes, cli, until
+from support import PATIENCE, InMemory, Nodes, cli, until
 
 FULL, MIB = 13, 1 << 20
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
@@ -31,7 +31,7 @@ def fill(pool, size=200_000):
 
 def test_a_cluster_is_filled_restarted_emptied_and_filled_again(tmp_path, limit, is_long):
     memory = (700 if is_long else 400) * MIB
-    with Nodes(tmp_path, ["auto"] * 3, [limit(4 * memory), limit(memory), limit(memory)]) as nodes:
+    with InMemory(tmp_path, ["auto"] * 3, [limit(4 * memory), limit(memory), limit(memory)]) as nodes:
         for turn, empties in enumerate(["DROP TABLE t", "DELETE FROM t WHERE rowid > 0", "DELETE FROM t; VACUUM"]):
             with quorate.Pool(nodes.url()) as pool:
                 pool.exec("CREATE TABLE IF NOT EXISTS t (a)")
@@ -54,7 +54,7 @@ def test_a_cluster_is_filled_restarted_emptied_and_filled_again(tmp_path, limit,
 
 
 def test_large_work_fails_by_itself(tmp_path, limit):
-    with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+    with InMemory(tmp_path, ["1GiB"], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
         pool.exec("CREATE TABLE t (a); CREATE TABLE beats (a)")
 
         def fails(sql, *values):
@@ -63,10 +63,10 @@ def test_large_work_fails_by_itself(tmp_path, limit):
             assert (caught.value.code, caught.value.outcome) == (FULL, quorate.Outcome.REJECTED)
 
         with ThreadPoolExecutor() as threads:
-            sorts = [threads.submit(fails, f"{ENDLESS} SELECT zeroblob(9000), i FROM n ORDER BY -i") for _ in range(3)]
-            while not all(sort.done() for sort in sorts):
+            reads = [threads.submit(fails, f"{ENDLESS} SELECT json_group_array(hex(zeroblob(9000))) FROM n") for _ in range(3)]
+            while not all(read.done() for read in reads):
                 pool.exec("INSERT INTO beats VALUES (1)")
-            assert [sort.result() for sort in sorts] == [None] * 3
+            assert [read.result() for read in reads] == [None] * 3
         fails(f"{ENDLESS} INSERT INTO t SELECT zeroblob(9000) FROM n")
         fails(f"{ENDLESS} INSERT INTO t SELECT zeroblob(100000) FROM n LIMIT 2200")
         fails("SELECT zeroblob(220000000)")
@@ -75,15 +75,11 @@ def test_large_work_fails_by_itself(tmp_path, limit):
             while True:
                 connection.execute("INSERT INTO t VALUES (zeroblob(500000))")
         assert value(pool, "SELECT count(*) FROM t") == 0
-        # Without the option, the limit of the data only warns.
-        for _ in range(nodes.metric("limit") // MIB + 10):
-            pool.exec("INSERT INTO t VALUES (zeroblob(1 << 20))")
-        until("the warning", lambda: "set the option quota" in nodes.running(0).output())
         nodes.check()
 
 
 def test_a_batch_deletes_nothing_whose_copy_lacks_memory(tmp_path, limit):
-    with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+    with InMemory(tmp_path, ["1GiB"], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
         pool.exec(f"CREATE TABLE archive (a); CREATE TABLE t (a); {ENDLESS} INSERT INTO t SELECT i FROM n LIMIT 1000")
         for size in (220_000, 400_000):
             steps = ["BEGIN IMMEDIATE", f"INSERT INTO archive SELECT zeroblob({size}) FROM t", "DELETE FROM t", "COMMIT"]
@@ -93,7 +89,7 @@ def test_a_batch_deletes_nothing_whose_copy_lacks_memory(tmp_path, limit):
 
 
 def test_a_transaction_of_any_size_commits_or_fails_by_itself(tmp_path, limit):
-    with Nodes(tmp_path, [None], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+    with InMemory(tmp_path, ["1GiB"], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
         pool.exec("CREATE TABLE t (a)")
         # The first that is accepted leaves the least room.
         for rows in range(2000, 0, -100):
@@ -108,7 +104,7 @@ def test_a_transaction_of_any_size_commits_or_fails_by_itself(tmp_path, limit):
 
 
 def test_a_full_table_can_be_dropped_after_failures_have_split_the_heap(tmp_path, limit):
-    with Nodes(tmp_path, ["auto"], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
+    with InMemory(tmp_path, ["auto"], [limit(400 * MIB)]) as nodes, quorate.Pool(nodes.url()) as pool:
         pool.exec("CREATE TABLE t (a)")
         rows = fill(pool)
         for size in range(1500, 0, -100):

@@ -41,9 +41,10 @@ def test_a_quota_that_refuses_writes(tmp_path, options):
 
 
 def test_quotas_that_differ(tmp_path):
-    with Nodes(tmp_path, ["auto", "auto", None]) as nodes:
+    with Nodes(tmp_path, ["auto", None, "1GiB"]) as nodes:
         ((key, text),) = findings(nodes.url("shop")).items()
-        assert key == ("warning", "quota", "cluster") and f"none at {nodes.address(2)}" in text and "same --quota" in text
+        assert key == ("warning", "quota", "cluster") and f"1073741824 at {nodes.address(2)}" in text and "same --quota" in text
+        assert text.count(" at ") == 2
 
 
 @pytest.mark.long
@@ -51,7 +52,7 @@ def test_releases_that_differ(tmp_path):
     build = last_build()
     release = subprocess.check_output([build / "quorate", "--version"], text=True).strip()
     as_old = ["env", f"QUORATE_LIBDQLITE={build}/engine/libdqlite.so.0", "sh", "-c", f'exec {build}/quorate "$@"']
-    with Nodes(tmp_path, [None] * 3, [[], [], as_old]) as nodes:
+    with Nodes(tmp_path, ["auto"] * 3, [[], [], as_old]) as nodes:
         ((key, text),) = findings(nodes.url("shop")).items()
         assert key == ("warning", "versions", "cluster") and f"{release} at {nodes.address(2)}" in text
 

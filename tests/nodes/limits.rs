@@ -51,12 +51,13 @@ fn a_statement_past_a_limit_of_memory_fails_alone() {
         }
         other.exec("INSERT INTO t VALUES (1)").unwrap();
     };
-    run(&fill("temp.a", 3300), Some("a statement may take 3 GiB"));
-    run("ATTACH ':memory:' AS m", None);
+    // A temporary table would move to the disk.
+    run("ATTACH ':memory:' AS m; ATTACH ':memory:' AS o", None);
+    run(&fill("o.a", 3300), Some("a statement may take 3 GiB"));
     run(&fill("m.a", 2200), None);
-    run(&fill("temp.a", 2200), Some("a connection may hold 4 GiB"));
+    run(&fill("o.a", 2200), Some("a connection may hold 4 GiB"));
     run("DETACH m", None);
-    run(&fill("temp.a", 2200), None);
+    run(&fill("o.a", 2200), None);
 }
 
 #[test]

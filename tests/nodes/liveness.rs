@@ -521,7 +521,9 @@ impl Drop for Mount {
 
 /// Starts three nodes, the first on a tmpfs with these options.
 fn with_small_disk(options: &str) -> Option<(Cluster, Mount)> {
+    // The automatic quota would refuse the writes before the disk does.
     let mut cluster = Cluster::start(0);
+    cluster.set_options(&["--quota", "1GiB"]);
     let disk = cluster.data_directory(0);
     fs::create_dir_all(&disk).unwrap();
     let mut mount = Command::new("mount");

@@ -314,11 +314,18 @@ fn a_database_grows_beside_a_reader_and_a_snapshot() {
 
 #[test]
 fn a_pin_keeps_its_pages_through_checkpoints_and_knows_which_were_written() {
+    assert_eq!(written_since_pins("memory"), [[true, false, true]; 2]);
+    // A page that has moved to a file looks written too.
+    let on_disk = written_since_pins("disk");
+    assert!(on_disk.iter().all(|written| written[0] && written[2]));
+}
+
+fn written_since_pins(storage: &str) -> Vec<Vec<bool>> {
     const COPY: u8 = 100;
     const PIN: u64 = 1;
     const PAGES: u64 = 2;
     const DIGESTS: u64 = 3;
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::start_with(1, &["--storage", storage]);
     let mut writer = connect(&cluster, "test");
     writer
         .exec("CREATE TABLE still (a); CREATE TABLE t AS SELECT 1 AS a")
@@ -338,11 +345,12 @@ fn a_pin_keeps_its_pages_through_checkpoints_and_knows_which_were_written() {
     for _ in 0..3 {
         writer.exec("UPDATE t SET a = randomblob(9000000)").unwrap();
     }
+    let mut written = Vec::new();
     for (pin, before) in pins.iter_mut().zip(before) {
         assert!(copy(pin, PAGES, 3).unwrap() == before);
         let digests = copy(pin, DIGESTS, 3).unwrap();
-        let written: Vec<_> = digests.chunks(8).map(|digest| digest == [0; 8]).collect();
-        assert_eq!(written, [true, false, true]);
+        written.push(digests.chunks(8).map(|digest| digest == [0; 8]).collect());
         assert_eq!(copy(pin, PAGES, 4).unwrap_err().code(), Some(25));
     }
+    written
 }

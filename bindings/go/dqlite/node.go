@@ -75,7 +75,7 @@ func WithBlockSize(size uint) Option {
 }
 
 // WithDiskMode keeps the databases on disk, where they may be larger than the memory. It is the option storage=disk, which the data
-// directory records.
+// directory records. That is the default, so false changes nothing; for the other mode, set the option storage to memory.
 func WithDiskMode(disk bool) Option {
 	return func(o *driverOptions) { o.node.SetDiskMode(disk) }
 }

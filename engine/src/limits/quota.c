@@ -29,10 +29,10 @@
 #define LEAST_LIMIT ((uint64_t)MIB)
 /* The least log has room for a commit of so much data, so it needs no more than small commits do. */
 #define SMALL_DATA (UINT64_C(8) * MIB)
-/* For small commits. The directory has the open segments and the least log, and a snapshot leaves its own size for the log, up to the
- * second. The memory has the least log, and on disk the lists of pages, with 84 bytes for each. */
+/* For small commits. The directory has the open segments and the least log. The second is for a larger one, whose log grows while a
+ * snapshot is written. The memory has the least log, and on disk the lists of pages, with 84 bytes for each. */
 #define LEAST_DIRECTORY (40 * MIB)
-#define BESIDE_SNAPSHOT (32 * MIB)
+#define LARGE_DIRECTORY (96 * MIB)
 #define LEAST_MEMORY (32 * MIB)
 #define DATA_FOR_LISTS 40
 /* Data in memory leaves this fraction of it. */
@@ -92,10 +92,10 @@ static uint64_t all_room(struct patches *patches)
 {
 	int64_t memory = quorate_least((int64_t)quorate_memory_size(), (int64_t)quorate_address_size()), room;
 	if (patches->disk.is_used) {
-		/* A snapshot, the next one, and a third of the data in the log. The older snapshot gives way. */
+		/* A snapshot, the next one, and half of the data in the log. The older snapshot gives way. */
 		int64_t files = quorate_least((int64_t)patches->disk.capacity,
 					      has_files_in_memory(patches) ? (int64_t)quorate_memory_size() - 2 * LEAST_MEMORY : UNLIMITED);
-		int64_t small = (files - LEAST_DIRECTORY) / 10 * 3, large = (files - LEAST_DIRECTORY - BESIDE_SNAPSHOT) / 7 * 3;
+		int64_t small = (files - LEAST_DIRECTORY) / 10 * 3, large = (files - LARGE_DIRECTORY) / 5 * 2;
 		room = small > large ? small : large;
 		room = quorate_least(room / DATA_FOR_LISTS, memory - LEAST_MEMORY) * DATA_FOR_LISTS;
 	} else {

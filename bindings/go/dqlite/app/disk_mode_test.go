@@ -16,6 +16,8 @@ func TestDiskModeIsStorageOnDisk(t *testing.T) {
 		options []app.Option
 		onDisk  bool
 	}{
+		{nil, true},
+		{[]app.Option{app.WithOption("storage", "memory")}, false},
 		{[]app.Option{app.WithDiskMode(true), app.WithDiskMode(false)}, false},
 		{[]app.Option{app.WithDiskMode(true)}, true},
 		// Its data may be larger than the memory by now.

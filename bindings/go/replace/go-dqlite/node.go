@@ -76,6 +76,7 @@ func WithSnapshotParams(params SnapshotParams) Option {
 func WithBlockSize(size uint) Option { return set("block", true, core.WithBlockSize(size)) }
 
 // WithDiskMode keeps the databases on disk, where they may be larger than the memory. It is quorate's option storage=disk.
+// That is the default, so false changes nothing.
 func WithDiskMode(disk bool) Option { return set("disk", true, core.WithDiskMode(disk)) }
 
 // WithAutoRecovery sets whether corrupt files in the data directory may be removed at startup. This is allowed by default,
