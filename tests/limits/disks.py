@@ -51,6 +51,16 @@ class DiskNodes(Nodes):
         assert "not compared" not in until("equal replicas", is_equal)
 
 
+@contextmanager
+def mounted(disk, mebibytes):
+    disk.mkdir()
+    assert os.system(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {disk}") == 0
+    try:
+        yield disk
+    finally:
+        assert os.system(f"umount {disk}") == 0
+
+
 def fill(db, mebibytes, rows=1024):
     """Each body follows from its id, so that any wrong page shows."""
     db.execute("CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, body)")

@@ -34,9 +34,9 @@ def test_a_released_directory_converts_there_and_back(tmp_path, sample):
         with tarfile.open(sample) as archive:
             archive.extractall(tmp_path / copy, filter="tar")
     (judge,), (ours,) = ([*(tmp_path / copy).glob("**/alone")] for copy in ("judge", "ours"))
-    expected = content(judge)
+    expected = content(judge, storage="memory")
     assert len(expected["counted"]) == 1100
-    for options in {"storage": "disk"}, {}:
+    for options in {}, {"storage": "disk"}:
         assert content(ours, **options) == expected
         newest = max(ours.glob("snapshot-*[0-9]"), key=lambda path: [*map(int, path.name.split("-")[1:])])
         assert (ours / "quorate-on-disk").exists() and newest.read_bytes().startswith(PAGED)

@@ -57,7 +57,7 @@ static int find_room(struct patches *patches, struct nameless *file, uint64_t by
 	if (fstatfs(file->descriptor, &disk) != 0) {
 		return errno;
 	}
-	if (quorate_has_quota() && disk.f_type == TMPFS_MAGIC && !quorate_has_room(BULK, (int64_t)bytes)) {
+	if (disk.f_type == TMPFS_MAGIC && !quorate_has_room(BULK, (int64_t)bytes)) {
 		return ENOMEM;
 	}
 	/* A file system that tells nothing has room. */

@@ -117,10 +117,9 @@ static int find_load(struct gateway *gateway, uint64_t total, uint64_t count, co
 	if (code != SQLITE_OK || load == NULL || count > load->count - load->given) {
 		return code != SQLITE_OK ? code : SQLITE_MISUSE;
 	}
-	/* With a quota, intake.c has waited for this from the second request on. */
+	/* intake.c has waited for this from the second request on. */
 	int64_t needed = quorate_load_needs(connection->client);
-	if (load->count > count && needed > 2 * LARGE_WORK && (total == 0 || !quorate_has_quota()) &&
-	    !quorate_has_room(LARGE_COMMIT, needed)) {
+	if (load->count > count && needed > 2 * LARGE_WORK && total == 0 && !quorate_has_room(LARGE_COMMIT, needed)) {
 		return lack_memory(connection);
 	}
 	if (load->given == 0 && count > 0) {
@@ -262,7 +261,7 @@ int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struc
 	if (load->spill != NULL) {
 		load->spill->database_size = pages;
 		load->spill->goes_in_parts = load->spill->is_load = true;
-	} else if ((count == 0 || quorate_has_quota()) && !quorate_claim_for_commit(connection->client, load->entry.len)) {
+	} else if (!quorate_claim_for_commit(connection->client, load->entry.len)) {
 		return lack_memory(connection);
 	}
 	quorate_write_all(connection->client);
