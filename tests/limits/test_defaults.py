@@ -20,7 +20,7 @@ KEEPS = "keeps its databases in memory"
 
 
 def storage_of(db):
-    return {1: "memory", 2: "disk"}[db.execute("PRAGMA secure_delete").fetchone()[0]]
+    return "disk" if db.execute("PRAGMA cache_spill").fetchone()[0] else "memory"
 
 
 def embedded(directory, **options):

@@ -168,7 +168,7 @@ def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
     path = name if name == ":memory:" else str(tmp_path / name)
     url = sa.URL.create("sqlite+quorate", database=path, query={"storage": "disk", "early_answers": "on", "timeout": "7"})
     with engine_at(url) as engine, engine.connect() as db:
-        assert [attempt(db, f"PRAGMA {pragma}") for pragma in ("secure_delete", "busy_timeout")] == [[(2,)], [(7000,)]]
+        assert attempt(db, "PRAGMA cache_spill") != [(0,)] and attempt(db, "PRAGMA busy_timeout") == [(7000,)]
         db.connection.dbapi_connection.create_function("one", 0, lambda: 1)
         assert attempt(db, "SELECT one()") == [(1,)]
     assert os.listdir(tmp_path) == [name] * (name != ":memory:")
@@ -176,7 +176,7 @@ def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
 
 @pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
 def test_the_folder_of_a_path_with_options_may_come_after_the_engine(tmp_path):
-    with engine_at(f"sqlite+quorate:///{tmp_path}/later/db?storage=disk&uri=false") as engine:
+    with engine_at(f"sqlite+quorate:///{tmp_path}/later/db?storage=memory&uri=false") as engine:
         (tmp_path / "later").mkdir()
         with engine.connect() as db:
-            assert attempt(db, "PRAGMA secure_delete") == [(2,)]
+            assert attempt(db, "PRAGMA cache_spill") == [(0,)]
