@@ -1,12 +1,15 @@
 """A node at its limit of open files says so, and has room for its peers and its operator."""
 
+import os
 import socket
 import subprocess
 import sys
 from contextlib import ExitStack, closing
 
 import pytest
+import quorate
 from dqlite_testing import ROOT, Node, default_program, wire
+from owners import ROWS
 from support import PATIENCE, Certificates, cli, get, host, until
 
 
@@ -54,3 +57,19 @@ def test_an_embedded_node_uses_its_hard_limit(tmp_path, process):
         assert owner.stdout.readline()
         for _ in range(300):
             clients.enter_context(closing(wire.Client(address, PATIENCE))).open("shop")
+
+
+def test_open_results_leave_the_reserve(tmp_path):
+    address = f"{host()}:9001"
+    url = f"dqlite://{address}/shop"
+    with Node(address, tmp_path / "1", tmp_path / "log", node_id=1, prefix=["prlimit", "--nofile=80"]) as node:
+        node.wait_until_ready(PATIENCE)
+        with closing(quorate.connect(url, autocommit=True)) as db:
+            db.execute(f"CREATE TABLE t AS {ROWS.format(250)} SELECT i FROM n")
+            results = []
+            for _ in range(60):
+                results.append(db.execute("SELECT i, zeroblob(40000) FROM t"))
+                results[-1].fetchone()
+                db.execute("UPDATE t SET i = -i WHERE rowid = 1")
+            assert 60 < len(os.listdir(f"/proc/{node.pid}/fd")) <= 72
+            assert ",idle," in cli("sql", url, ".sessions")

@@ -101,6 +101,30 @@ def test_an_open_result_goes_on_behind_its_own_commit(tmp_path):
         assert result.fetchall() == [(key, f"{key:0950}") for key in range(2, 8193)]
 
 
+def test_a_large_write_whose_rows_nobody_reads_leaves_nothing(tmp_path):
+    with DiskNodes(tmp_path, ["disk"]) as nodes, nodes.connect() as db, closing(wire.Client(nodes.address(0), PATIENCE)) as client:
+        fill(db, 12)
+        with pytest.raises(wire.Failure, match="rows yielded"):
+            client.open("test").exec("UPDATE t SET body = 'x' || body RETURNING id")
+        fill(db, 1)
+        assert count_right(db) == 13 * 1024
+
+
+def test_a_deleted_database_outlasts_a_spill_that_is_rolled_back(tmp_path):
+    with DiskNodes(tmp_path, ["disk"]) as nodes:
+        with nodes.connect() as db:
+            db.executescript("CREATE TABLE t (a); BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT")
+            db.execute("SAVEPOINT s")
+            fill(db, 12)
+            db.execute("ROLLBACK TO s")
+            db.execute("RELEASE s")
+            fill(db, 8, rows=8192)
+        nodes.kill(0)
+        nodes.restart(0)
+        with nodes.connect() as db:
+            assert count_right(db) == 8 * 1024
+
+
 def test_a_migration_is_larger_than_the_memory(tmp_path, limit, request):
     mebibytes, size = (128, 160) if request.node.callspec.params["limit"] == "cgroup" else (352, 200)
     with DiskNodes(tmp_path, ["disk"], limits=[limit(mebibytes * MIB)], environment=None) as nodes:

@@ -57,7 +57,8 @@ struct patches *quorate_spilling_node(void)
 
 int quorate_end_spill(struct spill *spill, uint32_t pages)
 {
-	spill->goes_in_parts = spill->patches->parts.are_wanted;
+	/* A rollback to a savepoint may have left few frames, and even the one page that stands for a deleted database. */
+	spill->goes_in_parts = spill->count > MOST_UNSPILLED && spill->patches->parts.are_wanted;
 	bool may_end = spill->goes_in_parts ? quorate_quota_admits(quorate_running, pages, false)
 					    : quorate_may_commit(spill->count, PAGED_SIZE) &&
 						      quorate_may_end_commit(pages, (int64_t)spill->count * PAGED_SIZE);

@@ -60,6 +60,11 @@ static bool write_spilled(struct vfsMainFile *file, unsigned index, const uint8_
 		}
 		return false;
 	}
+	/* dqlite finalizes a write on the loop if nobody has asked for its rows. That commit would be discarded anyway. */
+	if (quorate_running == NULL) {
+		*code = SQLITE_IOERR_WRITE;
+		return true;
+	}
 	int error = node == NULL ? 0 : begin_spill(file, node);
 	struct spill *spill = file->spill;
 	error = error != 0 ? error : is_header ? spill_header(spill, index, bytes) : quorate_spill_write(spill, index, bytes);

@@ -4,6 +4,10 @@
 
 #include "../requests/nameless.h"
 
+struct db;
+struct sqlite3;
+struct sqlite3_file;
+
 /* The most frames of a transaction that stay in memory, and of a commit that is one entry: LARGE_WORK. */
 #define MOST_UNSPILLED 1024
 
