@@ -118,6 +118,7 @@ void quorate_engine_detach(struct patches *patches)
 	quorate_copies_end(patches);
 	quorate_commits_end(patches);
 	quorate_drop_parts(patches);
+	free(patches->parts.refusers);
 	quorate_disk_end(patches);
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);

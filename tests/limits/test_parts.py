@@ -269,7 +269,11 @@ def test_a_stock_member_gets_no_part(tmp_path):
         before = nodes.progress(nodes.leader()).applied
         fill(db, 12, rows=12288)
         until("one entry for the stock node", lambda: copy_of_stock_node() == 24 * 1024)
-        assert nodes.progress(nodes.leader()).applied <= before + 2
+        nodes.kill(2)
+        for _ in range(20):
+            db.execute("PRAGMA user_version = 1")
+        fill(db, 12, rows=12288)
+        assert nodes.progress(nodes.leader()).applied <= before + 22
         nodes.check()
 
 

@@ -1,6 +1,8 @@
 /* Decides whether commits go in parts, and keeps those from a member that could not apply them: storage/PARTS.md. */
 #include "node.h"
 
+#include <stdlib.h>
+
 #include "src/raft/configuration.h"
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
@@ -8,6 +10,30 @@
 static bool knows_parts(const struct raft *raft, unsigned index)
 {
 	return raft->patches == NULL || (raft->leader_state.progress[index].features & KNOWS_COMMIT_PARTS) != 0;
+}
+
+static unsigned place_of_refuser(const struct parts *parts, uint64_t id)
+{
+	unsigned place = 0;
+	while (place < parts->refuser_count && parts->refusers[place] != id) {
+		place++;
+	}
+	return place;
+}
+
+/* A member that is down stays what it was, since a quorum may need it when it is back. Without memory, its next answer tries again. */
+void quorate_takers_hear(struct patches *patches, uint64_t id, uint64_t features)
+{
+	struct parts *parts = &patches->parts;
+	unsigned place = place_of_refuser(parts, id);
+	bool refuses = (features & WANTS_COMMIT_PARTS) == 0, is_listed = place < parts->refuser_count;
+	uint64_t *more = refuses && !is_listed ? realloc(parts->refusers, (place + 1) * sizeof *more) : NULL;
+	if (more != NULL) {
+		parts->refusers = more;
+		more[parts->refuser_count++] = id;
+	} else if (!refuses && is_listed) {
+		parts->refusers[place] = parts->refusers[--parts->refuser_count];
+	}
 }
 
 void quorate_count_takers(struct patches *patches)
@@ -21,8 +47,7 @@ void quorate_count_takers(struct patches *patches)
 		if (server->id == raft->id || (follower->features & WANTS_COMMIT_PARTS) != 0) {
 			takers += server->role == RAFT_VOTER;
 		} else if (server->role != RAFT_SPARE) {
-			/* A stock server has no features, and neither has a member that cannot be reached. That one is being probed. */
-			has_other |= follower->features != 0 || follower->state != PROGRESS__PROBE;
+			has_other |= place_of_refuser(&patches->parts, server->id) < patches->parts.refuser_count;
 		}
 	}
 	patches->parts.are_wanted = !has_other && takers > configurationVoterCount(&raft->configuration) / 2;

@@ -426,6 +426,7 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
 		quorate_promotions_hear(raft->patches, message->server_id);
 		quorate_quota_hear(raft->patches, message->server_id, message->append_entries_result.features);
+		quorate_takers_hear(raft->patches, message->server_id, message->append_entries_result.features);
 	}
 	/* An earlier error is not the cause if raft gives up now. */
 	raft->errmsg[0] = '\0';

@@ -16,6 +16,8 @@ struct page_table {
 	bool is_on_disk;
 	/* No later page has a slot. */
 	uint32_t last_page;
+	/* What readers get for quorate_blank_page, or 0. */
+	uint32_t blank;
 	_Atomic uint64_t version;
 };
 
@@ -131,6 +133,10 @@ static void withdraw(struct page_table *table)
 		quorate_page_free(table, leaves);
 	}
 	quorate_arena_give_back(table->arena, own);
+	if (table->blank != 0) {
+		quorate_arena_give_back(table->arena, table->blank);
+		table->blank = 0;
+	}
 	table->database = NULL;
 }
 
@@ -155,6 +161,7 @@ void quorate_table_write(struct page_table *table, uint32_t number, const void *
 {
 	struct shared_page *entry = entry_of(table, number);
 	if (entry != NULL) {
+		page = page == quorate_blank_page ? follow(table, &table->blank) : page;
 		*entry = quorate_is_place(page) ? quorate_share_place(page)
 						: (struct shared_page){ .slot = quorate_arena_slot_of(table->arena, page) };
 		entry->commit = table->database->commit + 1;

@@ -21,6 +21,9 @@ struct parts {
 	atomic_bool are_wanted;
 	raft_index last;
 	bool wants_snapshot;
+	/* The members whose last answer had no WANTS_COMMIT_PARTS. */
+	uint64_t *refusers;
+	unsigned refuser_count;
 };
 
 /* parts.c. The first is for the pages of a segment, as quorate_move_to_segment. */
@@ -34,9 +37,12 @@ bool quorate_is_part(const struct raft_entry *entry);
 int quorate_send_parts(struct exec *request, struct spill *spill, raft_apply_cb done);
 sqlite3 *quorate_author_of_part(struct patches *patches);
 void quorate_sender_tick(struct patches *patches);
+/* Returns the pages that the transactions under way will add to their databases. */
+uint64_t quorate_growth_of_parts(struct patches *patches);
 
 /* commit_parts.c. The first sets `are_wanted`. */
 void quorate_count_takers(struct patches *patches);
+void quorate_takers_hear(struct patches *patches, uint64_t id, uint64_t features);
 void quorate_takers_tick(struct patches *patches);
 
 #endif

@@ -33,6 +33,8 @@ struct sender {
 	raft_apply_cb done;
 	struct spill *spill;
 	raft_term term;
+	/* The pages of its database before it. */
+	uint32_t before;
 	struct slot {
 		struct raft_apply entry;
 		struct sender *sender;
@@ -250,6 +252,7 @@ int quorate_send_parts(struct exec *request, struct spill *spill, raft_apply_cb 
 		return RAFT_NOMEM;
 	}
 	*sender = (struct sender){ .request = request, .done = done, .spill = spill, .term = patches->node->raft.current_term };
+	quorate_counted_pages(request->leader->client->file, &sender->before);
 	queue_insert_tail(&patches->parts.senders, &sender->link);
 	/* The caller is not ready for `done` yet, which `advance` might call. */
 	if (first_of(patches) == sender) {
@@ -264,6 +267,17 @@ sqlite3 *quorate_author_of_part(struct patches *patches)
 	bool is_own = sender != NULL && sender->last != NULL && sender->last->is_used &&
 		      sender->last->entry.index == patches->node->raft.last_applied + 1;
 	return is_own && !sender->spill->is_load ? sender->request->leader->conn : NULL;
+}
+
+uint64_t quorate_growth_of_parts(struct patches *patches)
+{
+	uint64_t pages = 0;
+	queue *item;
+	QUEUE_FOREACH (item, &patches->parts.senders) {
+		const struct sender *sender = QUEUE_DATA(item, struct sender, link);
+		pages += sender->spill->database_size > sender->before ? sender->spill->database_size - sender->before : 0;
+	}
+	return pages;
 }
 
 static void on_dropped(struct raft_apply *entry, int status)
