@@ -12,7 +12,7 @@ use crate::dqlite::copies::link::Link;
 use crate::dqlite::copies::pages::{invalid, read_text, read_word};
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{
-    COPY_FIRST_PIN, COPY_LOG, COPY_LOG_AND_PIN, COPY_UNPIN, LARGEST_HASH,
+    COPY_FIRST_PIN, COPY_LOG, COPY_LOG_AND_PIN, COPY_UNPIN, LARGEST_HASH, NOT_PINNED,
 };
 use crate::error::{Error, ErrorKind, Result};
 
@@ -20,8 +20,6 @@ use crate::error::{Error, ErrorKind, Result};
 const UNKNOWN_ACTION: i32 = 21;
 /// How long the leader may be silent while databases are pinned, since another connection would have to begin again.
 const PINNED_PATIENCE: Duration = Duration::from_secs(10);
-/// In place of the number of pinned databases, while a transaction in parts is unfinished.
-const NOT_PINNED: u64 = u64::MAX;
 
 /// An entry of a log. Its term tells it from that of another cluster, and the time from that of a copy of the same directory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

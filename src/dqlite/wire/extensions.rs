@@ -63,6 +63,8 @@ from_header! {
     ANY_TREE: u64,
     MOST_ASKED_TREES: usize,
     LARGEST_HASH: u64,
+    NOT_PINNED: u64,
+    MOST_TRAILING: u64,
     DIGEST_WRITTEN: u64,
     SESSION_IDLE: u64,
     SESSION_IN_TRANSACTION: u64,

@@ -1,4 +1,4 @@
-//! Clears the free pages of a copy, in which a node with `storage=disk` leaves deleted rows. The format is that of
+//! Clears the free pages of a copy, which keep deleted rows without `secure_delete`, as on disk in 0.6. The format is that of
 //! <https://sqlite.org/fileformat2.html#the_freelist>.
 
 use std::fs::File;

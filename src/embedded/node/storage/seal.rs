@@ -6,14 +6,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use crate::dqlite::wire::extensions::MOST_TRAILING;
 use crate::embedded::node::storage::listing::Listing;
 use crate::embedded::node::storage::repair;
 use crate::error::Result;
 
 const SEAL: &str = "quorate-stopped";
-
-/// With `storage=disk`, the engine loads no more bytes of the log that its snapshot has (`quorate_first_segment` in `relief.c`).
-const MOST_TRAILING: u64 = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Seal {
