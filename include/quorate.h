@@ -5705,7 +5705,7 @@ quorate_status quorate_node_config_new(uint64_t id,
  *
  * - `bind_address`: where the node listens, if that is not its address
  * - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP
- * - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto`
+ * - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto`, the default
  * - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode
  * - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
  *   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS`

@@ -80,7 +80,7 @@ pub unsafe extern "C" fn quorate_node_config_new(
 /// - `bind_address`: where the node listens, if that is not its address
 /// - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP
 /// - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto`, the default
-/// - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode
+/// - `storage`: `disk`, the default, where the databases may be larger than the memory, or `memory`; the directory records it
 /// - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
 ///   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS`
 /// - `moved`: allow an address that differs from the one recorded in the data directory

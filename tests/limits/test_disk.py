@@ -282,9 +282,13 @@ def test_local_reads_take_pages_from_the_files(tmp_path, monkeypatch, snapshots)
 
 def test_check_warns_of_a_member_that_is_too_small(tmp_path, limit):
     small = limit(232 * MIB if limit(1)[0] == "prlimit" else 64 * MIB)
-    with DiskNodes(tmp_path, ["disk", "memory"], limits=[[], small]) as nodes:
+    with DiskNodes(tmp_path, ["disk", "memory"], limits=[[], small], quota="1GiB") as nodes:
         with nodes.connect() as db:
             fill(db, 1)
             assert "has room for" not in cli("check", nodes.url(), status=None)
             fill(db, 6)
-        assert f"{nodes.address(1)}  the databases have 8 MiB, and it has room for" in cli("check", nodes.url(), status=None)
+        nodes.stop(1)
+        nodes.quotas[1] = None
+        nodes.restart(1)
+        warning = f"{nodes.address(1)}  the databases have 8 MiB, and it has room for"
+        until("the warning", lambda: warning in cli("check", nodes.url(), status=None))

@@ -63,7 +63,9 @@ def test_large_work_fails_by_itself(tmp_path, limit):
             assert (caught.value.code, caught.value.outcome) == (FULL, quorate.Outcome.REJECTED)
 
         with ThreadPoolExecutor() as threads:
-            reads = [threads.submit(fails, f"{ENDLESS} SELECT json_group_array(hex(zeroblob(9000))) FROM n") for _ in range(3)]
+            # A sort would move to the disk.
+            gathers = f"{ENDLESS} SELECT length(group_concat(hex(zeroblob(9000)))) FROM (SELECT i FROM n LIMIT 30000)"
+            reads = [threads.submit(fails, gathers) for _ in range(3)]
             while not all(read.done() for read in reads):
                 pool.exec("INSERT INTO beats VALUES (1)")
             assert [read.result() for read in reads] == [None] * 3
