@@ -2409,14 +2409,14 @@ quorate_status quorate_config_new(const char *url,
  *
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
  * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP
- * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the memory or the disk
- * - `storage`: `memory`, or `disk`, where [the databases may be larger than the memory](sizing.md#storage). The directory records it; a new one has `memory`
+ * - `quota` (default `auto`): the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the disk or the memory
+ * - `storage` (default `disk`): `disk`, where [the databases may be larger than the memory](sizing.md#storage), or `memory`. The directory records it
  * - `extensions`: the files of [loadable extensions](extensions.md), separated by commas; without it, those of `QUORATE_EXTENSIONS`. Their code is run, so accept no connection string from a source that you do not trust
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
  * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or hangs. Without it: on in a directory that quorate has set up, unless `network_latency` is given
  * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
  * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit
- * - `snapshot_compression`: whether snapshots are compressed, as they are without it
+ * - `snapshot_compression`: whether the snapshots of `storage=memory` are compressed, as they are without it
  * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144
  * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if that loses nothing, or its cluster has other voters
  * - `pool_threads`: the number of threads for SQLite's work; 4 without it
@@ -5706,7 +5706,7 @@ quorate_status quorate_node_config_new(uint64_t id,
  * - `bind_address`: where the node listens, if that is not its address
  * - `monitor`: the `host:port` at which the node serves `/livez`, `/readyz` and `/metrics` over HTTP
  * - `quota`: the size, such as `2GiB`, beyond which the databases may not grow, or `auto`, the default
- * - `storage`: `memory`, or `disk`, where the databases may be larger than the memory; the directory keeps its mode
+ * - `storage`: `disk`, the default, where the databases may be larger than the memory, or `memory`; the directory records it
  * - `extensions`: the files of loadable extensions of SQLite, separated by commas, with a backslash before a comma or a
  *   backslash in a name; by default those of the environment variable `QUORATE_EXTENSIONS`
  * - `moved`: allow an address that differs from the one recorded in the data directory

@@ -44,7 +44,8 @@ def fill_up(db):
 
 @pytest.mark.parametrize("process", ["caller", "separate"])
 def test_a_directory_is_on_disk_unless_it_has_chosen_memory(tmp_path, process):
-    for rows, (option, expected) in enumerate([(None, "disk"), ("memory", "memory"), (None, "memory"), ("disk", "disk"), (None, "disk")]):
+    steps = [(None, "disk"), ("memory", "memory"), (None, "memory"), ("disk", "disk"), (None, "disk")]
+    for rows, (option, expected) in enumerate(steps):
         with embedded(tmp_path / "data", node_process=process, **({"storage": option} if option else {})) as db:
             fill(db, 1)
             assert (storage_of(db), count_right(db)) == (expected, (rows + 1) * 1024)
@@ -89,7 +90,7 @@ def test_a_released_directory_without_room_takes_writes_and_converts_later(tmp_p
     def run(*prefix, **options):
         program = f"""if True:
             import quorate
-            with quorate.Pool("dqlite://{directory}/main", node_process="separate", node_linger="0", log=print, **{options}) as pool:
+            with quorate.Pool("dqlite://{directory}/main?node_process=separate&node_linger=0", log=print, **{options}) as pool:
                 pool.exec("CREATE TABLE IF NOT EXISTS more (a)")
                 for _ in range(40):
                     pool.exec("INSERT INTO more VALUES (randomblob(200000))")
@@ -155,7 +156,9 @@ def test_a_new_directory_has_the_automatic_quota(tmp_path, mebibytes, least, mos
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("mode", "before", "expected"), [("disk", 90, "disk"), ("memory", 40, "disk"), ("memory", 90, "memory")])
+@pytest.mark.parametrize(
+    ("mode", "before", "expected"), [("disk", 90, "disk"), ("memory", 40, "disk"), ("memory", 90, "memory")]
+)
 def test_an_earlier_directory_keeps_the_room_of_a_small_disk(tmp_path, mode, before, expected):
     """`auto` allows 67 MiB."""
     with mounted(tmp_path / "0", 400), DiskNodes(tmp_path, [mode], quota="1GiB", environment=None) as nodes:
@@ -196,5 +199,7 @@ def test_only_an_option_changes_the_heap_of_the_caller(tmp_path, options):
         libc.malloc.restype = ctypes.c_void_p
         libc.free(ctypes.c_void_p(libc.malloc(16 << 20)))
         print("mapped" if ctypes.c_size_t.from_address(libc.malloc(8 << 20) - 8).value & 2 else "heap")"""
-    said = subprocess.check_output([sys.executable, "-c", program], text=True, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)})
+    said = subprocess.check_output(
+        [sys.executable, "-c", program], text=True, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    )
     assert said.strip() == ("mapped" if options else "heap")
