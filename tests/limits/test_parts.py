@@ -202,6 +202,36 @@ def test_a_commit_that_loses_its_leader_leaves_nothing(tmp_path, count, fault):
         nodes.await_equal()
 
 
+def test_the_quota_counts_the_parts_that_are_under_way(tmp_path):
+    with DiskNodes(tmp_path, ["disk"] * 3, ["--network-latency", "1000"], quota="40MiB") as nodes, ExitStack() as stack:
+        leader = nodes.leader()
+        first, second, watcher = (stack.enter_context(closing(wire.Client(nodes.address(leader), PATIENCE))) for _ in range(3))
+        for client, name in (first, "test"), (second, "other"):
+            client.open(name).exec(f"BEGIN; CREATE TABLE t AS {ROWS.format(28000)} SELECT randomblob(950) FROM n")
+        followers, before = [nodes.running(index) for index in range(3) if index != leader], watcher.progress().stored
+        for follower in followers:
+            follower.send_signal(signal.SIGSTOP)
+        committing = stack.enter_context(ThreadPoolExecutor()).submit(first.exec, "COMMIT")
+        until("a part", lambda: watcher.progress().stored > before)
+        # COPY_LIMITS makes the leader count its data.
+        watcher.ask(wire.COPY, wire.word(14) + wire.word(0) * 3)
+        with pytest.raises(wire.Failure, match="exceed the quota"):
+            second.exec("COMMIT")
+        for follower in followers:
+            follower.send_signal(signal.SIGCONT)
+        committing.result()
+
+
+def test_an_endless_insert_ends_at_the_quota(tmp_path):
+    with DiskNodes(tmp_path, ["disk"], quota="16MiB") as nodes, nodes.connect() as db:
+        fill(db, 1)
+        db.execute("BEGIN")
+        with pytest.raises(quorate.OperationalError, match="exceed the quota"):
+            db.execute(f"{ROWS.format(100000)} INSERT INTO t (body) SELECT randomblob(950) FROM n")
+        db.rollback()
+        assert db.execute("SELECT count(*) FROM t").fetchone() == (1024,)
+
+
 def test_other_databases_commit_between_the_parts(tmp_path):
     def write_beside():
         with nodes.connect("other") as other:

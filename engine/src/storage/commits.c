@@ -55,6 +55,17 @@ struct patches *quorate_spilling_node(void)
 	return client != NULL && client->is_on_disk && client->gateway->config->vfs.page_size == PAGED_SIZE ? client->patches : NULL;
 }
 
+/* A transaction that has grown by a whole quota would only fill the disk until its commit is refused. */
+bool quorate_may_spill_page(uint32_t number)
+{
+	struct client *client = quorate_running;
+	struct quota *quota = &client->patches->quota;
+	pthread_mutex_lock(&quota->lock);
+	bool is_within = (uint64_t)number * PAGED_SIZE <= (uint64_t)client->memory.database_size + quota->limit;
+	pthread_mutex_unlock(&quota->lock);
+	return is_within || quorate_quota_admits(client, number, false);
+}
+
 int quorate_end_spill(struct spill *spill, uint32_t pages)
 {
 	/* A rollback to a savepoint may have left few frames, and even the one page that stands for a deleted database. */

@@ -65,6 +65,10 @@ static bool write_spilled(struct vfsMainFile *file, unsigned index, const uint8_
 		*code = SQLITE_IOERR_WRITE;
 		return true;
 	}
+	if (is_header && !quorate_may_spill_page(ByteGetBe32(bytes))) {
+		*code = SQLITE_FULL;
+		return true;
+	}
 	int error = node == NULL ? 0 : begin_spill(file, node);
 	struct spill *spill = file->spill;
 	error = error != 0 ? error : is_header ? spill_header(spill, index, bytes) : quorate_spill_write(spill, index, bytes);

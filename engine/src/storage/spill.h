@@ -50,6 +50,8 @@ struct spill *quorate_take_spill(struct sqlite3_file *file);
  * the transaction on this thread stays in memory. */
 int quorate_end_spill(struct spill *spill, uint32_t pages);
 struct patches *quorate_spilling_node(void);
+/* Reports whether the page with this number may ever be committed, and otherwise explains why not. */
+bool quorate_may_spill_page(uint32_t number);
 
 /* The pages of the parts that are applied. */
 struct part_page {
