@@ -281,3 +281,6 @@ def test_the_last_release_refuses_parts_and_a_directory_of_this_one(node, archiv
         assert done.returncode == 1 and error in done.stdout + done.stderr, done
         assert {name: (directory / name).read_bytes() for name in contents} == contents, words
     assert edition_on_disk(directory) == 2
+    # The way back.
+    back = old("restore", directory.with_suffix(".backups"), f"dqlite://{tmp_path}/back/?node_linger=0")
+    assert f"large: {ROWS} rows" in back.stdout, back

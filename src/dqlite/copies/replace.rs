@@ -139,7 +139,7 @@ impl Replacement<'_> {
                 return Err(match error.code() {
                     Some(UNKNOWN_ACTION) => too_old(),
                     Some(TOO_LARGE) => unsupported(
-                        "a file of more than 2 GiB needs a leader with storage=disk, and quorate 0.7 or later on all nodes",
+                        "a file of more than 2 GiB needs storage=disk and quorate 0.7 or later on all nodes",
                     ),
                     _ => error,
                 });
