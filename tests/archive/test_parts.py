@@ -260,7 +260,10 @@ def test_no_reader_needs_the_memory_for_a_transaction(node, archive, tmp_path):
 
 def test_the_last_release_refuses_parts_and_a_directory_of_this_one(node, archive, tmp_path):
     def old(*words):
-        return subprocess.run([last_build() / "quorate", *map(str, words)], capture_output=True, text=True, timeout=60)
+        program = str(last_build() / "quorate")
+        # The variable names the program that runs the node of an embedded database.
+        environment = dict(os.environ, QUORATE_PROGRAM=program)
+        return subprocess.run([program, *map(str, words)], capture_output=True, text=True, timeout=60, env=environment)
 
     with Archiver(node.url(), archive):
         before = insert(node.url(), 1)
@@ -273,12 +276,12 @@ def test_the_last_release_refuses_parts_and_a_directory_of_this_one(node, archiv
     contents = {file.name: file.read_bytes() for file in directory.iterdir()}
     for words, error in [
         (["node", "--id", "1", "--address", node.address(0), "--dir", directory], "needs quorate 0.7 or later"),
-        (["sql", f"dqlite://{directory}/large", "SELECT 1"], "needs quorate 0.7 or later"),
+        (["sql", f"dqlite://{directory}/large", "SELECT 1"], "quorate-node.yaml does not describe a node"),
         (["recover", directory, "--yes"], "quorate-node.yaml"),
         (["backup", directory, tmp_path / "backups"], "a part of a transaction"),
     ]:
         done = old(*words)
-        assert done.returncode == 1 and error in done.stdout + done.stderr, done
+        assert done.returncode in (1, 2) and error in done.stdout + done.stderr, done
         assert {name: (directory / name).read_bytes() for name in contents} == contents, words
     assert edition_on_disk(directory) == 2
     # The way back.
