@@ -2409,8 +2409,8 @@ quorate_status quorate_config_new(const char *url,
  *
  * - `bind_address`: `host:port` on which the node listens, if that is not its `address`
  * - `monitor`: `host:port` at which the node serves [`/livez`, `/readyz` and `/metrics`](monitoring.md) over HTTP
- * - `quota` (default `auto`): the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto` it follows from the disk or the memory
- * - `storage` (default `disk`): `disk`, where [the databases may be larger than the memory](sizing.md#storage), or `memory`. The directory records it
+ * - `quota`: the size, such as `2GiB`, beyond which [all databases together may not grow](sizing.md#quota); with `auto`, as without it, that follows from the disk or the memory
+ * - `storage`: `disk`, where [the databases may be larger than the memory](sizing.md#storage), or `memory`. The directory records it; a new one has `disk`
  * - `extensions`: the files of [loadable extensions](extensions.md), separated by commas; without it, those of `QUORATE_EXTENSIONS`. Their code is run, so accept no connection string from a source that you do not trust
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
  * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or hangs. Without it: on in a directory that quorate has set up, unless `network_latency` is given

@@ -12,7 +12,7 @@
 #define CACHE_FRACTION 4
 /* A larger buffer is never kept. */
 #define KEPT_BUFFER (16 * MIB)
-/* With a quota, the bytes of answers that a TCP socket takes while its client does not read. Linux would take 4 MiB. */
+/* The bytes of answers that a TCP socket takes while its client does not read. Linux would take 4 MiB. */
 #define UNSENT_BYTES (2 * CROWD_STEP)
 
 static _Atomic int64_t cached;

@@ -294,8 +294,7 @@ int quorate_put_limits(struct patches *patches, struct buffer *answer)
 	struct page_totals pages;
 	count(patches);
 	quorate_count_pages(&patches->node->vfs, &pages);
-	const uint64_t words[] = { pages.data_size, quota->limit, quota->is_full, patches->node->raft.id,
-				   quorate_quota_features(patches) };
+	const uint64_t words[] = { pages.data_size, quota->limit, quota->is_full, patches->node->raft.id, quorate_quota_features(patches) };
 	int code = SQLITE_OK;
 	for (unsigned i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
 		code = quorate_put_word(answer, words[i]);

@@ -39,7 +39,7 @@
 #define EARLY_LOG_FRACTION 4
 #define LEAST_LOG MIB
 #define LEAST_LOG_FRACTION 64
-/* At its start, a node with a quota loads no more than this fraction of its memory from the log that its snapshot has. */
+/* At its start, a node loads no more than this fraction of its memory from the log that its snapshot has. */
 #define TRAILING_FRACTION 16
 
 static atomic_bool is_trimming;
