@@ -71,13 +71,3 @@ def fill(db, mebibytes, rows=1024):
 
 def count_right(db):
     return db.execute("SELECT count(*) FROM t WHERE body = printf('%0950d', id)").fetchone()[0]
-
-
-@contextmanager
-def mounted(disk, mebibytes):
-    disk.mkdir()
-    assert os.system(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {disk}") == 0
-    try:
-        yield disk
-    finally:
-        assert os.system(f"umount {disk}") == 0

@@ -1,4 +1,4 @@
-/* The temporary files of a node with a quota: for sorts, temporary tables, the journals of statements, and VACUUM.
+/* The temporary files of a node: for sorts, temporary tables, the journals of statements, and VACUUM.
  *
  * Such a file is in the memory of its connection, up to a generous size for all that the connection holds, or until the node is short of
  * memory. The rest is in a file without a name (nameless.c), or in memory too if there is no room for that. */
