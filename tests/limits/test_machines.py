@@ -1,4 +1,4 @@
-"""What a node makes of machines that this one is not: with ZFS, with memory that a neighbour has freed, and without O_TMPFILE."""
+"""A node on other machines: with ZFS, with memory that a neighbour has freed, and without O_TMPFILE."""
 
 from contextlib import suppress
 from pathlib import Path

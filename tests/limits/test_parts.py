@@ -50,8 +50,8 @@ def transaction(chance):
     ids=["segments", "snapshots", "one entry"],
 )
 def test_generated_transactions_have_the_results_of_sqlite(tmp_path, modes, snapshots, vacuum, is_long):
-    chance = random.Random(SEED)
-    with DiskNodes(tmp_path, modes, [*snapshots, *QUICK]) as nodes, closing(sqlite3.connect(":memory:", isolation_level=None)) as judge:
+    chance, judge = random.Random(SEED), sqlite3.connect(":memory:", isolation_level=None)
+    with closing(judge), DiskNodes(tmp_path, modes, [*snapshots, *QUICK]) as nodes:
         with nodes.connect() as db:
             for one in db, judge:
                 one.executescript(f"PRAGMA auto_vacuum = {vacuum}; VACUUM; CREATE TABLE t (id INTEGER PRIMARY KEY, body)")
@@ -95,16 +95,15 @@ def test_an_open_result_goes_on_behind_its_own_commit(tmp_path):
         assert result.fetchone()[0] == 1
         for rounds in 1, 2:
             db.execute("INSERT INTO other SELECT body FROM t")
-            assert db.execute("SELECT count(*) FROM other JOIN t ON id = other.body + 0 AND t.body = other.body").fetchone() == (
-                rounds * 8192,
-            )
+            copies = db.execute("SELECT count(*) FROM other JOIN t ON id = other.body + 0 AND t.body = other.body")
+            assert copies.fetchone() == (rounds * 8192,)
         assert result.fetchall() == [(key, f"{key:0950}") for key in range(2, 8193)]
 
 
 def test_a_large_write_whose_rows_nobody_reads_leaves_nothing(tmp_path):
-    with DiskNodes(tmp_path, ["disk"]) as nodes, nodes.connect() as db, closing(wire.Client(nodes.address(0), PATIENCE)) as client:
+    with DiskNodes(tmp_path, ["disk"]) as nodes, nodes.connect() as db:
         fill(db, 12)
-        with pytest.raises(wire.Failure, match="rows yielded"):
+        with closing(wire.Client(nodes.address(0), PATIENCE)) as client, pytest.raises(wire.Failure, match="rows yielded"):
             client.open("test").exec("UPDATE t SET body = 'x' || body RETURNING id")
         fill(db, 1)
         assert count_right(db) == 13 * 1024
@@ -318,7 +317,8 @@ def test_no_later_snapshot_has_deleted_rows(tmp_path, deletion):
 
 @pytest.mark.long
 def test_a_transaction_that_the_disk_cannot_hold_fails_by_itself(tmp_path):
-    with mounted(tmp_path / "0", 400), DiskNodes(tmp_path, ["disk"], quota="1GiB", environment=None) as nodes, nodes.connect() as db:
+    nodes = DiskNodes(tmp_path, ["disk"], quota="1GiB", environment=None)
+    with mounted(tmp_path / "0", 400), nodes, nodes.connect() as db:
         fill(db, 40)
         with pytest.raises(quorate.OperationalError, match="needs free disk space"):
             db.execute(f"{ROWS.format(500000)} INSERT INTO t (body) SELECT randomblob(950) FROM n")
