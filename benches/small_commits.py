@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measure what a small commit and a random read cost as the data grows: small_commits.py MEGABYTES... [-- OPTIONS OF THE NODE]
 
-It needs `make install PREFIX=$PWD/target/prefix`. "Written" is the bytes that one node writes for the update of one row, from the end
-of one snapshot to the end of the next. "Join" is the node's processor time for a row that a join finds by a random key.
+It needs `make install PREFIX=$PWD/target/prefix`. "Written" is the bytes that one node writes for the update of one row,
+from the end of one snapshot to the end of the next. "Join" is its processor time for a row that a join finds by a random key.
 """
 
 from __future__ import annotations

@@ -39,7 +39,9 @@ def write(chance):
 def transaction(chance):
     if chance.random() < 0.3:
         return [chance.choices([write(chance), "VACUUM"], [5, 1])[0]]
-    steps = [[write(chance)], [write(chance)], ["SAVEPOINT s", write(chance), "ROLLBACK TO s"]]
+    nested = ["SAVEPOINT a", write(chance), "SAVEPOINT s", write(chance), "ROLLBACK TO s", write(chance)]
+    nested += chance.choice([["ROLLBACK TO s"], ["ROLLBACK TO s", "ROLLBACK TO a"], ["RELEASE s", "ROLLBACK TO a"], []])
+    steps = [[write(chance)], [write(chance)], ["SAVEPOINT s", write(chance), "ROLLBACK TO s"], nested]
     middle = [sql for step in chance.sample(steps, chance.randint(1, 3)) for sql in step]
     return ["BEGIN", *middle, chance.choices(["COMMIT", "ROLLBACK"], [5, 1])[0]]
 
@@ -136,6 +138,7 @@ def test_a_migration_is_larger_than_the_memory(tmp_path, limit, request):
                 "CREATE INDEX i ON t (substr(body, -900)); DROP INDEX i",
                 "ALTER TABLE t DROP COLUMN extra",
                 "BEGIN; CREATE TABLE new AS SELECT * FROM t; DROP TABLE t; ALTER TABLE new RENAME TO t; COMMIT",
+                "BEGIN; SAVEPOINT s; UPDATE t SET body = 'x' || body; ROLLBACK TO s; COMMIT",
                 "VACUUM",
             ):
                 db.executescript(sql)

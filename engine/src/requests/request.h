@@ -36,7 +36,7 @@ enum error_kind {
 struct error {
 	enum error_kind kind;
 	int code, cause;
-	char message[256];
+	char message[384];
 	/* In its place for AFTER_COMMIT, since RAISE(FAIL) may have any text. */
 	char *long_message;
 };
