@@ -239,7 +239,7 @@ def test_stalled_downloads_give_way(tmp_path, limit):
 
 
 def test_a_commit_that_no_quorum_can_take_is_refused(tmp_path, limit):
-    with Nodes(tmp_path, ["1GiB"] * 3, [[], limit(MEMORY), limit(MEMORY)]) as nodes, connect(nodes) as db:
+    with InMemory(tmp_path, ["1GiB"] * 3, [[], limit(MEMORY), limit(MEMORY)]) as nodes, connect(nodes) as db:
         fill(db, 1)
         until("three voters", lambda: "3 of 3 voters" in cli("check", nodes.url(), status=None))
         assert nodes.leader() == 0
@@ -254,7 +254,7 @@ def test_a_commit_that_no_quorum_can_take_is_refused(tmp_path, limit):
 @pytest.mark.parametrize("limit", ["cgroup"], indirect=True)
 def test_a_leader_gives_way_if_others_have_taken_the_memory_of_its_followers(tmp_path, limit):
     groups = [[], limit(MEMORY), limit(MEMORY)]
-    with Nodes(tmp_path, ["1GiB"] * 3, groups) as nodes, connect(nodes) as db, ExitStack() as stack:
+    with InMemory(tmp_path, ["1GiB"] * 3, groups) as nodes, connect(nodes) as db, ExitStack() as stack:
         fill(db, 1)
         until("three voters", lambda: "3 of 3 voters" in cli("check", nodes.url(), status=None))
         hog = f"import sys; held = b'x' * {MEMORY * 5 // 8}; print(flush=True); sys.stdin.read()"

@@ -57,7 +57,8 @@ def damage(path, key):
 def damage_node(nodes, index):
     until("the pages to leave the memory", lambda: nodes.memory(index)["data"] < 2 * MIB)
     files = [*nodes.folder(index).glob("0*-0*"), *nodes.snapshots(index)]
-    assert sum(damage(path, 100) for path in files)
+    # The first rows stay in memory until a snapshot, since the data was small then.
+    assert sum(damage(path, 2000) for path in files)
 
 
 @pytest.mark.parametrize("finder", ["query", "backup", "snapshot"])
@@ -74,7 +75,7 @@ def test_damage_stops_the_node_and_does_not_spread(tmp_path, snapshots, finder):
         with nodes.connect() as db:
             if finder == "query":
                 with pytest.raises(quorate.OperationalError, match=r"a file of the node is damaged|disconnected"):
-                    db.execute("SELECT body FROM t WHERE id = 100").fetchall()
+                    db.execute("SELECT body FROM t WHERE id = 2000").fetchall()
             elif finder == "backup":
                 said = cli("backup", nodes.url(), tmp_path / "backup", status=None)
                 if copies := [*tmp_path.glob("backup/backup-*/test*")]:
