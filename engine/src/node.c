@@ -91,7 +91,6 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->has_exact_values = has_exact_values;
 	patches->arena = quorate_arena_open(patches);
 	queue_init(&patches->writers);
-	queue_init(&patches->parts.senders);
 	queue_init(&patches->waiters.all);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;

@@ -62,7 +62,8 @@ fn a_statement_past_a_limit_of_memory_fails_alone() {
 
 #[test]
 fn a_commit_above_2_gib_fails_and_its_connection_goes_on() {
-    let (_cluster, mut client) = start();
+    let cluster = Cluster::start_with(1, &["--storage", "memory", "--quota", "8GiB"]);
+    let mut client = connect(&cluster, "test");
     client.set_timeout(PATIENCE);
     let fill = |megabytes: u32| {
         format!("{NUMBERS} INSERT INTO t SELECT zeroblob(1000000) FROM n LIMIT {megabytes}")

@@ -187,11 +187,11 @@ void quorate_take_early_snapshot(struct patches *patches)
 
 bool quorate_may_take_snapshot(struct patches *patches)
 {
-	if (patches != NULL && patches->parts.unfinished != NULL) {
-		return false;
-	}
-	if (!quorate_is_on_disk(patches)) {
+	if (patches == NULL) {
 		return true;
+	}
+	if (patches->parts.unfinished != NULL || !patches->disk.is_used) {
+		return patches->parts.unfinished == NULL;
 	}
 	patches->disk.settled_before = patches->disk.settled;
 	return quorate_now() >= patches->disk.next_snapshot && !patches->disk.is_clearing;
@@ -200,11 +200,14 @@ bool quorate_may_take_snapshot(struct patches *patches)
 void quorate_snapshot_has(struct patches *patches, size_t database, sqlite3_file *held, const struct vfsSnapshot *pages)
 {
 	struct on_disk *disk = quorate_is_on_disk(patches) ? &patches->disk : NULL;
-	if (disk != NULL && disk->layout != NULL && database == 0) {
+	if (disk == NULL || disk->layout == NULL) {
+		return;
+	}
+	if (database == 0) {
 		disk->newest = adopt(patches);
 		disk->keeps_pages = quorate_keeps_data(patches, size_of(disk->layout));
 	}
-	if (disk != NULL && disk->newest != NULL) {
+	if (disk->newest != NULL) {
 		PRE(database < disk->layout->count && disk->layout->databases[database].page_count == pages->page_count);
 		quorate_move_to_snapshot(held, pages, disk->newest, disk->layout->databases[database].offset, disk->keeps_pages);
 	}

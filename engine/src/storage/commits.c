@@ -119,7 +119,9 @@ uint64_t *quorate_begin_entry(const struct command_frames *head, struct raft_buf
 /* The connection goes on with the index that it has made, so the entry has the very same frames. */
 static int encode_spill(const struct db *db, struct spill *spill, struct raft_buffer *entry)
 {
-	struct command_frames head = { .filename = db->filename, .is_commit = 1, .frames = { spill->count, PAGED_SIZE } };
+	struct command_frames head = { .filename = db->filename,
+				       .is_commit = 1,
+				       .frames = { .n_pages = spill->count, .page_size = PAGED_SIZE } };
 	uint64_t *numbers = quorate_begin_entry(&head, entry);
 	for (uint32_t i = 0; numbers != NULL && i < spill->count; i++) {
 		numbers[i] = ByteFlipLe64(spill->frames[i].number);

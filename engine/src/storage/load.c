@@ -88,7 +88,7 @@ static int begin_load(struct leader *connection, uint64_t count, unsigned size, 
 	*load = (struct load){ .connection = connection, .count = count, .spill = spills ? quorate_spill_new(patches) : NULL };
 	struct command_frames head = { .filename = connection->db->filename,
 				       .is_commit = 1,
-				       .frames = { (uint32_t)count, (uint16_t)size } };
+				       .frames = { .n_pages = (uint32_t)count, .page_size = (uint16_t)size } };
 	if (spills ? load->spill == NULL : (load->numbers = quorate_begin_entry(&head, &load->entry)) == NULL) {
 		free(load);
 		return lack_memory(connection);

@@ -12,7 +12,7 @@ struct parts {
 	/* parts.c. NULL unless a transaction is unfinished. */
 	struct unfinished *unfinished;
 	/* sender.c: the transactions that wait or are being sent, and the entry that drops an unfinished one. */
-	queue senders;
+	struct sender *senders;
 	struct raft_apply drop;
 	bool is_dropping;
 	/* load.c: the staged pages that are being written. */

@@ -28,7 +28,7 @@
 
 struct sender {
 	struct chore chore;
-	queue link;
+	struct sender *next;
 	struct exec *request;
 	raft_apply_cb done;
 	struct spill *spill;
@@ -118,11 +118,6 @@ static void read_part(struct chore *chore)
 	}
 }
 
-static struct sender *first_of(struct patches *patches)
-{
-	return queue_empty(&patches->parts.senders) ? NULL : QUEUE_DATA(queue_head(&patches->parts.senders), struct sender, link);
-}
-
 static void refuse(struct sender *sender, struct client *client)
 {
 	if (sender->error != 0) {
@@ -134,7 +129,8 @@ static void refuse(struct sender *sender, struct client *client)
 	conn__on_leadership_lost(CONTAINER_OF(client->gateway, struct conn, gateway));
 }
 
-static void finish(struct sender *sender)
+/* For the first one. */
+static void finish(struct patches *patches, struct sender *sender)
 {
 	struct exec *request = sender->request;
 	raft_apply_cb done = sender->done;
@@ -144,7 +140,7 @@ static void finish(struct sender *sender)
 	} else {
 		request->apply = sender->last->entry;
 	}
-	queue_remove(&sender->link);
+	patches->parts.senders = sender->next;
 	quorate_spill_free(sender->spill);
 	free(sender);
 	done(&request->apply, has_failed ? RAFT_ERROR : RAFT_OK);
@@ -178,7 +174,7 @@ static void begin_part(struct sender *sender, struct slot *slot)
 /* This calls nothing of raft, which may be amid a change of its state. */
 static void advance(struct patches *patches)
 {
-	for (struct sender *sender; (sender = first_of(patches)) != NULL && !sender->is_reading; finish(sender)) {
+	for (struct sender *sender; (sender = patches->parts.senders) != NULL && !sender->is_reading; finish(patches, sender)) {
 		struct slot *unused = NULL;
 		unsigned under_way = 0;
 		for (struct slot *slot = sender->slots; slot < sender->slots + MOST_UNDER_WAY; slot++) {
@@ -253,9 +249,13 @@ int quorate_send_parts(struct exec *request, struct spill *spill, raft_apply_cb 
 	}
 	*sender = (struct sender){ .request = request, .done = done, .spill = spill, .term = patches->node->raft.current_term };
 	quorate_counted_pages(request->leader->client->file, &sender->before);
-	queue_insert_tail(&patches->parts.senders, &sender->link);
+	struct sender **end = &patches->parts.senders;
+	while (*end != NULL) {
+		end = &(*end)->next;
+	}
+	*end = sender;
 	/* The caller is not ready for `done` yet, which `advance` might call. */
-	if (first_of(patches) == sender) {
+	if (patches->parts.senders == sender) {
 		begin_part(sender, sender->slots);
 	}
 	return RAFT_OK;
@@ -263,7 +263,7 @@ int quorate_send_parts(struct exec *request, struct spill *spill, raft_apply_cb 
 
 sqlite3 *quorate_author_of_part(struct patches *patches)
 {
-	const struct sender *sender = first_of(patches);
+	const struct sender *sender = patches->parts.senders;
 	bool is_own = sender != NULL && sender->last != NULL && sender->last->is_used &&
 		      sender->last->entry.index == patches->node->raft.last_applied + 1;
 	return is_own && !sender->spill->is_load ? sender->request->leader->conn : NULL;
@@ -272,9 +272,7 @@ sqlite3 *quorate_author_of_part(struct patches *patches)
 uint64_t quorate_growth_of_parts(struct patches *patches)
 {
 	uint64_t pages = 0;
-	queue *item;
-	QUEUE_FOREACH (item, &patches->parts.senders) {
-		const struct sender *sender = QUEUE_DATA(item, struct sender, link);
+	for (const struct sender *sender = patches->parts.senders; sender != NULL; sender = sender->next) {
 		pages += sender->spill->database_size > sender->before ? sender->spill->database_size - sender->before : 0;
 	}
 	return pages;
@@ -291,7 +289,7 @@ void quorate_sender_tick(struct patches *patches)
 {
 	struct parts *parts = &patches->parts;
 	const struct raft *raft = &patches->node->raft;
-	if (parts->unfinished != NULL && first_of(patches) == NULL && !parts->is_dropping && raft->state == RAFT_LEADER) {
+	if (parts->unfinished != NULL && patches->parts.senders == NULL && !parts->is_dropping && raft->state == RAFT_LEADER) {
 		struct raft_buffer part;
 		quorate_begin_entry(&(struct command_frames){ .filename = "", .__unused1__ = NO_MORE_PARTS }, &part);
 		parts->is_dropping = propose(patches, &parts->drop, &part, on_dropped) == RAFT_OK;
