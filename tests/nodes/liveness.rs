@@ -246,6 +246,8 @@ fn a_node_joins_a_large_cluster() {
 fn timed_a_snapshot_is_in_the_memory_of_neither_node_twice() {
     const DATA: u64 = 120_000_000;
     let options = [
+        "--storage",
+        "memory",
         "--network-latency",
         "500",
         "--snapshot-threshold",

@@ -23,10 +23,11 @@
 #define COPIES 5
 /* Readers give way while this is still free beside two snapshots. */
 #define SPARE_ROOM (96 * MIB)
-/* What a node needs without data, of memory and of addresses. The lists of its pages may take half of the rest. */
+/* What a node needs without data, of memory and of addresses. The lists of its pages take 2% of the data, and may have most of the
+ * rest: 256 MiB must do for the copy of a table of 2.5 GB. */
 #define BASE_MEMORY (96 * MIB)
 #define BASE_ADDRESSES (224 * MIB)
-#define DATA_FOR_MEMORY 20
+#define DATA_FOR_MEMORY 36
 /* Milliseconds. */
 #define MEASURE_PAUSE 10000
 /* A writer waits so long for the spare files to go, which they do only between two snapshots. */

@@ -55,7 +55,7 @@
 /* Milliseconds after which a voter that has not answered is taken to be down. */
 #define VOTER_SILENCE 3000
 
-#define MORE_DISK "more disk, which needs five times the data beside other files and quorate-copy-* folders, and memory for a twentieth"
+#define MORE_DISK "more disk, which needs five times the data beside other files and quorate-copy-* folders, and memory for a 36th"
 
 EXPORTED uint64_t quorate_engine_safe_on_disk(struct patches *patches);
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option, bool takes_all_room);
