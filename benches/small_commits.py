@@ -51,9 +51,9 @@ def measure(folder: Path, megabytes: int, options: list[str]) -> str:
             db.execute("CREATE TABLE item (id INTEGER PRIMARY KEY, n, body)")
             for _ in range(megabytes // 10):
                 db.execute(f"{NUMBERS.format(10000)} INSERT INTO item (n, body) SELECT 2, randomblob(990) FROM n")
-            # The first may have begun during the load.
-            for _ in range(2):
-                update_until_snapshot(db, node, rows, 1000)
+            # Commits that are made while a snapshot is written count towards the next, so they must be small too.
+            for width in 1000, 1:
+                update_until_snapshot(db, node, rows, width)
             before = written(node)
             commits = update_until_snapshot(db, node, rows, 1)
             size, began = (written(node) - before) / commits, seconds(node)
