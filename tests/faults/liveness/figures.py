@@ -86,6 +86,9 @@ def main() -> None:
     parser.add_argument("count", type=int)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, running(3, Path(folder)) as nodes:
+        # The peaks are shown beside the size of the data, which means something only in memory.
+        for options in nodes.options if arguments.measure == "megabytes" else []:
+            options += ["--storage", "memory"]
         nodes.found()
         (kills if arguments.measure == "kills" else size)(nodes, arguments.count)
 
