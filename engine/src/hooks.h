@@ -242,6 +242,23 @@ int64_t quorate_free_old_pages(struct sqlite3_vfs *vfs);
 bool quorate_has_old_versions(struct sqlite3_vfs *vfs);
 /* Returns what stands for the old version that the main file of an idle connection reads, or NULL. */
 const void *quorate_old_version(struct sqlite3_file *file);
+/* Pages in memory that only old versions have: from 2 MiB to 32 MiB. */
+#define LEAST_OLD_PAGES 512
+#define MOST_OLD_PAGES 8192
+struct old_pages {
+	/* Keeps their version. */
+	struct sqlite3_file *holder;
+	size_t count;
+	struct old_page {
+		void *page, *place;
+		uint32_t index;
+	} list[MOST_OLD_PAGES];
+};
+struct stored_file;
+/* Reports whether it has found such pages, of a version that an earlier call has met, or of any. They stay until the second call, which
+ * replaces them by places in `file`, unless that is NULL. The file has them in the order of the list. */
+bool quorate_list_old_pages(struct sqlite3_vfs *vfs, bool also_new, struct old_pages *old);
+void quorate_end_old_pages(struct old_pages *old, struct stored_file *file);
 
 /* engine/changes/apply.change. Reports whether it has applied a commit, which it does if that needs no connection. */
 bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);

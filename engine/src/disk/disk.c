@@ -63,6 +63,7 @@ void quorate_disk_tick(struct patches *patches)
 	}
 	quorate_check_files(patches);
 	quorate_resume_readers_of_log(patches);
+	quorate_store_old_pages(patches, false);
 	quorate_take_early_snapshot(patches);
 	quorate_watch_room(patches);
 }

@@ -58,6 +58,9 @@ struct on_disk {
 	struct incoming *delivered, *installing;
 	/* fetches.c */
 	struct fetch *fetches;
+	/* old_pages.c: whether a thread writes some, whether the last one has failed, and the time of the next look. */
+	bool is_storing, has_failed_to_store;
+	uint64_t next_storing;
 	/* room.c: the bytes of the node's files and of the free space, as the most of this period and the one before, and of this one. */
 	uint64_t capacity, most_in_period, period_end;
 	/* The free space at the last measurement. */
@@ -160,6 +163,9 @@ void quorate_segments_end(struct patches *patches);
 bool quorate_settle_log(struct patches *patches, bool is_urgent);
 /* Lets all go on who have waited for a segment. */
 void quorate_resume_readers_of_log(struct patches *patches);
+
+/* old_pages.c. Reports whether a thread is writing some. */
+bool quorate_store_old_pages(struct patches *patches, bool is_urgent);
 
 /* backlogs.c */
 void quorate_resume_backlogs(struct raft *raft);

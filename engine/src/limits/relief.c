@@ -298,6 +298,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 			free_caches(patches);
 		}
 		bool has_pages = quorate_free_old_pages(&patches->node->vfs) >= LEAST_LOG;
+		has_pages |= patches->disk.is_used && quorate_store_old_pages(patches, true);
 		has_freed = (patches->disk.is_used ? quorate_settle_log(patches, true) : shorten_log(patches, urgency, now)) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
 		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT) {

@@ -83,6 +83,11 @@ int quorate_nameless_grow_for_commit(struct patches *patches, struct nameless *f
 	return file->error;
 }
 
+int quorate_nameless_grow_for_readers(struct patches *patches, struct nameless *file, uint64_t bytes)
+{
+	return grow(patches, file, bytes, on_disk + ROOM_FOR_LOG);
+}
+
 int quorate_nameless_grow(struct client *client, struct nameless *file, uint64_t bytes)
 {
 	/* What a writer sorts or copies is likely to be committed. */

@@ -25,9 +25,10 @@ struct nameless {
 	"database or disk is full: the leader needs free disk space for twice the pages of this transaction; split it, or give the "       \
 	"nodes more disk"
 
-/* These return 0 or an errno. The first two open the file if they must; the second is for bytes that go on into the log, and may wait
- * for the loop. The third reads zeros where nothing was written. */
+/* These return 0 or an errno. The first three open the file if they must; the third is for bytes that go on into the log, and may wait
+ * for the loop. The last reads zeros where nothing was written. */
 int quorate_nameless_grow(struct client *client, struct nameless *file, uint64_t bytes);
+int quorate_nameless_grow_for_readers(struct patches *patches, struct nameless *file, uint64_t bytes);
 int quorate_nameless_grow_for_commit(struct patches *patches, struct nameless *file, uint64_t bytes);
 int quorate_nameless_transfer(struct nameless *file, bool writes, char *bytes, size_t size, uint64_t offset);
 /* Never waits for the disk. */

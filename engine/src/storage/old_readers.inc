@@ -7,7 +7,7 @@
  * - Readers are moved in the step that publishes a commit, behind the database's gate. So each has missed that commit, and is rightly
  *   refused a write.
  * - A page is never changed, and is freed with the last version that has it. So an old reader costs at most the pages of its snapshot
- *   that were replaced since, and one WAL.
+ *   that were replaced since, and one WAL. On disk, those move to a file (disk/old_pages.c).
  * - Only the loop makes and frees versions. */
 
 struct frozen {
@@ -18,6 +18,9 @@ struct frozen {
 	void **result;
 	uint32_t result_count;
 	bool is_complete;
+	/* Whether a look for old pages has met it before. And whether that has found a snapshot or a pin, which have the addresses of its
+	 * pages and read them outside of the gate. */
+	bool is_lasting, is_held;
 	struct frozen *next;
 };
 
@@ -127,6 +130,132 @@ const void *quorate_old_version(sqlite3_file *base)
 {
 	struct vfsMainFile *file = (struct vfsMainFile *)base;
 	return file->database == file->home ? NULL : file->database;
+}
+
+static void note_holders(struct vfsDatabase *database)
+{
+	/* Behind the gate, no reader returns to the database. */
+	pthread_rwlock_wrlock(&database->gate);
+	for (struct frozen *version = database->frozen; version != NULL; version = version->next) {
+		version->is_held = false;
+		queue *item;
+		QUEUE_FOREACH (item, &database->files) {
+			const struct vfsMainFile *file = QUEUE_DATA(item, struct vfsMainFile, link);
+			/* Only a connection maps the index. */
+			version->is_held |= file->database == &version->database && file->mappedShmRegions.len == 0;
+		}
+	}
+	pthread_rwlock_unlock(&database->gate);
+}
+
+/* The first page of a database stays in memory. No later version can get a page that the database no longer has. */
+static void list_if_old(struct vfsDatabase *database, uint32_t index, void *page, struct old_pages *old)
+{
+	bool is_old = index > 0 && old->count < MOST_OLD_PAGES && page != NULL && page != quorate_blank_page && !quorate_is_place(page) &&
+		      page != page_at(database->pages, database->n_pages, index);
+	for (const struct frozen *other = database->frozen; is_old && other != NULL; other = other->next) {
+		bool has_it = page == page_at(other->result, other->result_count, index) ||
+			      page == page_at(other->database.pages, other->database.n_pages, index);
+		is_old = !has_it || !other->is_held;
+	}
+	if (is_old) {
+		old->list[old->count++] = (struct old_page){ .page = page, .index = index };
+	}
+}
+
+static void list_version(struct vfsDatabase *database, const struct frozen *version, struct old_pages *old)
+{
+	for (uint32_t i = 0; i < version->database.n_pages; i++) {
+		if (version->database.pages[i] != page_at(version->result, version->result_count, i)) {
+			list_if_old(database, i, version->database.pages[i], old);
+		}
+	}
+	for (unsigned i = 0; i < version->database.wal.n_frames; i++) {
+		uint32_t index = vfsFrameGetPageNumber(&version->frames[i]) - 1;
+		if (version->frames[i].page != page_at(version->result, version->result_count, index)) {
+			list_if_old(database, index, version->frames[i].page, old);
+		}
+	}
+	for (uint32_t i = 0; i < version->result_count; i++) {
+		list_if_old(database, i, version->result[i], old);
+	}
+}
+
+bool quorate_list_old_pages(sqlite3_vfs *vfs, bool also_new, struct old_pages *old)
+{
+	struct vfs *all = vfs->pAppData;
+	for (unsigned i = 0; i < all->n_databases; i++) {
+		struct vfsDatabase *database = all->databases[i];
+		if (database->frozen != NULL) {
+			note_holders(database);
+		}
+		for (struct frozen *version = database->frozen; version != NULL; version = version->next) {
+			old->count = 0;
+			if ((also_new || version->is_lasting) && version->database.open_count > 0 && !version->is_held &&
+			    all->config->page_size == PAGED_SIZE) {
+				list_version(database, version, old);
+			}
+			version->is_lasting = true;
+			struct vfsMainFile *holder = old->count < LEAST_OLD_PAGES ? NULL : malloc(sizeof *holder);
+			if (holder != NULL) {
+				*holder = (struct vfsMainFile){ .vfs = all, .database = database };
+				add_file(holder);
+				holder->database = &version->database;
+				database->open_count++;
+				version->database.open_count++;
+				old->holder = &holder->base;
+				return true;
+			}
+		}
+	}
+	return false;
+}
+
+static int compare_old_pages(const void *one, const void *other)
+{
+	uintptr_t first = (uintptr_t)((const struct old_page *)one)->page, second = (uintptr_t)((const struct old_page *)other)->page;
+	return (first > second) - (first < second);
+}
+
+/* Versions share a page by its address, so all of them get its place at once. */
+static void give_places(struct frozen *version, const struct old_pages *old)
+{
+	for (const struct old_page *one = old->list; one < old->list + old->count; one++) {
+		if (page_at(version->database.pages, version->database.n_pages, one->index) == one->page) {
+			version->database.pages[one->index] = one->place;
+		}
+		if (page_at(version->result, version->result_count, one->index) == one->page) {
+			version->result[one->index] = one->place;
+		}
+	}
+	for (struct vfsFrame *frame = version->frames; frame < version->frames + version->database.wal.n_frames; frame++) {
+		const struct old_page *one =
+			bsearch(&(struct old_page){ .page = frame->page }, old->list, old->count, sizeof *one, compare_old_pages);
+		frame->page = one == NULL ? frame->page : one->place;
+	}
+}
+
+void quorate_end_old_pages(struct old_pages *old, struct stored_file *file)
+{
+	struct vfsMainFile *holder = (struct vfsMainFile *)old->holder;
+	struct vfsDatabase *database = holder->home;
+	old->count = file == NULL ? 0 : old->count;
+	for (size_t i = 0; i < old->count; i++) {
+		old->list[i].place = quorate_new_place(file, i * PAGED_SIZE);
+	}
+	qsort(old->list, old->count, sizeof *old->list, compare_old_pages);
+	pthread_rwlock_wrlock(&database->gate);
+	for (struct frozen *version = database->frozen; version != NULL; version = version->next) {
+		give_places(version, old);
+	}
+	holder->database->open_count--;
+	holder->database = database;
+	pthread_rwlock_unlock(&database->gate);
+	for (size_t i = 0; i < old->count; i++) {
+		quorate_page_free(database->table, old->list[i].page);
+	}
+	vfsMainFileClose(&holder->base);
+	free(holder);
 }
 
 /* The index keeps the size of the largest transaction. A region lists at least 4,062 frames (sqlite.org/walformat.html). */
