@@ -472,6 +472,7 @@ void quorate_after_tick(struct raft *raft)
 		/* A simulated node has neither databases nor connections. */
 		if (raft->patches->node->initialized) {
 			quorate_disk_tick(raft->patches);
+			quorate_log_size_tick(raft->patches);
 			quorate_sender_tick(raft->patches);
 			quorate_takers_tick(raft->patches);
 			quorate_quota_tick(raft->patches);

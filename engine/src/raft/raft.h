@@ -101,4 +101,7 @@ void quorate_replication_tick(struct raft *raft);
 /* resources.c. As quorate_warn, with another cause. */
 void quorate_warn_of(struct raft_io *io, const char *what, const char *cause);
 
+/* resources.c. Has a leader take a snapshot after its next entry, and reports whether this call has brought that about. */
+bool quorate_ask_for_snapshot(struct raft *raft);
+
 #endif

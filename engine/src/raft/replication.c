@@ -59,6 +59,7 @@ unsigned quorate_cut_part(struct raft *raft, unsigned index, const struct raft_a
 	/* A follower tells a part by the commit index beyond its end. */
 	bool is_part = (follower->features & TAKES_PARTS) != 0 && message->prev_log_index + count < message->leader_commit;
 	follower->part_end = is_part ? message->prev_log_index + count : 0;
+	quorate_note_backlog(raft, is_part ? 0 : message->n_entries);
 	return is_part ? count : message->n_entries;
 }
 

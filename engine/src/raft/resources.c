@@ -96,19 +96,25 @@ static void free_barrier(struct raft_barrier *barrier, int status)
 	free(barrier);
 }
 
-void quorate_replace_snapshot(struct raft_io *io)
+bool quorate_ask_for_snapshot(struct raft *raft)
 {
-	struct raft *raft = io->raft;
-	if (raft == NULL || raft->state != RAFT_LEADER || raft->is_snapshot_due || raft->snapshot.pending.term != 0) {
-		return;
+	if (raft->state != RAFT_LEADER || raft->is_snapshot_due || raft->snapshot.pending.term != 0) {
+		return false;
 	}
-	snprintf(io->errmsg, sizeof io->errmsg, "the file may be damaged, and is written anew");
-	quorate_warn(io, "send its snapshot", 0);
 	/* Raft takes a snapshot only after it has applied an entry. */
 	struct raft_barrier *barrier = malloc(sizeof *barrier);
 	raft->is_snapshot_due = barrier != NULL && raft_barrier(raft, barrier, free_barrier) == 0;
 	if (!raft->is_snapshot_due) {
 		free(barrier);
+	}
+	return raft->is_snapshot_due;
+}
+
+void quorate_replace_snapshot(struct raft_io *io)
+{
+	if (io->raft != NULL && quorate_ask_for_snapshot(io->raft)) {
+		snprintf(io->errmsg, sizeof io->errmsg, "the file may be damaged, and is written anew");
+		quorate_warn(io, "send its snapshot", 0);
 	}
 }
 

@@ -196,12 +196,18 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 static unsigned trailing_for(const struct feed_reader *reader, const struct raft *raft, raft_index snapshot, unsigned trailing)
 {
 	uint64_t size = 0, largest = 0;
+	/* On disk, the entries are in files, and the parts of one transaction may rewrite all the data. */
+	struct page_totals pages = { 0 };
+	if (raft->patches->disk.is_used) {
+		quorate_count_pages(&raft->patches->node->vfs, &pages);
+	}
+	uint64_t spared = SPARED_SIZE + 2 * pages.data_size;
 	const struct raft_entry *entry;
 	/* With the entry that it has asked after, the client can also go on over a new connection. */
 	for (raft_index index = snapshot; index >= reader->asked && (entry = logGet(raft->log, index)) != NULL; index--) {
 		size += entry->buf.len;
 		largest = entry->buf.len > largest ? entry->buf.len : largest;
-		if (index <= reader->read + 1 && snapshot - index >= trailing && size - largest <= SPARED_SIZE + largest / 3) {
+		if (index <= reader->read + 1 && snapshot - index >= trailing && size - largest <= spared + largest / 3) {
 			trailing = (unsigned)(snapshot - index + 1);
 		}
 	}

@@ -1,13 +1,13 @@
 /* Keeps the log in proportion to the data. Raft counts entries, whatever their size: a small number would copy a large database after
  * every few small writes, and a large one would keep gigabytes of large commits. */
 #include "node.h"
+#include "raft/raft.h"
 #include "readers/readers.h"
 #include "storage/storage.h"
 
 #include <limits.h>
 
 #include "src/raft/log.h"
-#include "src/raft/progress.h"
 
 /* The bytes of log between two snapshots of a node without data. As many stay in memory behind a snapshot, for slow followers. */
 #define LEAST_BYTES (16 * MIB)
@@ -15,7 +15,9 @@
 #define FRACTION 3
 /* An entry without pages still takes a block of the disk for a while, and memory. */
 #define LEAST_ENTRY 4096
-/* A follower that takes no parts gets its backlog as one message, which has room for 262,000 entries. */
+/* A follower that takes no parts gets its backlog as one message, which has room for 262,000 entries. If it lacks more than this, the
+ * leader takes a snapshot for it, and keeps no more than the second number behind that. */
+#define LONGEST_MESSAGE 200000
 #define MOST_ENTRIES 65536
 
 EXPORTED void quorate_engine_follow_data(struct patches *patches);
@@ -44,15 +46,19 @@ static int64_t allowed_bytes(struct patches *patches)
 	return LEAST_BYTES + (int64_t)pages.data_size / FRACTION;
 }
 
-static bool all_take_parts(const struct raft *raft)
+void quorate_note_backlog(struct raft *raft, unsigned entries)
 {
-	for (unsigned i = 0; raft->state == RAFT_LEADER && i < raft->configuration.n; i++) {
-		const struct raft_server *server = &raft->configuration.servers[i];
-		if (server->id != raft->id && server->role != RAFT_SPARE && (raft->leader_state.progress[i].features & TAKES_PARTS) == 0) {
-			return false;
-		}
+	if (quorate_follows_data(raft) && entries > LONGEST_MESSAGE) {
+		raft->patches->log_size.is_too_long = true;
 	}
-	return true;
+}
+
+void quorate_log_size_tick(struct patches *patches)
+{
+	if (patches->log_size.is_too_long) {
+		patches->log_size.is_too_long = false;
+		quorate_ask_for_snapshot(&patches->node->raft);
+	}
 }
 
 bool quorate_is_log_long(struct raft *raft)
@@ -64,9 +70,6 @@ bool quorate_is_log_long(struct raft *raft)
 	}
 	while (log->counted < raft->last_applied) {
 		log->bytes += size_of(logGet(raft->log, ++log->counted));
-	}
-	if (log->counted - snapshot >= MOST_ENTRIES && !all_take_parts(raft)) {
-		return true;
 	}
 	/* Counting the data takes time for each database, so it is not done for each small commit. */
 	if (log->bytes < LEAST_BYTES || log->bytes < log->next_look) {
@@ -95,7 +98,7 @@ unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned g
 /* Raft keeps the snapshot before a new one, which replaces a damaged one only together with all entries between the two. */
 unsigned quorate_trailing_in_files(struct raft *raft, uint64_t snapshot)
 {
-	unsigned trailing = quorate_own_trailing(raft, snapshot, raft->snapshot.trailing);
+	unsigned trailing = quorate_trailing(raft, snapshot, raft->snapshot.trailing);
 	uint64_t between = raft->patches == NULL ? 0 : snapshot - logSnapshotIndex(raft->log) + 1;
 	return between <= trailing ? trailing : between < UINT_MAX ? (unsigned)between : UINT_MAX;
 }

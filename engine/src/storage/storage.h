@@ -79,8 +79,13 @@ struct log_size {
 	/* The bytes of the entries behind a snapshot, up to `counted`, and at how many the data is counted next. */
 	raft_index snapshot, counted;
 	int64_t bytes, next_look;
+	/* Whether a follower has been sent more entries than it can take. */
+	bool is_too_long;
 };
-/* log_size.c. Returns how many entries stay behind a new snapshot for slow followers, or else those that are `given`. */
+/* log_size.c. The first is for a message to a follower that takes no parts. */
+void quorate_note_backlog(struct raft *raft, unsigned entries);
+void quorate_log_size_tick(struct patches *patches);
+/* Returns how many entries stay behind a new snapshot for slow followers, or else those that are `given`. */
 unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned given);
 
 /* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
