@@ -118,6 +118,15 @@ impl ClusterClient {
             (copy.progress)(copy.total, copy.total);
             return Ok(copy.total);
         }
+        let is_stock = (Copies::new(client.clone(), NODE_PATIENCE).identity(name)?).is_none();
+        let acquire = || {
+            let mut connection = acquire()?;
+            // Otherwise to drop a table writes each of its pages in one entry, which can cost a stock leader its role.
+            if is_stock {
+                connection.query_row::<(i64,)>("PRAGMA secure_delete = FAST", ())?;
+            }
+            Ok(connection)
+        };
         let explain = |error: Error| {
             match error.code() {
     // SQLITE_ERROR, and SQLITE_ERROR_MISSING_COLLSEQ.

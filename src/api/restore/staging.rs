@@ -164,8 +164,6 @@ pub(super) fn connect(acquire: Acquire<'_>) -> Result<Connection> {
     // files in which that row is missing. Within the transaction, the setting comes too late.
     connection.exec("PRAGMA foreign_keys = OFF", ())?;
     connection.exec("PRAGMA ignore_check_constraints = ON", ())?;
-    // Otherwise to drop a table writes each of its pages, in one transaction.
-    connection.query_row::<(i64,)>("PRAGMA secure_delete = FAST", ())?;
     Ok(connection)
 }
 
