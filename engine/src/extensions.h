@@ -88,6 +88,8 @@
  * whether that refuses writes. Then for this node and for each member that has told its own: the id, and the bytes of data that it can
  * hold, with HAS_QUOTA. */
 #define COPY_LIMITS 14
+/* A bit of this node's own figure: its directory was written without a quota, and keeps all the room that it has. */
+#define TAKES_ALL_ROOM 0x8000000000000000
 /* As new as that. The answer is a text, in which the node describes itself (src/dqlite/facts.rs). */
 #define COPY_FACTS 15
 /* Only with KNOWS_CHANGES, for a connection that has opened a database (watches/README.md). The two numbers are an entry of the log and a

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -203,3 +203,74 @@ def test_only_an_option_changes_the_heap_of_the_caller(tmp_path, options):
         [sys.executable, "-c", program], text=True, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     )
     assert said.strip() == ("mapped" if options else "heap")
+
+
+class WithRoles(DiskNodes):
+    def node_id(self, index):
+        return None
+
+
+@pytest.mark.parametrize(("is_earlier", "option", "has_quota"), [(True, None, False), (True, "auto", True), (False, None, True)])
+def test_a_new_member_has_a_quota_only_if_its_cluster_has(tmp_path, is_earlier, option, has_quota):
+    """Under its limit, `auto` allows the new members 12 MiB."""
+    with WithRoles(tmp_path, ["memory"] * 3, limits=[[], *[["prlimit", f"--as={288 * MIB}"]] * 2]) as nodes:
+        for index in 2, 1, 0:
+            nodes.kill(index)
+            shutil.rmtree(nodes.folder(index))
+        nodes.restart(0)
+        if is_earlier:
+            nodes.stop(0)
+            (nodes.folder(0) / "quorate-has-quota").unlink()
+            nodes.restart(0)
+        nodes.quotas = [None, option, option]
+        for index in 1, 2:
+            nodes.restart(index)
+            assert (nodes.folder(index) / "quorate-has-quota").exists() == has_quota
+        with nodes.connect() as db:
+            until("the limit of the new members", lambda: fill(db, 1) or nodes.metric("limit") < 200 * MIB)
+            assert (nodes.metric("limit") <= 12 * MIB) == has_quota
+
+
+def test_old_readers_keep_their_pages_in_files(tmp_path):
+    def shared_memory():
+        status = Path(f"/proc/{nodes.running(0).pid}/status").read_text()
+        return int(status.split("RssShmem:")[1].split()[0]) * 1024
+
+    def has_nameless_file():
+        return any("/#" in str(link.resolve()) for link in Path(f"/proc/{nodes.running(0).pid}/fd").iterdir())
+
+    with DiskNodes(tmp_path, [None], environment=None) as nodes, nodes.connect() as db, ExitStack() as stack:
+        fill(db, 20)
+        db.execute("ALTER TABLE t ADD COLUMN n DEFAULT 0")
+        readers = []
+        for _ in range(8):
+            readers.append(stack.enter_context(nodes.connect()))
+            readers[-1].executescript("BEGIN; SELECT n FROM t WHERE id = 1")
+            for step in range(20):
+                db.execute("UPDATE t SET n = n + 1 WHERE id > ?1 AND id <= ?1 + 1024", (step * 1024,))
+        until("the end of the old pages", lambda: shared_memory() < 70 * MIB)
+        for version, reader in enumerate(readers):
+            assert reader.execute("SELECT min(n), max(n) FROM t").fetchone() == (version, version)
+            assert count_right(reader) == 20 * 1024
+            reader.rollback()
+        until("the end of their files", lambda: db.execute("UPDATE t SET n = n + 1 WHERE id = 1") and not has_nameless_file())
+        nodes.check()
+
+
+def test_a_spare_of_an_earlier_release_gets_no_quota(tmp_path):
+    with WithRoles(tmp_path, [None] * 4, ["--standbys", "0"]) as nodes:
+        stop_as_of_an_earlier_release(nodes)
+        for index in range(4):
+            nodes.launch(index)
+        for index in range(4):
+            nodes.running(index).wait_until_ready(30)
+        assert list(tmp_path.glob("*/quorate-has-quota")) == []
+
+
+@pytest.mark.long
+def test_a_file_of_the_user_in_the_directory_is_no_room(tmp_path):
+    with mounted(tmp_path / "0", 400), DiskNodes(tmp_path, [None], environment=None) as nodes:
+        nodes.stop(0)
+        (nodes.folder(0) / "export.csv").write_bytes(b"x" * 250 * MIB)
+        nodes.restart(0)
+        assert nodes.metric("limit") < 25 * MIB

@@ -120,6 +120,13 @@ static uint64_t size_without_names(int directory)
 	return bytes;
 }
 
+/* A closed segment begins with an index of 16 digits. The user may keep other files in the directory. */
+static bool is_of_raft(const char *name)
+{
+	return strspn(name, "0123456789") == 16 || strncmp(name, "open-", 5) == 0 || strncmp(name, "snapshot-", 9) == 0 ||
+	       strncmp(name, "tmp-", 4) == 0;
+}
+
 /* Returns the free space and what the node takes, or 0. In this order, the bytes of a file that grows, is removed or is closed meanwhile
  * may be missed, but do not count twice. */
 static uint64_t capacity_of(const char *directory)
@@ -132,7 +139,8 @@ static uint64_t capacity_of(const char *directory)
 	uint64_t before = free_space(directory), bytes = size_without_names(descriptor);
 	for (const struct dirent *entry; descriptor >= 0 && (entry = readdir(listing)) != NULL;) {
 		struct stat status;
-		if (fstatat(descriptor, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(status.st_mode)) {
+		if (is_of_raft(entry->d_name) && fstatat(descriptor, entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
+		    S_ISREG(status.st_mode)) {
 			bytes += (uint64_t)status.st_blocks * 512;
 		}
 	}

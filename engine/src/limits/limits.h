@@ -208,9 +208,10 @@ struct quota {
 	/* The option: AUTOMATIC_QUOTA or a size. */
 	uint64_t option;
 	/* Whether the automatic limit is all that the node has room for, since its data has grown without one. */
-	bool takes_all_room;
+	atomic_bool takes_all_room;
 	/* The limit of this node, and when it is next derived from the memory. */
-	uint64_t own, next_look, next_warning;
+	uint64_t own, next_warning;
+	_Atomic uint64_t next_look;
 	/* What quorate_count_data has of this node. */
 	uint64_t told_size;
 	/* Whether the option was compared with the memory. */

@@ -59,6 +59,7 @@
 
 EXPORTED uint64_t quorate_engine_safe_on_disk(struct patches *patches);
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option, bool takes_all_room);
+EXPORTED void quorate_engine_take_all_room(struct patches *patches);
 
 /* Returns the memory for the copies of the data. */
 static uint64_t memory_for_copies(void)
@@ -148,6 +149,13 @@ void quorate_engine_set_quota(struct patches *patches, uint64_t option, bool tak
 	safe_size(patches);
 	derive(patches);
 	patches->quota.limit = patches->quota.own;
+}
+
+/* For any thread. */
+void quorate_engine_take_all_room(struct patches *patches)
+{
+	patches->quota.takes_all_room = true;
+	patches->quota.next_look = 0;
 }
 
 void quorate_quota_begin(struct patches *patches)
@@ -294,7 +302,8 @@ int quorate_put_limits(struct patches *patches, struct buffer *answer)
 	struct page_totals pages;
 	count(patches);
 	quorate_count_pages(&patches->node->vfs, &pages);
-	const uint64_t words[] = { pages.data_size, quota->limit, quota->is_full, patches->node->raft.id, quorate_quota_features(patches) };
+	uint64_t own = quorate_quota_features(patches) | (quota->takes_all_room ? TAKES_ALL_ROOM : 0);
+	const uint64_t words[] = { pages.data_size, quota->limit, quota->is_full, patches->node->raft.id, own };
 	int code = SQLITE_OK;
 	for (unsigned i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
 		code = quorate_put_word(answer, words[i]);
@@ -404,8 +413,8 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	} else if (!fits && client->is_on_disk && quota->option == AUTOMATIC_QUOTA) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
-				"database, shrink another with VACUUM, or give the leader " MORE_DISK,
-				limit);
+				"database, shrink another with VACUUM, or give the leader " MORE_DISK "%s",
+				limit, quota->takes_all_room ? "; or storage=memory, whose snapshots are compressed" : "");
 	} else if (!fits) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "

@@ -10,7 +10,7 @@ use crate::dqlite::facts::Facts;
 use crate::dqlite::wire::WORD;
 use crate::dqlite::wire::extensions::{
     COPY_DIGESTS, COPY_FACTS, COPY_LIMITS, COPY_PAGES, COPY_PIN, COPY_STATE, DATA_LIMIT_MASK,
-    REQUEST_COPY,
+    HAS_QUOTA, REQUEST_COPY, TAKES_ALL_ROOM,
 };
 use crate::dqlite::wire::request::Request;
 use crate::error::{Error, ErrorKind, Result};
@@ -107,6 +107,8 @@ pub struct Limits {
     pub is_full: bool,
     /// The id of each node that has told the leader, with its quota, or else the bytes that it is safe for.
     pub nodes: Vec<(u64, u64)>,
+    /// Whether the node that has answered has a quota, and not merely all the room that it can use.
+    pub has_quota: bool,
 }
 
 /// Returns `None` if the node runs another libdqlite, or a release that lacks the action.
@@ -132,9 +134,13 @@ pub(super) fn limits(link: &mut Link) -> Result<Option<Limits>> {
             quota: Some(read_word(body)?).filter(|quota| *quota > 0),
             is_full: read_word(body)? != 0,
             nodes: Vec::new(),
+            has_quota: false,
         };
         while !body.is_empty() {
-            (limits.nodes).push((read_word(body)?, read_word(body)? & DATA_LIMIT_MASK));
+            let (id, figure) = (read_word(body)?, read_word(body)?);
+            limits.has_quota |=
+                limits.nodes.is_empty() && figure & (HAS_QUOTA | TAKES_ALL_ROOM) == HAS_QUOTA;
+            limits.nodes.push((id, figure & DATA_LIMIT_MASK));
         }
         Ok(limits)
     })

@@ -115,6 +115,13 @@ impl Copies {
         engine::limits(&mut self.open(self.client.own_database())?.0)
     }
 
+    /// Reports whether the leader has a quota. Other servers have none, nor has a directory that was written without one.
+    #[cfg(with_node)]
+    pub(crate) fn has_quota(&self) -> Result<bool> {
+        let mut leader = Link::to(&self.client, &self.client.leader()?, self.patience)?;
+        Ok(engine::limits(&mut leader)?.is_some_and(|limits| limits.has_quota))
+    }
+
     /// Returns what the node at `address` says of itself, if it runs quorate 0.6 or later.
     pub fn facts(&self, address: &str) -> Result<Option<Facts>> {
         engine::facts(&mut Link::to(&self.client, address, self.patience)?)

@@ -57,6 +57,8 @@ from_header! {
     COPY_UNPIN: u64,
     COPY_LIMITS: u64,
     DATA_LIMIT_MASK: u64,
+    HAS_QUOTA: u64,
+    TAKES_ALL_ROOM: u64,
     COPY_FACTS: u64,
     COPY_CHANGES: u64,
     COPY_AWAIT_CHANGES: u64,

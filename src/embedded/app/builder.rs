@@ -400,6 +400,7 @@ impl AppBuilder {
         ));
         let joining = identity.joins.then(|| Joining {
             own: NodeInfo::voter(identity.id, &identity.address),
+            node: Arc::clone(&node),
             directory: path.clone(),
             logger: client.logger.clone(),
             cure,
@@ -407,7 +408,6 @@ impl AppBuilder {
             founding: place.map(|place| Founding {
                 place,
                 promise,
-                node: Arc::clone(&node),
                 options,
                 on_restart: self.on_restart,
             }),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::dqlite::ClusterClient;
+use crate::dqlite::copies::Copies;
 use crate::embedded::app::answers::{Answer, State, ask};
 use crate::embedded::app::files::store_path;
 use crate::embedded::app::initial::{InitialCluster, Move};
@@ -26,13 +27,13 @@ pub(super) struct Founding {
     /// The place of the node in the list.
     pub(super) place: usize,
     pub(super) promise: Option<u32>,
-    pub(super) node: Arc<Slot>,
     pub(super) options: NodeBuilder,
     pub(super) on_restart: Option<Arc<RestartHook>>,
 }
 
 pub(super) struct Joining {
     pub(super) own: NodeInfo,
+    pub(super) node: Arc<Slot>,
     pub(super) directory: PathBuf,
     pub(super) logger: Logger,
     /// What the operator can do if the node calls the wrong addresses.
@@ -133,7 +134,7 @@ impl Joining {
         let Some(founding) = self.founding.take() else {
             return Ok(());
         };
-        founding.node.found(founding.options)?;
+        self.node.found(founding.options)?;
         if let Some(hook) = founding.on_restart {
             hook(&self.own.address);
         }
@@ -155,6 +156,14 @@ impl Joining {
              the list, and DNS",
             members.join(",")
         )))
+    }
+
+    /// The smallest quota of a voter holds for all, so a new one must not bring a quota to a cluster that has grown without one.
+    pub(super) fn follow_quota(&self, cluster: &ClusterClient) -> Result<()> {
+        match Copies::new(cluster.clone(), PATIENCE).has_quota()? {
+            true => Ok(()),
+            false => self.node.take_all_room(),
+        }
     }
 
     fn obstacles(&self, answers: &[Answer]) -> Error {

@@ -418,6 +418,8 @@ impl Run {
             self.join(&cluster, &nodes).map_err(explain)?;
             nodes = cluster.nodes()?;
         }
+        // The node is still a spare.
+        joining.follow_quota(&cluster).map_err(explain)?;
         // Roles that are taken for a cluster of two would stay until the leader's next check.
         let expected = joining.initial.as_ref().map_or(0, |list| list.size());
         let limit = Deadline::after(GATHERING.0);

@@ -77,6 +77,13 @@ impl Slot {
         }
     }
 
+    pub(super) fn take_all_room(&self) -> Result<()> {
+        match &*self.state.lock() {
+            State::Runs(node) => node.take_all_room(),
+            _ => Ok(()),
+        }
+    }
+
     /// Stops the node, which from then on reports `reason`.
     pub(super) fn stop_for(&self, reason: Error) {
         let stop = match &*self.state.lock() {

@@ -139,6 +139,7 @@ pub struct Node {
     local_address: String,
     monitor: Option<Own<Monitor>>,
     storage: Storage,
+    has_quota_option: bool,
     // Dropped after `running`, so that the directory is released only when the node no longer writes there.
     directory: Directory,
 }
@@ -196,6 +197,15 @@ impl Node {
     /// Lets clients open databases, if the node was withheld.
     pub(crate) fn serve(&self) {
         self.running.serve();
+    }
+
+    /// Lets a node without the option `quota` take all the room that it has, from now on and at later starts.
+    pub(crate) fn take_all_room(&self) -> Result<()> {
+        if !self.has_quota_option {
+            storage::mode::forget_quota(self.directory.path())?;
+            self.running.take_all_room();
+        }
+        Ok(())
     }
 
     /// Returns a function that stops the node, which from then on reports that reason.

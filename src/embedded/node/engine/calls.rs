@@ -116,6 +116,7 @@ linked! {
     set_kept_log(patches: Pointer, bytes: usize);
     set_loadables(patches: Pointer, all: *const c_void, count: usize) -> bool;
     set_quota(patches: Pointer, option: u64, takes_all_room: bool);
+    take_all_room(patches: Pointer);
     follow_data(patches: Pointer);
     silence(patches: Pointer) -> u64;
     use_disk(patches: Pointer, committed: u64, term: u64) -> bool;

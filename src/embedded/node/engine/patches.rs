@@ -168,6 +168,12 @@ impl Patches {
         unsafe { calls::set_quota(self.0.as_ptr(), option, quota.is_none()) }
     }
 
+    /// Has the effect of `set_quota(None)` on a node that runs with the automatic quota.
+    pub(crate) fn take_all_room(self) {
+        // SAFETY: the patches are not detached.
+        unsafe { calls::take_all_room(self.0.as_ptr()) }
+    }
+
     /// Lets the size of the data decide on snapshots, for a node that is not started.
     pub(crate) fn follow_data(self) {
         // SAFETY: the patches are not detached.

@@ -59,6 +59,14 @@ impl Running {
         }
     }
 
+    pub(crate) fn take_all_room(&self) {
+        if let State::Runs(raw, _) = &*self.state.lock()
+            && let Some(patches) = raw.patches()
+        {
+            patches.take_all_room();
+        }
+    }
+
     pub(crate) fn handover(&self) -> Result<()> {
         if !self.state.is_ours() {
             return Err(Error::new(

@@ -87,6 +87,7 @@ impl NodeBuilder {
         let port = self.port(&self.address)?;
 
         let is_new = startup.is_first_start()?;
+        let is_unused = is_new && startup.is_unused()?;
         let follows_data = self.snapshot_params.is_none() && !self.dynamic_trailing;
 
         let _one_at_a_time = STARTING.lock();
@@ -133,9 +134,11 @@ impl NodeBuilder {
             };
             if is_new {
                 election::mark(directory.path())?;
-                mode.begin_new()?;
             } else {
                 identity::note_format(directory.path())?;
+            }
+            if is_unused {
+                mode.begin_new()?;
             }
             let callbacks = Callbacks {
                 filter: Arc::new(startup.guard(&own, self.logger.clone())?),
@@ -143,7 +146,7 @@ impl NodeBuilder {
                 failure: startup.failure(),
             };
             let patches = raw.patch(&setup, callbacks)?;
-            let size = (!is_new).then(|| startup.most_data());
+            let size = (!is_unused).then(|| startup.most_data());
             let choice = mode.apply(patches, size, known_commit, failure)?;
             if follows_data {
                 patches.follow_data();
@@ -173,6 +176,7 @@ impl NodeBuilder {
             local_address: bind_address,
             monitor: None,
             storage,
+            has_quota_option: quota.is_some(),
             directory,
         };
         for (level, message) in node.messages() {

@@ -141,6 +141,12 @@ impl Startup {
                 && identity::recorded(directory)?.is_none())
     }
 
+    /// Reports whether no release has used the directory. A spare has an owner and no log, and a salvage may leave the opposite.
+    pub(crate) fn is_unused(&self) -> Result<bool> {
+        let has_owner = identity::recorded(&self.directory)?.is_some();
+        Ok(!has_owner && self.survey.last_entry().1 <= 1)
+    }
+
     /// Returns the entry up to which this log is known to be committed, and the term in which that became known, or zeros.
     pub(crate) fn known_commit(&self) -> Result<(u64, u64)> {
         let is_whole = Behind::read(&self.directory)?.is_none();

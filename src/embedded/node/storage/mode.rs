@@ -151,6 +151,11 @@ impl<'a> Mode<'a> {
     }
 }
 
+/// Makes a directory like one that was written without a quota.
+pub(crate) fn forget_quota(directory: &Path) -> Result<()> {
+    repair::remove(directory, HAS_QUOTA.0)
+}
+
 fn has(directory: &Path, (name, _): Record) -> bool {
     fs::symlink_metadata(directory.join(name)).is_ok()
 }
