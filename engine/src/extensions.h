@@ -98,6 +98,39 @@
 #define COPY_CHANGES 16
 /* The same, but held until one of the latter is after the client's entry, or the client sends more. */
 #define COPY_AWAIT_CHANGES 17
+/* The next five are for a client that runs SQLite itself (src/vfs/README.md), and HAS_PAGES announces them. A state of a database is named
+ * by any entry of the log after which it has had that state.
+ *
+ * This one is for a connection that has opened with OPENS_PAGES. The first number is an entry, or 0, and the second has the bits below.
+ * The answer has the leader's term, the entry of the last change, the last entry that is applied, and the number of pages; that number
+ * again with the commits that lie ahead; and the lengths of three lists, which follow:
+ * - the pages that were written after the client's entry, with 32 bits each. Its length may be ALL_PAGES, and it is then left out;
+ * - some of those pages, each behind its number;
+ * - in the same form, the pages of the commits that lie ahead, if the connection has the write lock. */
+#define COPY_VIEW 18
+/* With one of these bits, the node keeps that state in this slot of the connection. */
+#define VIEW_SLOTS 3
+/* The second list is wanted. */
+#define VIEW_WANTS_PAGES 4
+/* The followers are to learn of that state at once. */
+#define VIEW_HAS_REPLICA 8
+#define ALL_PAGES 0xffffffffffffffff
+/* Empties the slots whose bits the first number has, and answers with a zero. */
+#define COPY_END_VIEW 19
+/* Answers with pages of the state that the first number names, which must be kept or current; or else with SQLITE_BUSY_SNAPSHOT. The
+ * second number has the first page, counted from 1, above 16 bits with how many are wanted. */
+#define COPY_VIEW_PAGES 20
+#define MOST_VIEW_PAGES 256
+/* On any node, gives the connection a third slot for this database, which is a struct shared_word (readers/shared.h). The answer has its
+ * offset in the shared file, and its ticket. */
+#define COPY_VIEW_WORD 21
+/* For an open database. The two numbers are the id of a commit, and an entry before it. The answer is one of the values below or the
+ * entry of the commit, followed by the first three words of COPY_VIEW. */
+#define COPY_OUTCOME 22
+#define OUTCOME_ABSENT 0
+#define OUTCOME_FORGOTTEN 0xffffffffffffffff
+/* The connection has the write lock, and commits lie ahead. */
+#define OUTCOME_PENDING 0xfffffffffffffffe
 /* In place of a root. */
 #define ANY_TREE 0
 #define MOST_ASKED_TREES 4096
@@ -142,6 +175,15 @@
 /* "EARL" as the flags of such an OPEN, which other servers ignore too. Within a write transaction, an answer may show commits that are not
  * applied (requests/WRITERS.md). */
 #define ANSWERS_EARLY 0x4541524c
+/* "PAGE" as the upper half of those flags. The connection may only begin and end transactions, and select the function below. Each commit
+ * is answered with HAS_SHARED_COMMIT, whose number is that of the later commits in its entry. */
+#define OPENS_PAGES 0x50414745
+/* A bit of `extra` in the answer to such an OPEN. */
+#define HAS_PAGES 0x0800
+/* quorate_put_pages(pages, size, base, id) writes pages under the write lock. They ascend, also from call to call, and each follows its
+ * number. `size` is 0 until the last call, and then the number of the database's pages. `base` names the state that the client has
+ * changed, or is this for what COPY_VIEW has shown it under that lock. The log keeps `id` for COPY_OUTCOME. */
+#define BASE_IS_AHEAD 0
 /* A bit of `extra` in the answer to a native OPEN. Its body begins with the id of the session, behind any state. */
 #define HAS_SESSION_ID 32
 /* Bits of `extra` in each answer from then on, as long as the database is open. The second says that a transaction is open, and the
@@ -224,6 +266,9 @@
 #define POLLING_TIME 50000
 
 /* Between nodes. */
+
+/* "COMMITID". In an entry, this word and the ids of its commits may follow the pages, behind which no version of dqlite looks. */
+#define HAS_COMMIT_IDS 0x444954494d4d4f43
 
 /* Terms that differ by this much are of different clusters (src/embedded/node/storage/terms.rs). */
 #define OTHER_HISTORY 500000

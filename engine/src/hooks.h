@@ -16,6 +16,8 @@ struct gateway;
 struct handle;
 struct iocb;
 struct leader;
+struct old_state;
+struct page_table;
 struct patches;
 struct raft;
 struct raft_append_entries;
@@ -109,6 +111,8 @@ struct origin {
 	int usual[PROBE_OPTIONS];
 	/* waiters.c: its request that is held, or NULL. */
 	struct waiter *waiter;
+	/* views.c. It may be NULL. */
+	struct view *view;
 };
 
 /* origins.c. For a connection that is accepted, its first word, and its end. The second reports whether that word was no version. */
@@ -234,6 +238,29 @@ struct page_totals {
 void quorate_count_pages(struct sqlite3_vfs *vfs, struct page_totals *totals);
 /* For a node that has ended. */
 void quorate_free_databases(struct sqlite3_vfs *vfs);
+
+/* states.inc. The first is for any thread, and the main file of a connection. Both return NULL if the pages have no table. */
+struct page_table *quorate_table_of(struct sqlite3_file *file);
+struct page_table *quorate_table_of_database(struct db *db);
+/* It is 0 for a database that is deleted, or was never written. */
+uint32_t quorate_count_existing_pages(struct sqlite3_file *file);
+/* The first is for a database that has a table, and may return NULL. The second takes NULL, and may free the database. */
+struct old_state *quorate_hold_state(struct db *db);
+void quorate_release_state(struct old_state *state);
+/* Sets `count` pages from the number `first` on, which last until the loop's next callback. Returns false if they are beyond the end. */
+bool quorate_list_state(struct old_state *state, uint64_t first, size_t count, void **pages);
+/* Passes on the newest version of each page that lies ahead, and sets the size that they leave. Returns the first code that is not 0. */
+int quorate_list_ahead(struct sqlite3_file *file, int (*take)(void *context, uint32_t number, const void *page), void *context,
+		       uint32_t *page_count);
+/* engine/changes/page-clients.change, for a write transaction that uses no b-tree. The first returns a code of SQLite, and the second the
+ * pages that the database has by now. The third comes before the commit. */
+int quorate_write_page(struct sqlite3 *connection, uint32_t number, const void *page);
+uint32_t quorate_count_written_pages(struct sqlite3 *connection);
+void quorate_end_written_pages(struct sqlite3 *connection, uint32_t page_count);
+/* Keeps the statements of such a connection from reading a schema, which may be half written, or of a later SQLite. */
+void quorate_ignore_schema(struct sqlite3 *connection);
+/* views.c. In place of raft's own call of the function that restores a snapshot. */
+int quorate_restore_snapshot(struct raft *raft, struct raft_buffer *content, uint64_t index);
 
 /* old_readers.inc. Frees the versions whose readers have ended. */
 void quorate_free_versions(struct sqlite3_vfs *vfs);

@@ -92,6 +92,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	patches->arena = quorate_arena_open(patches);
 	queue_init(&patches->writers);
 	queue_init(&patches->waiters.all);
+	queue_init(&patches->views.all);
 	quorate_copies_begin(patches);
 	patches->time = node->raft_io.time;
 	node->raft_io.time = time_with_lead;
@@ -118,6 +119,7 @@ void quorate_engine_detach(struct patches *patches)
 	quorate_commits_end(patches);
 	quorate_drop_parts(patches);
 	free(patches->parts.refusers);
+	free(patches->views.commits);
 	quorate_disk_end(patches);
 	if (patches->arena != NULL) {
 		quorate_arena_close(patches->arena);

@@ -4,6 +4,7 @@
 
 #include "disk/disk.h"
 #include "limits/limits.h"
+#include "pages/pages.h"
 #include "raft/raft.h"
 #include "requests/loadable.h"
 #include "requests/threads.h"
@@ -61,6 +62,9 @@ struct patches {
 	struct dump *dumps;
 	struct feed feed;
 	struct waiters waiters;
+	struct views views;
+	/* The entry that is being applied, or the last one of the snapshot that is; otherwise 0. */
+	raft_index applying;
 	/* commits.c: the pages of a large entry, and whether slices copy them. */
 	struct staging *staging;
 	bool is_staging;

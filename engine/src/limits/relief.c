@@ -215,6 +215,8 @@ void quorate_end_readers_of_files(struct patches *patches, uint64_t before, bool
 			warn(patches, now, "has ended idle read transactions, whose old files it had no disk space for");
 		}
 	}
+	while (quorate_end_oldest_view(patches, before < now - IDLE_READER ? before : now - IDLE_READER)) {
+	}
 	quorate_drop_idle_pins(patches, IDLE_PIN);
 }
 
@@ -224,6 +226,7 @@ static bool end_old_versions(struct patches *patches, uint64_t now)
 	bool has_one = quorate_has_old_versions(&patches->node->vfs);
 	if (has_one) {
 		end_oldest_readers(patches, now);
+		quorate_end_oldest_view(patches, now - IDLE_READER);
 		quorate_drop_idle_pins(patches, IDLE_PIN);
 	}
 	return has_one;

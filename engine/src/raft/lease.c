@@ -218,6 +218,7 @@ void quorate_lease_publish(struct patches *patches)
 	if (patches->arena != NULL) {
 		struct shared_node *shared = quorate_arena_at(patches->arena, 0);
 		quorate_arena_own(patches->arena);
+		shared->term = raft->current_term;
 		shared->until = until;
 		shared->applied = raft->last_applied;
 	}
@@ -262,10 +263,12 @@ static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *ent
 {
 	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
 	raft_index index = patches->lease.visible = patches->node->raft.last_applied + 1;
+	quorate_before_apply(patches, index, entry);
 	int code = patches->lease.apply(fsm, entry);
 	if (code == 0 && patches->arena != NULL) {
 		((struct shared_node *)quorate_arena_at(patches->arena, 0))->applied = index;
 	}
+	quorate_after_apply(patches, entry, code == 0);
 	return code;
 }
 
@@ -291,7 +294,7 @@ static bool may_begin_reading(const struct request_call *call)
 	case DQLITE_REQUEST_QUERY_SQL:
 		return connection != NULL && quorate_may_begin_reading(connection->conn);
 	case REQUEST_COPY:
-		return quorate_is_feed_request(call) || quorate_asks_for_changes(call);
+		return quorate_is_feed_request(call) || quorate_asks_for_changes(call) || quorate_asks_for_view(call);
 	default:
 		return false;
 	}
@@ -471,6 +474,7 @@ void quorate_after_tick(struct raft *raft)
 		quorate_tidy_up(raft->patches);
 		/* A simulated node has neither databases nor connections. */
 		if (raft->patches->node->initialized) {
+			quorate_views_tick(raft->patches);
 			quorate_disk_tick(raft->patches);
 			quorate_log_size_tick(raft->patches);
 			quorate_sender_tick(raft->patches);

@@ -231,6 +231,7 @@ struct arena *quorate_arena_open(struct patches *patches)
 		return NULL;
 	}
 	quorate_describe_process(node);
+	node->pages_format = PAGES_FORMAT;
 	return arena;
 }
 

@@ -317,7 +317,7 @@ enum read_result quorate_engine_reader_open(int file, const char *name, struct r
 	/* dqlite ends a message of rows after a page of its buffer. */
 	reader->answer = (struct buffer){ .data = malloc(LARGEST_RESULT), .page_size = LARGEST_RESULT, .n_pages = 1 };
 	bool has_memory = reader->answer.data != NULL && quorate_memory_begin(&reader->client);
-	enum read_result result = has_memory ? quorate_replica_open(&reader->replica, file, name) : NOT_NOW;
+	enum read_result result = has_memory ? quorate_replica_open(&reader->replica, file, name, true) : NOT_NOW;
 	if (result != ANSWERED) {
 		quorate_engine_reader_close(reader);
 		return result;

@@ -81,8 +81,17 @@ void *quorate_arena_at(struct arena *arena, uint32_t slot);
 /* Returns 0 for any other memory. */
 uint32_t quorate_arena_slot_of(struct arena *arena, const void *page);
 
-/* replica.c. A replica has to be closed also if opening it has failed. */
-enum read_result quorate_replica_open(struct replica *replica, int file, const char *name);
+/* tables.c. The first is for any thread, and returns an entry after which none has changed the database. */
+uint64_t quorate_table_changed(const struct page_table *table);
+/* Lists the pages that may have been written after `entry`. Returns SIZE_MAX if they are more than `most`, or not known. */
+size_t quorate_table_written(const struct page_table *table, uint64_t entry, uint32_t *numbers, size_t most);
+/* For a page of that list. Returns NULL unless it is in memory. */
+const uint8_t *quorate_table_page(const struct page_table *table, uint32_t number);
+
+/* replica.c. A replica has to be closed also if opening it has failed. One that `runs_sql` needs the node's own build of SQLite. */
+enum read_result quorate_replica_open(struct replica *replica, int file, const char *name, bool runs_sql);
+/* Returns false if the page is later than the replica's commit, or cannot be read at once. */
+bool quorate_replica_read(struct replica *replica, uint32_t number, void *page);
 void quorate_replica_close(struct replica *replica);
 void quorate_replica_end_query(struct replica *replica);
 bool quorate_replica_is_gone(const struct replica *replica);

@@ -96,7 +96,7 @@ static bool find(struct replica *replica, const char *name)
 	return false;
 }
 
-enum read_result quorate_replica_open(struct replica *replica, int file, const char *name)
+enum read_result quorate_replica_open(struct replica *replica, int file, const char *name, bool runs_sql)
 {
 	struct shared_node own = { 0 };
 	quorate_describe_process(&own);
@@ -108,9 +108,9 @@ enum read_result quorate_replica_open(struct replica *replica, int file, const c
 		return GONE;
 	}
 	replica->shares_clock = replica->node->clock == own.clock;
+	bool is_usable = runs_sql ? strncmp(replica->node->build, own.build, sizeof own.build) == 0 : replica->node->pages_format == PAGES_FORMAT;
 	/* The node takes such a name for a URI. */
-	bool is_usable = strncmp(replica->node->build, own.build, sizeof own.build) == 0 && strncmp(name, "file:", 5) != 0;
-	return is_usable && find(replica, name) ? ANSWERED : NOT_NOW;
+	return is_usable && strncmp(name, "file:", 5) != 0 && find(replica, name) ? ANSWERED : NOT_NOW;
 }
 
 /* Any idle reader would keep all pages of a node that has died. If this fails, they stay until the last one is closed. */
@@ -253,6 +253,11 @@ static bool read_page(struct replica *replica, uint32_t index, size_t offset, vo
 		}
 	}
 	return false;
+}
+
+bool quorate_replica_read(struct replica *replica, uint32_t number, void *page)
+{
+	return read_page(replica, number - 1, 0, page, SLOT_SIZE);
 }
 
 bool quorate_replica_schema_version(struct replica *replica, uint32_t *version)

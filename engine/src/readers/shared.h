@@ -10,7 +10,9 @@
 #include <stdint.h>
 
 /* Raise it with any change to this file, or to what a reader answers. */
-#define SHARED_FORMAT "4"
+#define SHARED_FORMAT "5"
+/* The same for a viewer, which reads only pages, and so may have any build of SQLite. */
+#define PAGES_FORMAT 1
 #define SLOT_SIZE 4096
 
 struct shared_node {
@@ -36,6 +38,18 @@ struct shared_node {
 		void *pending;
 		void *entry;
 	} robust;
+	uint32_t pages_format;
+	_Atomic uint64_t term;
+	/* Odd while an entry or a snapshot is applied. The node makes it odd before it looks at the words. */
+	_Atomic uint64_t applies;
+};
+
+/* The only part of the file that a client writes. Each has a cache line, and their slots are never used for anything else. */
+struct shared_word {
+	/* The entry whose state the client reads, or 0. */
+	_Alignas(64) _Atomic uint64_t wanted;
+	/* The word is the client's for as long as this stays. */
+	_Atomic uint64_t ticket;
 };
 
 /* Where a page is, and the commit that has written it. With slot 0, only the node can read it. */
@@ -62,6 +76,9 @@ struct shared_file {
 struct shared_database {
 	/* Random, and 0 once the database is deleted or replaced by a snapshot. The slot may then be used for anything. */
 	_Atomic uint64_t token;
+	/* The entry of commit 1, and that of the last commit. No entry has a lower commit than `entry - first_entry + 1`. */
+	uint64_t first_entry;
+	_Atomic uint64_t changed;
 	_Atomic uint32_t commit, page_count;
 	uint32_t next;
 	char name[512];
@@ -69,6 +86,13 @@ struct shared_database {
 };
 
 _Static_assert(sizeof(struct shared_database) <= SLOT_SIZE, "a database has one slot");
+
+/* Returns the last commit that is known to be no later than `entry`. The node stores `changed` before `commit`. */
+static inline uint32_t quorate_commit_at(const struct shared_database *database, uint64_t entry)
+{
+	uint32_t last = database->commit;
+	return database->changed <= entry ? last : entry < database->first_entry ? 0 : (uint32_t)(entry - database->first_entry + 1);
+}
 
 /* arena.c. Fills the first two fields as this process would. */
 void quorate_describe_process(struct shared_node *node);

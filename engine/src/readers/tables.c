@@ -1,7 +1,7 @@
 /* Tells readers where the pages of each database are (shared.h). engine/changes/shared-pages.change calls this from dqlite's file
  * system, on the loop.
  *
- * The node never waits for a reader, and keeps nothing for one: a reader that meets a page which is newer than its snapshot gives up. */
+ * The node never waits for a reader. One that meets a page which is newer than its snapshot has to ask the node. */
 #include "node.h"
 #include "readers/readers.h"
 
@@ -19,6 +19,12 @@ struct page_table {
 	/* What readers get for quorate_blank_page, or 0. */
 	uint32_t blank;
 	_Atomic uint64_t version;
+	struct patches *patches;
+	/* No later entry has changed the database. */
+	_Atomic uint64_t changed;
+	/* The last commit of each leaf. */
+	uint32_t *newest;
+	size_t leaf_count;
 };
 
 _Alignas(uint64_t) char quorate_blank_page[PAGED_SIZE];
@@ -29,7 +35,9 @@ struct page_table *quorate_table_open(struct patches *patches, const char *name)
 	if (table != NULL) {
 		*table = (struct page_table){ .arena = quorate_arena_use(patches->arena),
 					      .name = name,
-					      .is_on_disk = patches->disk.is_used };
+					      .is_on_disk = patches->disk.is_used,
+					      .patches = patches,
+					      .changed = patches->node->raft.last_applied };
 	}
 	return table;
 }
@@ -137,7 +145,37 @@ static void withdraw(struct page_table *table)
 		quorate_arena_give_back(table->arena, table->blank);
 		table->blank = 0;
 	}
+	free(table->newest);
+	table->newest = NULL;
+	table->leaf_count = 0;
 	table->database = NULL;
+}
+
+static uint64_t current_entry(const struct page_table *table)
+{
+	return table->patches->applying != 0 ? table->patches->applying : table->patches->node->raft.last_applied;
+}
+
+/* With UINT32_MAX, the commit withdraws the database. */
+static uint32_t next_commit(const struct page_table *table)
+{
+	uint64_t by_entry = current_entry(table) - table->database->first_entry + 1, next = table->database->commit + 1;
+	return (uint32_t)(by_entry > UINT32_MAX ? UINT32_MAX : by_entry > next ? by_entry : next);
+}
+
+static bool has_leaf(struct page_table *table, size_t leaf)
+{
+	if (leaf < table->leaf_count) {
+		return true;
+	}
+	size_t count = leaf + leaf / 4 + 1;
+	uint32_t *newest = realloc(table->newest, count * sizeof *newest);
+	if (newest != NULL) {
+		memset(newest + table->leaf_count, 0, (count - table->leaf_count) * sizeof *newest);
+		table->newest = newest;
+		table->leaf_count = count;
+	}
+	return newest != NULL;
 }
 
 /* Without memory for the entry, this withdraws the database and returns NULL. */
@@ -149,7 +187,7 @@ static struct shared_page *entry_of(struct page_table *table, uint32_t number)
 	size_t index = number - 1, leaf = index / LEAF_SIZE, branch = leaf / BRANCH_SIZE;
 	uint32_t *leaves = branch < MOST_BRANCHES ? follow(table, &table->database->branches[branch]) : NULL;
 	struct shared_page *pages = leaves == NULL ? NULL : follow(table, &leaves[leaf % BRANCH_SIZE]);
-	if (pages == NULL) {
+	if (pages == NULL || !has_leaf(table, leaf)) {
 		withdraw(table);
 		return NULL;
 	}
@@ -164,7 +202,7 @@ void quorate_table_write(struct page_table *table, uint32_t number, const void *
 		page = page == quorate_blank_page ? follow(table, &table->blank) : page;
 		*entry = quorate_is_place(page) ? quorate_share_place(page)
 						: (struct shared_page){ .slot = quorate_arena_slot_of(table->arena, page) };
-		entry->commit = table->database->commit + 1;
+		entry->commit = table->newest[(number - 1) / LEAF_SIZE] = next_commit(table);
 	}
 }
 
@@ -183,10 +221,14 @@ void quorate_table_commit(struct page_table *table, uint32_t page_count)
 	for (; table != NULL && table->database != NULL && table->last_page > page_count; table->last_page--) {
 		quorate_table_write(table, table->last_page, NULL);
 	}
+	if (table != NULL) {
+		table->changed = current_entry(table);
+	}
 	if (table != NULL && table->database != NULL) {
 		table->database->page_count = page_count;
+		table->database->changed = table->changed;
 		/* It is published again after the next checkpoint. */
-		if (++table->database->commit == UINT32_MAX) {
+		if ((table->database->commit = next_commit(table)) == UINT32_MAX) {
 			withdraw(table);
 		}
 	}
@@ -195,6 +237,9 @@ void quorate_table_commit(struct page_table *table, uint32_t page_count)
 void quorate_table_publish(struct page_table *table, void *const *pages, uint32_t count)
 {
 	uint32_t slot = 0;
+	if (table != NULL) {
+		table->changed = current_entry(table);
+	}
 	if (table == NULL || table->database != NULL || strlen(table->name) >= sizeof table->database->name ||
 	    (table->database = follow(table, &slot)) == NULL) {
 		return;
@@ -202,6 +247,7 @@ void quorate_table_publish(struct page_table *table, void *const *pages, uint32_
 	uint64_t token;
 	sqlite3_randomness(sizeof token, &token);
 	table->database->token = token | 1;
+	table->database->first_entry = table->changed;
 	memcpy(table->database->name, table->name, strlen(table->name) + 1);
 	table->database->next = node_of(table)->first_database;
 	node_of(table)->first_database = slot;
@@ -210,6 +256,48 @@ void quorate_table_publish(struct page_table *table, void *const *pages, uint32_
 		quorate_table_write(table, i + 1, pages[i]);
 	}
 	quorate_table_commit(table, count);
+}
+
+uint64_t quorate_table_changed(const struct page_table *table)
+{
+	return table->changed;
+}
+
+static const struct shared_page *leaf_at(const struct page_table *table, size_t leaf)
+{
+	const uint32_t *leaves = quorate_arena_at(table->arena, table->database->branches[leaf / BRANCH_SIZE]);
+	return quorate_arena_at(table->arena, leaves[leaf % BRANCH_SIZE]);
+}
+
+size_t quorate_table_written(const struct page_table *table, uint64_t entry, uint32_t *numbers, size_t most)
+{
+	if (table->changed <= entry) {
+		return 0;
+	}
+	/* A page that was cut off before the table was made has no commit. */
+	if (table->database == NULL || entry < table->database->first_entry) {
+		return SIZE_MAX;
+	}
+	uint32_t known = quorate_commit_at(table->database, entry);
+	size_t count = 0;
+	for (size_t leaf = 0; leaf < table->leaf_count; leaf++) {
+		const struct shared_page *pages = table->newest[leaf] > known ? leaf_at(table, leaf) : NULL;
+		for (size_t i = 0; pages != NULL && i < LEAF_SIZE; i++) {
+			if (pages[i].commit > known && count == most) {
+				return SIZE_MAX;
+			}
+			if (pages[i].commit > known) {
+				numbers[count++] = (uint32_t)(leaf * LEAF_SIZE + i + 1);
+			}
+		}
+	}
+	return count;
+}
+
+const uint8_t *quorate_table_page(const struct page_table *table, uint32_t number)
+{
+	const struct shared_page *page = &leaf_at(table, (number - 1) / LEAF_SIZE)[(number - 1) % LEAF_SIZE];
+	return page->slot == 0 || page->position != 0 ? NULL : quorate_arena_at(table->arena, page->slot);
 }
 
 void quorate_table_withdraw(struct page_table *table)
@@ -226,6 +314,7 @@ void quorate_table_close(struct page_table *table)
 {
 	if (table != NULL) {
 		quorate_arena_release(table->arena);
+		free(table->newest);
 		free(table);
 	}
 }

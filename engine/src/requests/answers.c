@@ -24,7 +24,7 @@ size_t quorate_report(struct client *client, const struct gateway *gateway, stru
 		words[count++] = client->shared.session.id;
 	}
 	if (header->type == DQLITE_RESPONSE_DB) {
-		header->extra |= KNOWS_BATCHES | KNOWS_CHANGES | SKIPS_AFTER_FAILURES;
+		header->extra |= KNOWS_BATCHES | KNOWS_CHANGES | SKIPS_AFTER_FAILURES | (client->has_pages ? HAS_PAGES : 0);
 	}
 	if (header->type == DQLITE_RESPONSE_ROWS && client->request.parked != 0) {
 		header->extra |= IS_PARKED;

@@ -60,6 +60,9 @@ static int judge_pragma(struct client *client, const char *name, const char *val
 static int authorize(void *client, int action, const char *first, const char *second, const char *schema, const char *trigger)
 {
 	(void)trigger;
+	if (((struct client *)client)->has_pages) {
+		return quorate_allows_for_pages(action, second) ? SQLITE_OK : SQLITE_DENY;
+	}
 	if (((struct client *)client)->parking.survey != NULL) {
 		return quorate_survey(((struct client *)client)->parking.survey, action, first, second);
 	}

@@ -3,6 +3,7 @@
 #define QUORATE_CLIENT_H
 
 #include "common.h"
+#include "pages/pages.h"
 #include "requests/mailbox.h"
 #include "requests/parked.h"
 #include "requests/repeats.h"
@@ -69,6 +70,7 @@ struct transaction {
 	unsigned savepoints;
 	/* Whether it began with the snapshot of parked results, and has yet to read. */
 	bool borrows_snapshot;
+	struct page_writes pages;
 };
 
 /* What is added to the connection of a client. It lives as long as its SQLite connection. Times are those of quorate_now. */
@@ -82,7 +84,7 @@ struct client {
 	struct writers *writers;
 	sqlite3_file *file;
 	pthread_t loop;
-	bool is_on_disk, answers_early;
+	bool is_on_disk, answers_early, has_pages;
 
 	/* The loop uses these at any time. */
 	struct {

@@ -147,8 +147,8 @@ static bool plan(struct client *client, struct exec *exec)
 	if (statement == NULL) {
 		return false;
 	}
-	bool is_brief =
-		quorate_is_brief(client, sqlite3_sql(statement)) && (job->need == NEEDS_NO_LOCK || quorate_is_lock_free(client->writers));
+	bool is_brief = (quorate_is_brief(client, sqlite3_sql(statement)) || quorate_are_pages_brief(client)) &&
+			(job->need == NEEDS_NO_LOCK || quorate_is_lock_free(client->writers));
 	job->run = !is_brief && quorate_may_pipeline(client) ? quorate_run_pipeline : quorate_run_step;
 	return is_brief;
 }

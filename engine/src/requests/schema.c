@@ -7,8 +7,8 @@
 void quorate_follow_schema(sqlite3 *db)
 {
 	struct client *client = quorate_running;
-	/* A local reader follows it by itself, and no statement of the loop needs a schema. */
-	if (client == NULL || client->db != db || client->replica != NULL || quorate_is_on_loop(client)) {
+	/* A local reader follows it by itself, and no statement of the loop or of a client of pages needs a schema. */
+	if (client == NULL || client->db != db || client->replica != NULL || client->has_pages || quorate_is_on_loop(client)) {
 		return;
 	}
 	uint64_t stamp = quorate_drop_old_schema(db);

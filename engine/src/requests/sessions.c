@@ -21,10 +21,12 @@ void quorate_begin_session(struct gateway *gateway)
 		struct cursor body = { connection->read.data, connection->read.offset };
 		struct request_open open;
 		client->is_native = gateway->is_native = connection->request.extra == OPENS_NATIVE;
-		client->answers_early = client->is_native && request_open__decode(&body, &open) == 0 && open.flags == ANSWERS_EARLY;
+		uint64_t flags = client->is_native && request_open__decode(&body, &open) == 0 ? open.flags : 0;
+		client->answers_early = (uint32_t)flags == ANSWERS_EARLY;
 		pthread_mutex_init(&client->shared.session.lock, NULL);
 		client->shared.session.changed_at = quorate_now();
 		client->gateway = gateway;
+		client->has_pages = flags >> 32 == OPENS_PAGES && quorate_begin_pages(client);
 		/* Its first request is the OPEN. */
 		quorate_move(client, DISPATCHED);
 	}

@@ -50,6 +50,10 @@ void quorate_conclude_write(struct client *client)
 	if (job->write == HAS_SEALED) {
 		quorate_seal_written(client);
 	}
+	if (job->write == HAS_SEALED && client->transaction.pages.state == ALL_OF_THEM) {
+		PRE(writers->id_count < MOST_SEALED_IDS);
+		writers->ids[writers->id_count++] = client->transaction.pages.id;
+	}
 	job->awaited = writers->made += job->write == HAS_SEALED;
 	/* With any other commit, the statement keeps the lock until dqlite has replicated or discarded that. */
 	if (!goes_on && !quorate_has_wal_lock(client->file)) {
@@ -84,6 +88,7 @@ static void lose(struct writers *writers, int status)
 	}
 	writers->patches->commit_totals.lost += writers->loss != 0 ? 0 : writers->made - writers->applied;
 	quorate_lose_ahead(writers->pages);
+	writers->id_count = 0;
 	writers->proposed = writers->applied;
 	if (writers->owner != NULL) {
 		writers->loss = status;
@@ -124,6 +129,9 @@ static void on_applied(struct raft_apply *entry, int status)
 		if (client->job.write == HAS_SEALED) {
 			client->request.earlier = SOME_COMMITTED;
 			client->request.shared = count > 1 ? entry->index << 16 | count : client->request.shared;
+			if (client->has_pages) {
+				client->request.shared = entry->index << 16 | (writers->applied - client->job.awaited);
+			}
 			if (client->job.awaited == writers->applied) {
 				quorate_note_own_commit(client);
 			}
@@ -154,6 +162,8 @@ void quorate_propose(struct writers *writers)
 {
 	struct raft *raft = &writers->patches->node->raft;
 	struct vfsTransaction commit = { 0 };
+	uint64_t ids[MOST_SEALED_IDS];
+	unsigned id_count = 0;
 	quorate_enter(writers);
 	bool has_work = writers->made > writers->applied && writers->proposed == writers->applied && writers->loss == 0;
 	/* Raft would refuse the entry, so none of these commits can reach the log. */
@@ -163,11 +173,16 @@ void quorate_propose(struct writers *writers)
 		writers->proposed = writers->made;
 		writers->proposed_at = quorate_now();
 		quorate_propose_written(writers);
+		for (; id_count < writers->id_count; id_count++) {
+			ids[id_count] = writers->ids[id_count];
+		}
+		writers->id_count = 0;
 	}
 	quorate_leave(writers);
 	struct raft_buffer entry = { 0 };
 	if (is_gathered) {
 		quorate_encode_entry(writers->db, &commit, &entry);
+		quorate_add_ids(&entry, ids, id_count);
 	}
 	free(commit.page_numbers);
 	free(commit.pages);
@@ -201,6 +216,7 @@ void quorate_note_own_entry(struct leader *leader)
 	struct client *client = leader->client;
 	if (client != NULL) {
 		client->request.earlier = SOME_COMMITTED;
+		client->request.shared = client->has_pages ? leader->exec->apply.index << 16 : client->request.shared;
 		quorate_note_own_commit(client);
 		/* It may have deleted its database. */
 		client->patches->quota.counted_term = 0;

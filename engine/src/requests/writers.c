@@ -343,6 +343,7 @@ void quorate_after_leaving(struct writers *writers, bool had_lock)
 		queue_remove(&writers->link);
 		pthread_mutex_destroy(&writers->lock);
 		quorate_free_changes(writers->changes);
+		free(writers->ids);
 		free(writers);
 	}
 }

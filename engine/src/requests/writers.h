@@ -30,6 +30,9 @@ struct writers {
 	 * changes the last two. */
 	uint64_t made, proposed, applied;
 	uint64_t proposed_at;
+	/* The ids of the commits that are not proposed. The list is NULL until a client of pages has written. */
+	uint64_t *ids;
+	unsigned id_count;
 	/* If not 0, the code of raft for which the owner has lost its leader, or the commits that it has built on. */
 	atomic_int loss;
 	/* NULL until a client asks about them. Only the loop sets it. */

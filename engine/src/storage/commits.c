@@ -156,7 +156,10 @@ void quorate_make_entry(struct client *client)
 		return;
 	}
 	client->job.has_entry = true;
+	const struct page_writes *given = &client->transaction.pages;
 	if (spill != NULL && spill->goes_in_parts) {
+		spill->has_id = given->state == ALL_OF_THEM;
+		spill->id = given->id;
 		client->job.spill = spill;
 		return;
 	}
@@ -168,6 +171,7 @@ void quorate_make_entry(struct client *client)
 	}
 	quorate_spill_free(spill);
 	quorate_free_pages(&commit);
+	quorate_add_ids(&client->job.entry, &given->id, given->state == ALL_OF_THEM);
 	quorate_memory_give_back(client);
 	if (client->job.entry.base == NULL || !quorate_claim_for_commit(client, size)) {
 		quorate_fail(client, VERDICT, OVER_LIMIT, "out of memory: " LACKS_MEMORY);

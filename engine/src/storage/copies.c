@@ -277,7 +277,7 @@ static int load_pages(struct gateway *gateway, uint64_t count, struct cursor *re
 		return without_database(gateway);
 	}
 	/* The pages are checked against those that are applied. */
-	if (quorate_client_of(gateway)->answers_early) {
+	if (quorate_client_of(gateway)->answers_early || quorate_client_of(gateway)->has_pages) {
 		return SQLITE_MISUSE;
 	}
 	struct moment moment = { 0 };
@@ -332,6 +332,12 @@ static int run(struct patches *patches, const struct request_call *call)
 		sqlite3_set_last_insert_rowid(gateway->leader->conn, (int64_t)first);
 		quorate_set_changes(gateway->leader->conn, (int64_t)count);
 		return quorate_put_word(answer, 0);
+	case COPY_VIEW:
+	case COPY_END_VIEW:
+	case COPY_VIEW_PAGES:
+	case COPY_VIEW_WORD:
+	case COPY_OUTCOME:
+		return quorate_serve_view(call, action, first, count, request->p);
 	case COPY_LIMITS:
 		return quorate_put_limits(patches, answer);
 	case COPY_FACTS:
@@ -388,6 +394,7 @@ bool quorate_copies_handle(const struct request_call *call)
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
 {
 	drop_pins(patches, gateway, 0);
+	quorate_forget_view(patches, gateway);
 	quorate_dumps_drop(patches, gateway);
 	quorate_forget_fetches(patches, gateway);
 	quorate_forget_uploads(patches, gateway);

@@ -178,7 +178,7 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 	size_t end = answer->offset + ANSWER_SIZE;
 	for (const struct raft_entry *entry;
 	     code == SQLITE_OK && after < raft->last_applied && answer->offset < end && (entry = entry_at(raft, after + 1)) != NULL;) {
-		uint64_t size = is_commit(entry) ? entry->buf.len : 0;
+		uint64_t size = is_commit(entry) ? quorate_size_without_ids(&entry->buf) : 0;
 		if (offset > size) {
 			return SQLITE_RANGE;
 		}

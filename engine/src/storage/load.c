@@ -222,14 +222,19 @@ static uint64_t number_of(const struct load *load, uint64_t index)
 	return load->spill != NULL ? load->spill->frames[index].number : ByteFlipLe64(load->numbers[index]);
 }
 
-/* Reports whether every node can apply the pages to a database of `before` pages: dqlite aborts on a gap, and on a header with which
- * SQLite opens no WAL. The offsets are those of SQLite's file format. */
+/* The offsets are those of SQLite's file format. */
+bool quorate_is_safe_header(const uint8_t *header, unsigned size)
+{
+	const uint8_t layout[] = { (uint8_t)(size >> 8), (uint8_t)(size >> 16), 2, 2, 0, 64, 32, 32 };
+	return memcmp(header, "SQLite format 3", 16) == 0 && memcmp(header + 16, layout, sizeof layout) == 0 &&
+	       memcmp(header + 24, header + 92, 4) == 0 && ByteGetBe32(header + 44) <= 4 && ByteGetBe32(header + 56) <= SQLITE_UTF16BE;
+}
+
+/* Reports whether every node can apply the pages to a database of `before` pages: dqlite aborts on a gap. */
 static bool is_safe(const struct load *load, uint64_t before, unsigned size)
 {
-	const uint8_t *header = load->header, layout[] = { (uint8_t)(size >> 8), (uint8_t)(size >> 16), 2, 2, 0, 64, 32, 32 };
-	uint64_t after = ByteGetBe32(header + 28), lock_page = LOCK_BYTE / size + 1, last = 1, end = before;
-	if (number_of(load, 0) != 1 || memcmp(header, "SQLite format 3", 16) != 0 || memcmp(header + 16, layout, sizeof layout) != 0 ||
-	    memcmp(header + 24, header + 92, 4) != 0 || ByteGetBe32(header + 44) > 4 || ByteGetBe32(header + 56) > SQLITE_UTF16BE) {
+	uint64_t after = ByteGetBe32(load->header + 28), lock_page = LOCK_BYTE / size + 1, last = 1, end = before;
+	if (number_of(load, 0) != 1 || !quorate_is_safe_header(load->header, size)) {
 		return false;
 	}
 	for (uint64_t i = 1; i < load->count; i++) {

@@ -142,7 +142,7 @@ static void note_holders(struct vfsDatabase *database)
 		QUEUE_FOREACH (item, &database->files) {
 			const struct vfsMainFile *file = QUEUE_DATA(item, struct vfsMainFile, link);
 			/* Only a connection maps the index. */
-			version->is_held |= file->database == &version->database && file->mappedShmRegions.len == 0;
+			version->is_held |= file->database == &version->database && file->mappedShmRegions.len == 0 && !file->is_state;
 		}
 	}
 	pthread_rwlock_unlock(&database->gate);

@@ -105,7 +105,7 @@ static int make_part(struct sender *sender)
 		error = is_stored ? quorate_spill_read(spill, first, end - first, pages) : 0;
 		pages += (size_t)(end - first) * head.frames.page_size;
 	}
-	return error;
+	return quorate_add_ids(&sender->part, &spill->id, spill->has_id && head.__unused1__ == LAST_PART) ? error : ENOMEM;
 }
 
 static void read_part(struct chore *chore)

@@ -29,6 +29,9 @@ struct spill {
 	/* In pages. It is 0 until the commit. */
 	uint32_t database_size;
 	bool goes_in_parts, is_load;
+	/* For the last part. */
+	bool has_id;
+	uint64_t id;
 };
 
 /* spill.c. Those with an int return 0 or an errno. An index may be that of a new frame. A frame has only zeros until it is written. */

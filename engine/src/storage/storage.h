@@ -17,6 +17,8 @@ int quorate_stage_pages(const struct request_call *call, uint64_t total, uint64_
 int quorate_load(struct gateway *gateway, uint64_t before, uint64_t count, struct cursor *request);
 /* Returns the bytes that the staged pages of a connection still need until they are applied. */
 int64_t quorate_load_needs(const struct client *client);
+/* dqlite aborts on a first page with which SQLite opens no WAL. */
+bool quorate_is_safe_header(const uint8_t *header, unsigned page_size);
 bool quorate_is_loading(sqlite3 *db);
 void quorate_drop_load(sqlite3 *db);
 void quorate_forget_uploads(struct patches *patches, const struct gateway *gateway);
