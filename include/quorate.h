@@ -136,6 +136,15 @@ struct ArrowArrayStream {
 #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED
 
 /**
+ * Expands to the first eight arguments of `quorate_vfs_register`. It needs sqlite3.h.
+ */
+#define QUORATE_SQLITE \
+    (quorate_sqlite_function)sqlite3_vfs_find, (quorate_sqlite_function)sqlite3_vfs_register, \
+    (quorate_sqlite_function)sqlite3_uri_key, (quorate_sqlite_function)sqlite3_uri_parameter, \
+    (quorate_sqlite_function)sqlite3_filename_journal, (quorate_sqlite_function)sqlite3_filename_wal, \
+    (quorate_sqlite_function)sqlite3_db_filename, (quorate_sqlite_function)sqlite3_malloc
+
+/**
  * The major version of this header.
  */
 #define QUORATE_VERSION_MAJOR 0
@@ -2035,6 +2044,11 @@ typedef int32_t (*quorate_store_set_fn)(void *user_data,
 typedef void (*quorate_roles_fn)(void *user_data,
                                  uint64_t leader_id,
                                  const struct quorate_nodes *nodes);
+
+/**
+ * A function of SQLite, of any type.
+ */
+typedef void (*quorate_sqlite_function)(void);
 
 /* ======
  * Values
@@ -6099,6 +6113,34 @@ quorate_status quorate_app_close(const struct quorate_app *app,
  * Since 0.2.0.
  */
 void quorate_app_free(struct quorate_app *app);
+
+/* =======
+ * The VFS
+ * =======
+ *
+ * With the VFS `quorate`, a program's own SQLite uses a database of a cluster: see docs/vfs.md. A program that does not link this
+ * library can load it as an extension of SQLite.
+ */
+
+/**
+ * Registers the VFS with the program's SQLite, which must be 3.37 or later. Pass `QUORATE_SQLITE` for the first eight arguments:
+ * `quorate_vfs_register(QUORATE_SQLITE, false, &error)`. With `as_default`, each path that SQLite opens from now on is a database of a
+ * node.
+ *
+ * It may be called more than once, from any thread.
+ *
+ * Since 0.7.0.
+ */
+quorate_status quorate_vfs_register(quorate_sqlite_function vfs_find,
+                                    quorate_sqlite_function vfs_register,
+                                    quorate_sqlite_function uri_key,
+                                    quorate_sqlite_function uri_parameter,
+                                    quorate_sqlite_function filename_journal,
+                                    quorate_sqlite_function filename_wal,
+                                    quorate_sqlite_function db_filename,
+                                    quorate_sqlite_function allocate,
+                                    bool as_default,
+                                    struct quorate_error **out_error);
 
 /* =======
  * Version

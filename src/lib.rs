@@ -126,6 +126,8 @@ mod system;
 mod thread;
 mod topology;
 mod value;
+#[cfg(with_node)]
+pub mod vfs;
 
 pub use crate::api::pool::Pool;
 pub use crate::api::sharding_key::ShardingKey;

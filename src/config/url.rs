@@ -228,6 +228,22 @@ impl Config {
     }
 }
 
+/// The configurations of the VFS, whose URIs SQLite has decoded.
+#[cfg(with_node)]
+impl Config {
+    pub(crate) fn of_hosts(hosts: &str, name: &str) -> Result<Config> {
+        let hosts: Vec<_> = hosts
+            .split(',')
+            .map(|host| encode(host).to_string())
+            .collect();
+        parse_dqlite(&format!("{}/{}", hosts.join(","), encode(name)))
+    }
+
+    pub(crate) fn of_directory(directory: &str, name: &str) -> Result<Config> {
+        parse_dqlite(&format!("/{}/{}", encode(directory), encode(name)))
+    }
+}
+
 impl FromStr for Config {
     type Err = Error;
 

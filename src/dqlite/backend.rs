@@ -183,7 +183,7 @@ impl DqliteBackend {
     }
 
     /// Has the next call look the leader up. Returns false if `endpoint` was not taken for the leader.
-    fn doubt(&self, endpoint: &str) -> bool {
+    pub(super) fn doubt(&self, endpoint: &str) -> bool {
         let mut leader = self.leader.lock();
         leader.take_if(|leader| **leader == *endpoint).is_some()
     }

@@ -562,6 +562,11 @@ impl Channel {
         !self.unanswered.is_empty()
     }
 
+    #[cfg(with_node)]
+    pub(super) fn count_unanswered(&self) -> usize {
+        self.unanswered.len()
+    }
+
     /// Closes the connection, which makes a node of this library end its statement. Never blocks. If there is an `end` to be
     /// dropped after the answers that the server still owes, or if rows have to be received, a thread waits for them first.
     ///

@@ -468,7 +468,7 @@ impl ClusterClient {
     }
 
     /// Learns the members of the cluster, as the worker of a pool does, so that the next leader is found without this one.
-    pub(super) fn learn_members(&self) -> Result<()> {
+    pub(crate) fn learn_members(&self) -> Result<()> {
         self.retry(|backend, call| backend.refresh(NO_POOL, call))
     }
 
@@ -585,6 +585,34 @@ fn files(channel: &mut Channel) -> Result<Vec<DatabaseFile>> {
             })
             .collect()),
         _ => Err(channel.unexpected("FILES")),
+    }
+}
+
+/// What the VFS needs of its cluster.
+#[cfg(with_node)]
+impl ClusterClient {
+    /// Returns the node of the directory that the configuration names.
+    pub(crate) fn replica(&self) -> Result<Option<Arc<dyn crate::net::replica::Replica>>> {
+        Ok((self.backend()?.prober().local_reads()).map(|local| Arc::clone(&local.replica)))
+    }
+
+    /// Has the next call look the leader up, if that was taken to be at `address`.
+    pub(crate) fn doubt(&self, address: &str) {
+        if self.backend.is_ours() {
+            self.backend.doubt(address);
+        }
+    }
+
+    /// Returns the leader, if a short lookup finds another one than the node at `address`.
+    pub(super) fn successor_of(&self, address: &str, deadline: Deadline) -> Option<Arc<str>> {
+        self.doubt(address);
+        let call = Call::until(deadline.min(Deadline::after(NODE_TIMEOUT)));
+        let route = self.backend.route(&crate::pool::driver::Target::ANY, &call);
+        // A lookup that fails proves nothing.
+        route
+            .ok()?
+            .map(|route| route.endpoint)
+            .filter(|leader| **leader != *address)
     }
 }
 

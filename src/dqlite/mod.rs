@@ -16,6 +16,8 @@ pub(crate) mod history;
 mod identity;
 mod leader;
 mod outcome;
+#[cfg(with_node)]
+pub(crate) mod pages;
 pub(crate) mod probe;
 pub(crate) mod session;
 mod succession;

@@ -121,6 +121,11 @@ impl Prober {
         self
     }
 
+    #[cfg(with_node)]
+    pub(super) fn local_reads(&self) -> Option<&LocalReads> {
+        self.local_reads.as_deref()
+    }
+
     pub(crate) fn texts(&self) -> &Arc<Texts> {
         &self.texts
     }

@@ -90,6 +90,7 @@ mod tls;
 mod transaction;
 mod value;
 mod version;
+mod vfs;
 mod watch;
 
 #[cfg(test)]

@@ -10,6 +10,52 @@ pub(crate) trait Replica: Send + Sync {
     /// Returns a reader that keeps up to `statements` prepared, or `None` if the database cannot be read now. Blocks until the call
     /// ends at the latest.
     fn open(&self, database: &str, statements: usize, call: &Call<'_>) -> Option<Box<dyn Reader>>;
+
+    /// The same for its pages. `word` is the answer to `COPY_VIEW_WORD`, on a connection that has to outlast the viewer.
+    #[cfg(with_node)]
+    fn view(&self, database: &str, word: (u64, u64), call: &Call<'_>) -> Option<Box<dyn Viewer>>;
+}
+
+/// The only page size of dqlite.
+#[cfg(any(with_node, feature = "sqlite-store"))]
+pub(crate) const PAGE_SIZE: usize = 4096;
+#[cfg(any(with_node, feature = "sqlite-store"))]
+pub(crate) type Page = [u8; PAGE_SIZE];
+
+/// A state of a database, which it has had from the entry `changed` of the log up to `entry`.
+#[cfg(with_node)]
+#[repr(C)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Version {
+    /// That of the node which has named it.
+    pub(crate) term: u64,
+    pub(crate) changed: u64,
+    pub(crate) entry: u64,
+    pub(crate) pages: u32,
+}
+
+/// Why a [`Viewer`] has no answer.
+#[cfg(with_node)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Miss {
+    /// The node is busy, or has not reached that state.
+    NotNow,
+    /// The page has been replaced, or is not cached. The node may have it.
+    AskNode,
+    /// The viewer is of no more use.
+    Gone,
+}
+
+/// The pages of one database of a [`Replica`]. No method blocks.
+#[cfg(with_node)]
+pub(crate) trait Viewer: Send {
+    /// Reports whether no other node has committed anything that the next [`look`](Viewer::look) lacks.
+    fn is_current(&mut self, trusts_lease: bool) -> bool;
+    /// Returns the last state. With `keeps`, the node keeps that.
+    fn look(&mut self, keeps: bool) -> Result<Version, Miss>;
+    /// Has the node keep the state after `entry`, unless it has changed that already; or with 0, none.
+    fn keep(&mut self, entry: u64);
+    fn read(&mut self, version: &Version, number: u32, page: &mut Page) -> Result<(), Miss>;
 }
 
 /// A connection to one database of a [`Replica`].

@@ -48,6 +48,7 @@ const SOURCES: &[&str] = &[
     "cluster",
     "node",
     "app",
+    "vfs",
     "version",
 ];
 
@@ -55,7 +56,13 @@ const SOURCES: &[&str] = &[
 const NUL_TERMINATED: &str = "/**\n * Pass this as the length of a NUL-terminated string, wherever a \
     function takes a string and its length.\n */\n#define QUORATE_NUL_TERMINATED SIZE_MAX\n\n\
     /**\n * Expands to two arguments: a NUL-terminated string and `QUORATE_NUL_TERMINATED`.\n */\n\
-    #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED";
+    #define QUORATE_TEXT(text) (text), QUORATE_NUL_TERMINATED\n\n\
+    /**\n * Expands to the first eight arguments of `quorate_vfs_register`. It needs sqlite3.h.\n */\n\
+    #define QUORATE_SQLITE \\\n    \
+    (quorate_sqlite_function)sqlite3_vfs_find, (quorate_sqlite_function)sqlite3_vfs_register, \\\n    \
+    (quorate_sqlite_function)sqlite3_uri_key, (quorate_sqlite_function)sqlite3_uri_parameter, \\\n    \
+    (quorate_sqlite_function)sqlite3_filename_journal, (quorate_sqlite_function)sqlite3_filename_wal, \\\n    \
+    (quorate_sqlite_function)sqlite3_db_filename, (quorate_sqlite_function)sqlite3_malloc";
 
 /// The sources that have names in the header but no group.
 const MACHINERY: [&str; 2] = ["view", "session/types"];

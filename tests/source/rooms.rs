@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders, from the bottom up.
-const ROOMS: [&str; 26] = [
+const ROOMS: [&str; 27] = [
     "error",
     "platform",
     "process",
@@ -28,6 +28,7 @@ const ROOMS: [&str; 26] = [
     "picodata",
     "dqlite",
     "embedded",
+    "vfs",
     "api",
     "client",
     "r2d2",

@@ -19,10 +19,7 @@ use crate::dqlite::wire::response::Response;
 use crate::error::{Error, ErrorKind, Outcome, Result};
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;
-
-/// The only page size of dqlite.
-pub(crate) const PAGE_SIZE: usize = 4096;
-pub(crate) type Page = [u8; PAGE_SIZE];
+pub(crate) use crate::net::replica::{PAGE_SIZE, Page};
 
 /// SQLite never uses the page at 1 GiB.
 const LOCK_PAGE: u32 = 0x4000_0000 / PAGE_SIZE as u32 + 1;

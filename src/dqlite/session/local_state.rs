@@ -11,7 +11,7 @@ use crate::net::replica::{Attempts, Reader, Replica};
 
 /// What the sessions of a pool share.
 pub(crate) struct LocalReads {
-    replica: Arc<dyn Replica>,
+    pub(crate) replica: Arc<dyn Replica>,
     database: String,
     pub(super) trusts_lease: bool,
     /// For `max_staleness`.

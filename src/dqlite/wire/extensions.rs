@@ -28,6 +28,26 @@ from_header! {
     THE_STAGED: u64,
 }
 
+#[cfg(with_node)]
+from_header! {
+    COPY_VIEW: u64,
+    VIEW_SLOTS: u64,
+    VIEW_WANTS_PAGES: u64,
+    VIEW_HAS_REPLICA: u64,
+    ALL_PAGES: u64,
+    COPY_END_VIEW: u64,
+    COPY_VIEW_PAGES: u64,
+    MOST_VIEW_PAGES: u32,
+    COPY_VIEW_WORD: u64,
+    COPY_OUTCOME: u64,
+    OUTCOME_ABSENT: u64,
+    OUTCOME_FORGOTTEN: u64,
+    OUTCOME_PENDING: u64,
+    OPENS_PAGES: u64,
+    HAS_PAGES: u16,
+    BASE_IS_AHEAD: u64,
+}
+
 from_header! {
     ENDS_STATEMENTS: u64,
     WANTS_PROOF: u64,

@@ -137,6 +137,14 @@ linked! {
     reader_release(reader: Pointer);
     read_at(reader: Pointer, read: Pointer, version: u64) -> c_int;
 
+    // engine/src/readers/viewer.c
+    viewer_open(file: c_int, name: *const c_char, offset: u64, ticket: u64, viewer: *mut Pointer) -> c_int;
+    viewer_close(viewer: Pointer);
+    viewer_is_current(viewer: Pointer, trusts_lease: bool) -> bool;
+    viewer_keep(viewer: Pointer, entry: u64);
+    viewer_look(viewer: Pointer, keeps: bool, version: Pointer) -> c_int;
+    viewer_read(viewer: Pointer, version: *const c_void, number: u32, page: *mut u8) -> c_int;
+
     // engine/src/requests/mailbox.h
     mailbox_open(file: c_int, bytes: *mut *mut u8) -> Pointer;
     mailbox_close(mailbox: Pointer);

@@ -2,6 +2,8 @@
 //! design, and `engine/src/readers/reader.c` does the work.
 #![allow(unsafe_code)]
 
+mod viewer;
+
 use std::ffi::{CString, c_int, c_void};
 use std::num::NonZeroUsize;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -12,9 +14,10 @@ use lru::LruCache;
 
 use crate::embedded::node::engine::calls;
 use crate::embedded::node::engine::forks::hold_locks_at_forks;
+use crate::embedded::node::reader::viewer::PageViewer;
 use crate::lock::Mutex;
 use crate::net::call::Call;
-use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Reader, Replica};
+use crate::net::replica::{Attempts, LocalAnswer, LocalQuery, Miss, Reader, Replica, Viewer};
 use crate::process::Own;
 use crate::thread::on_own_stack;
 
@@ -66,6 +69,22 @@ impl SharedPages {
         })
     }
 
+    fn file(&self, call: &Call<'_>) -> Option<Arc<Own<OwnedFd>>> {
+        let known = self.file.try_lock()?.upgrade();
+        (known.filter(|file| file.is_ours()))
+            .or_else(|| Some(Arc::new(Own::new((self.fetch)(call)?))))
+    }
+
+    fn note(&self, file: &Arc<Own<OwnedFd>>, is_gone: bool) {
+        if let Some(mut known) = self.file.try_lock() {
+            *known = if is_gone {
+                Weak::new()
+            } else {
+                Arc::downgrade(file)
+            };
+        }
+    }
+
     /// Frees the memory of a node that has died, which idle readers would keep. The engine does that when it finds the node dead.
     pub(crate) fn free_if_dead(&self, call: &Call<'_>) {
         let known = self.file.lock().upgrade();
@@ -82,26 +101,24 @@ impl Replica for SharedPages {
 
     fn open(&self, database: &str, statements: usize, call: &Call<'_>) -> Option<Box<dyn Reader>> {
         let (name, statements) = (CString::new(database).ok()?, NonZeroUsize::new(statements)?);
-        let known = self.file.try_lock()?.upgrade();
-        let file = match known.filter(|file| file.is_ours()) {
-            Some(file) => file,
-            None => Arc::new(Own::new((self.fetch)(call)?)),
-        };
+        let file = self.file(call)?;
         hold_locks_at_forks();
         let mut handle = ptr::null_mut();
         // SAFETY: the name ends with a NUL, and the reader keeps the file open.
         let result = unsafe { calls::reader_open(file.as_raw_fd(), name.as_ptr(), &mut handle) };
-        if let Some(mut known) = self.file.try_lock() {
-            *known = match result {
-                GONE => Weak::new(),
-                _ => Arc::downgrade(&file),
-            };
-        }
+        self.note(&file, result == GONE);
         Some(Box::new(PageReader {
             handle: NonNull::new(handle)?,
             statements: LruCache::sparse(statements),
             file,
         }))
+    }
+
+    fn view(&self, database: &str, word: (u64, u64), call: &Call<'_>) -> Option<Box<dyn Viewer>> {
+        let (name, file) = (CString::new(database).ok()?, self.file(call)?);
+        let viewer = PageViewer::open(Arc::clone(&file), &name, word);
+        self.note(&file, matches!(viewer, Err(Miss::Gone)));
+        Some(Box::new(viewer.ok()?))
     }
 }
 

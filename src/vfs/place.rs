@@ -1,0 +1,146 @@
+//! The database that a file name of SQLite stands for, with the parameters of its URI.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use crate::config::Config;
+use crate::error::{Error, ErrorKind, Result};
+
+/// SQLite reads these itself. go-sqlite3 leaves its own in the URI too, which begin with an underscore.
+const OF_SQLITE: [&str; 6] = ["vfs", "mode", "cache", "psow", "modeof", "8_3_names"];
+/// With these, SQLite takes no locks, and so no snapshots.
+const WITHOUT_LOCKS: [&str; 2] = ["immutable", "nolock"];
+/// These options are about statements, which the VFS never sees.
+const OF_STATEMENTS: [&str; 16] = [
+    "acquire_timeout",
+    "busy_timeout",
+    "convert_types",
+    "exactly_once",
+    "group_commit",
+    "log_slow",
+    "multiplexing",
+    "on_connect",
+    "placeholders",
+    "read_ahead",
+    "report_values",
+    "rewrite",
+    "session_reset",
+    "sqlite_values",
+    "statement_cache",
+    "transaction_mode",
+];
+/// A node has a file with a name that begins so from its start.
+const OF_A_NODE: [&str; 10] = [
+    "quorate-node",
+    "quorate-timing",
+    "quorate-founded",
+    "quorate.sock",
+    "info.yaml",
+    "metadata1",
+    "metadata2",
+    "dqlite-lock",
+    ".probe",
+    ".quorate-",
+];
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Place {
+    /// An absolute path, or with `host` the name of a database.
+    pub(super) name: String,
+    pub(super) parameters: Vec<(String, String)>,
+}
+
+impl Place {
+    fn parameter(&self, wanted: &str) -> Option<&str> {
+        let found = self.parameters.iter().rfind(|(name, _)| name == wanted);
+        found.map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the data directory, unless the database is remote.
+    pub(super) fn directory(&self) -> Option<&Path> {
+        self.parameter("host")
+            .is_none()
+            .then(|| Path::new(&self.name))
+    }
+
+    /// Reports whether an ATTACH or a VACUUM INTO means a cluster by it, and no ordinary file.
+    pub(super) fn is_surely_ours(&self) -> bool {
+        self.parameter("vfs") == Some("quorate") || self.directory().is_none_or(Path::is_dir)
+    }
+
+    pub(super) fn config(&self) -> Result<Config> {
+        let name = self.parameter("database");
+        let mut config = match self.parameter("host") {
+            Some(hosts) => Config::of_hosts(hosts, name.unwrap_or(&self.name))?,
+            None => Config::of_directory(&self.name, name.unwrap_or("main"))?,
+        };
+        for (name, value) in &self.parameters {
+            let refusal = match name.as_str() {
+                "host" | "database" => continue,
+                name if OF_SQLITE.contains(&name) || name.starts_with('_') => continue,
+                name if WITHOUT_LOCKS.contains(&name) => {
+                    "would leave queries without a snapshot; use mode=ro"
+                }
+                name if OF_STATEMENTS.contains(&name) || name.starts_with("pool_") => {
+                    "is for the driver, and the VFS has no use for it; SQLite's own pragmas apply"
+                }
+                _ => {
+                    config.set(name, value)?;
+                    continue;
+                }
+            };
+            return Err(Error::new(
+                ErrorKind::Config,
+                format!("the option {name} {refusal}"),
+            ));
+        }
+        Ok(config)
+    }
+
+    /// Fails unless the path has a node, or may get one.
+    pub(super) fn check(&self, may_create: bool) -> Result<()> {
+        match self.directory().and_then(|path| obstacle(path, may_create)) {
+            Some(obstacle) => Err(Error::new(ErrorKind::Config, obstacle)),
+            None => Ok(()),
+        }
+    }
+}
+
+fn obstacle(path: &Path, may_create: bool) -> Option<String> {
+    let shown = path.display();
+    let names = fs::read_dir(path).and_then(|all| {
+        all.map(|entry| Ok(entry?.file_name()))
+            .collect::<io::Result<Vec<_>>>()
+    });
+    let names: Vec<_> = match names {
+        Ok(names) => names
+            .into_iter()
+            .filter(|name| name != "lost+found")
+            .collect(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let needed = path.parent().filter(|_| may_create).unwrap_or(path);
+            return (!needed.is_dir())
+                .then(|| format!("there is no directory {}", needed.display()));
+        }
+        Err(_) if path.is_file() => {
+            return Some(format!(
+                "{shown} is a file, and a node keeps its databases in a directory. Name a path that does not exist yet; to copy an \
+                 SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`; to open the file itself, give vfs=unix"
+            ));
+        }
+        Err(error) => return Some(format!("{shown}: {error}")),
+    };
+    let is_of_node = |name: &str| OF_A_NODE.iter().any(|start| name.starts_with(start));
+    match names
+        .iter()
+        .any(|name| name.to_str().is_some_and(is_of_node))
+        || (may_create && names.is_empty())
+    {
+        true => None,
+        false if names.is_empty() => Some(format!("the directory {shown} has no database")),
+        false => Some(format!(
+            "the directory {shown} has no database, but other files; name a new path"
+        )),
+    }
+}
