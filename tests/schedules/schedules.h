@@ -30,6 +30,9 @@ enum sight {
 	PARKS,
 	CHECKPOINTS,
 	EARLY_ANSWERS,
+	PAGE_COMMITS,
+	OLD_BASES,
+	SETTLED_COMMITS,
 	SIGHTS
 };
 void count(enum sight sight, uint64_t times);
@@ -74,13 +77,16 @@ struct answer {
 	uint16_t extra;
 	/* The row id of a RESULT, or the first row of two integers. */
 	uint64_t values[2], parked;
+	/* Those of a COPY, until the next answer. */
+	const char *bytes;
 };
 struct line {
 	int socket;
 	size_t size, received;
-	char output[2048], input[16384];
+	char output[1 << 16], input[1 << 20], copied[1 << 20];
 };
 void put_word(struct line *line, uint64_t word);
+void put_header(struct line *line, size_t words, uint8_t type, uint16_t extra);
 void put_request(struct line *line, uint8_t type, uint16_t extra, uint64_t word, const char *text);
 void put_open(struct line *line, uint16_t extra, uint64_t flags);
 void flush(struct line *line);
@@ -99,7 +105,11 @@ void judge_row(uint64_t row, uint64_t id, uint64_t least);
 void judge_early_row(uint64_t row, uint64_t id, uint64_t least);
 void judge_end(void);
 
-/* workload.c */
+/* pages.c. Appends a row as the VFS does, on connections of its own. */
+void write_pages(bool is_early);
+
+/* workload.c. The first reports whether a fault since `before` explains the answer. */
+bool is_from_fault(struct faults before, const struct answer *answer);
 void run_workload(void);
 
 #endif

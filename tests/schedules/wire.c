@@ -17,7 +17,7 @@ void put_word(struct line *line, uint64_t word)
 	uint64__encode(&word, &place);
 }
 
-static void put_header(struct line *line, size_t words, uint8_t type, uint16_t extra)
+void put_header(struct line *line, size_t words, uint8_t type, uint16_t extra)
 {
 	put_word(line, words | (uint64_t)type << 32 | (uint64_t)extra << 48);
 }
@@ -84,6 +84,7 @@ static bool decode(const struct message *header, struct cursor body, struct answ
 	for (int i = __builtin_popcount(header->extra & (HAS_ROW_ID | HAS_SHARED_COMMIT)); i > 0; i--) {
 		take_word(&body);
 	}
+	answer->bytes = body.p;
 	uint64_t first = take_word(&body);
 	if (header->type == DQLITE_RESPONSE_FAILURE) {
 		REQUIRE(first != 0 && text__decode(&body, &text) == 0);
@@ -117,7 +118,7 @@ struct answer receive(struct line *line)
 			break;
 		}
 		size_t size = (size_t)header.words * 8;
-		has_more = decode(&header, (struct cursor){ line->input + sizeof header, size }, &answer);
+		has_more = decode(&header, (struct cursor){ memcpy(line->copied, line->input + sizeof header, size), size }, &answer);
 		line->received -= sizeof header + size;
 		memmove(line->input, line->input + sizeof header + size, line->received);
 	}

@@ -59,7 +59,7 @@ static struct {
 	unsigned count, rounds;
 	uint64_t think_time;
 	/* One of so many operations or connections has that. */
-	uint64_t fault_rate, whim_rate, foreign_rate, early_rate, large_rate;
+	uint64_t fault_rate, whim_rate, foreign_rate, early_rate, large_rate, pages_rate;
 } mix;
 
 struct user {
@@ -106,14 +106,14 @@ static void disconnect(struct user *user)
 	user->is_open = false;
 }
 
-/* Reports whether an injected fault explains the answer. The connection is then of no more use. */
-static bool is_from_fault(const struct user *user, const struct answer *answer)
+/* The connection is then of no more use. */
+bool is_from_fault(struct faults before, const struct answer *answer)
 {
-	bool has_lost_leader = faults.of_leader > user->faults.of_leader;
+	bool has_lost_leader = faults.of_leader > before.of_leader;
 	if (IN(answer->code, SQLITE_IOERR_NOT_LEADER, SQLITE_IOERR_LEADERSHIP_LOST, SQLITE_INTERRUPT)) {
 		return has_lost_leader;
 	}
-	return (has_lost_leader || faults.of_log > user->faults.of_log) &&
+	return (has_lost_leader || faults.of_log > before.of_log) &&
 	       (IN(answer->code, CLOSED, CONNECT_AGAIN) || (answer->code == SQLITE_IOERR && strcmp(answer->message, EXEC_FAILED) == 0));
 }
 
@@ -129,7 +129,7 @@ static void expect_success(struct user *user)
 {
 	struct answer answer = receive(&user->line);
 	if (answer.code != 0) {
-		require_cause(is_from_fault(user, &answer), &answer);
+		require_cause(is_from_fault(user->faults, &answer), &answer);
 		disconnect(user);
 	}
 }
@@ -226,7 +226,7 @@ static void prove_read(const struct operation *operation)
 
 static void judge_failure(struct user *user, struct operation *operation, const struct answer *answer, bool would_commit)
 {
-	require_cause(is_own_doing(user, operation, answer->code) || is_from_fault(user, answer), answer);
+	require_cause(is_own_doing(user, operation, answer->code) || is_from_fault(user->faults, answer), answer);
 	count(REFUSALS, answer->code == SQLITE_BUSY);
 	count(STOPS, answer->code == STATEMENT_STOPPED);
 	operation->has_failed = true;
@@ -292,7 +292,7 @@ static void exchange(struct user *user, struct operation *operation, unsigned fi
 		}
 		count(PARKS, answer.parked != 0);
 		user->parked |= answer.parked;
-		is_broken |= is_from_fault(user, &answer);
+		is_broken |= is_from_fault(user->faults, &answer);
 	}
 	if (gives_up) {
 		expect_success(user);
@@ -334,7 +334,11 @@ static void *run_client(void *user)
 		if (one_in(mix.fault_rate)) {
 			inject_fault();
 		}
-		perform(user, mix.operations[between(0, mix.count - 1)]);
+		if (one_in(mix.pages_rate)) {
+			write_pages(one_in(mix.early_rate));
+		} else {
+			perform(user, mix.operations[between(0, mix.count - 1)]);
+		}
 	}
 	disconnect(user);
 	return NULL;
@@ -342,7 +346,7 @@ static void *run_client(void *user)
 
 static void calm_down(void)
 {
-	mix.fault_rate = mix.whim_rate = mix.foreign_rate = mix.early_rate = mix.large_rate = NEVER;
+	mix.fault_rate = mix.whim_rate = mix.foreign_rate = mix.early_rate = mix.large_rate = mix.pages_rate = NEVER;
 }
 
 void run_workload(void)
@@ -364,6 +368,8 @@ void run_workload(void)
 	mix.foreign_rate = one_in(4) ? 2 : NEVER;
 	mix.early_rate = one_in(3) ? NEVER : between(1, 3);
 	mix.large_rate = one_in(50) ? 8 : NEVER;
+	/* No socket may fill. */
+	mix.pages_rate = mix.large_rate == NEVER && one_in(3) ? between(1, 4) : NEVER;
 	pthread_t threads[MOST_CLIENTS];
 	for (unsigned i = 0; i < clients; i++) {
 		threads[i] = spawn(run_client, &users[i]);

@@ -5,10 +5,13 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Callable, Iterator
+from functools import cache
 from typing import Any
 
 import causes
 import quorate
+import vfs_testing
+from dqlite_testing import is_stock
 from ledger import REFUSED_FORMS, Call
 
 # All clients use the same key for so many nanoseconds, which keeps the sets small.
@@ -22,10 +25,18 @@ INSERT_UNLESS_GROWN = f"INSERT INTO debit VALUES (?1, ?2, CASE WHEN ({SIZE}) <= 
 INSERT_RETURNING = f"INSERT INTO debit VALUES (?1, ?2, zeroblob(200 + ({SIZE}))) RETURNING length(filling) - 200"
 EARLY = "&early_answers=on"
 READ = "SELECT coalesce(group_concat(value, ' '), '') FROM debit WHERE key = ?"
+ERRORS = quorate.Error, vfs_testing.Error
 
 
-def outcome_of(error: quorate.Error) -> str:
-    return "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused"
+def outcome_of(error: quorate.Error | vfs_testing.Error) -> str:
+    is_unknown = error.is_unknown if isinstance(error, vfs_testing.Error) else error.outcome == quorate.Outcome.UNKNOWN
+    return "unknown" if is_unknown else "refused"
+
+
+@cache
+def vfs_beside(pool: quorate.Pool) -> vfs_testing.Connection:
+    """Return a connection for the one thread that uses the pool."""
+    return vfs_testing.Connection(pool.url, busy_timeout=1)
 
 
 class Write:
@@ -38,7 +49,7 @@ class Write:
         # Whether the write itself may have been sent.
         self.is_sent = True
         # Whether `found` counts only if the transaction commits.
-        self.is_early = pool.url.endswith(EARLY) and call.form in ("batch", "interactive")
+        self.is_early = pool.url.endswith(EARLY) and call.form in ("batch", "interactive", "vfs_interactive")
 
     def autocommit(self) -> None:
         self.pool.exec(INSERT, (self.key, self.value))
@@ -99,11 +110,20 @@ class Write:
                 self.found = size
                 raise
 
+    def vfs_returning(self) -> None:
+        ((self.found,),) = vfs_beside(self.pool).execute(INSERT_RETURNING, (self.key, self.value))
 
-FORMS: dict[str, Callable[[Write], None]] = {
-    name: getattr(Write, name)
-    for name in ("autocommit", "after_nothing", "returning", "constraint", "string", "batch", "interactive", "aborted")
-}
+    def vfs_interactive(self) -> None:
+        connection = vfs_beside(self.pool)
+        connection.execute("BEGIN IMMEDIATE")
+        ((self.found,),) = connection.execute(SIZE, (self.key,))
+        connection.execute(INSERT, (self.key, self.value))
+        connection.execute("COMMIT")
+
+
+OF_DRIVER = ("autocommit", "after_nothing", "returning", "constraint", "string", "batch", "interactive", "aborted")
+OF_VFS = () if is_stock() else ("vfs_returning", "vfs_interactive")
+FORMS: dict[str, Callable[[Write], None]] = {name: getattr(Write, name) for name in OF_DRIVER + OF_VFS}
 
 
 def next_write(client: str, numbers: Iterator[int], chance: random.Random) -> Call:
@@ -118,7 +138,7 @@ def write(pool: quorate.Pool, call: Call, tell: Callable[[Call], object] = lambd
     attempt, outcome = Write(pool, call, tell), "ok"
     try:
         FORMS[call.form](attempt)
-    except quorate.Error as error:
+    except ERRORS as error:
         if call.form not in REFUSED_FORMS or not isinstance(error, quorate.IntegrityError):
             causes.note(error)
         outcome = outcome_of(error) if attempt.is_sent else "refused"
@@ -130,8 +150,10 @@ def read(pool: quorate.Pool, client: str, kind: str, chance: random.Random) -> C
     begin = time.monotonic_ns()
     key = begin // KEY_TIME - (chance.random() < 0.2)
     try:
-        values, outcome = pool.query_row(READ, (key,))[0].split(), "ok"
-    except quorate.Error as error:
+        is_of_vfs = OF_VFS and chance.random() < 0.3
+        (text,) = vfs_beside(pool).execute(READ, (key,))[0] if is_of_vfs else pool.query_row(READ, (key,))
+        values, outcome = text.split(), "ok"
+    except ERRORS as error:
         causes.note(error)
         values, outcome = [], outcome_of(error)
     return Call(client, kind, key, values, outcome, begin, time.monotonic_ns())

@@ -1,4 +1,5 @@
 """A process that has a node's directory open: client.py NAME KIND URL JOURNAL. It works until its input ends.
+If NAME begins with `vfs`, it does so through the VFS.
 
 KIND is `write`, `read`, `stale` or `transact`. `stale` does both, on a pool with `max_staleness`, and `transact` does both in
 transactions. The journal gets the fields of a `ledger.Call` for each write, for each read in a transaction, and for the first
@@ -14,11 +15,13 @@ import random
 import select
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from typing import Any, NamedTuple
 
 import causes
 import quorate
+import vfs_testing
 
 # All clients use the same key for so many nanoseconds, which keeps the sets small.
 KEY_TIME = 2_000_000_000
@@ -36,6 +39,13 @@ AFTER_FAILURE = 0.2
 SQLITE_BUSY = 5
 # In seconds: how long a read may wait to be written to the journal.
 LONGEST_RUN = 0.1
+
+
+class Link(NamedTuple):
+    execute: Callable[[str, Sequence[object]], list[Any]]
+    local_reads: Callable[[], int]
+    # That of a read which is not counted as local.
+    suffix: str
 
 
 class Client:
@@ -61,31 +71,34 @@ class Client:
         except quorate.Error as error:
             outcome, found = "unknown" if error.outcome == quorate.Outcome.UNKNOWN else "refused", None
             raise
+        except vfs_testing.Error as error:
+            outcome, found = "unknown" if error.is_unknown else "refused", None
+            raise
         finally:
             self.note("write", key, [value], outcome, begin, time.monotonic_ns(), "", found)
 
-    def write(self, connection: quorate.Connection) -> None:
+    def write(self, link: Link) -> None:
         begin = time.monotonic_ns()
         with self.writing(begin // KEY_TIME, begin) as value:
-            connection.execute(WRITE, (begin // KEY_TIME, value))
+            link.execute(WRITE, (begin // KEY_TIME, value))
 
-    def transact(self, connection: quorate.Connection, pool: quorate.Pool) -> None:
+    def transact(self, link: Link) -> None:
         """Read a set several times, and perhaps add to it. Each read must return what the first has, and the own write."""
         begin = time.monotonic_ns()
         key = begin // KEY_TIME
 
         def read(expected: list[str] | None, has_written: bool = False) -> list[str]:
-            before, query = pool.stats()["local_reads"], self.chance.choice([DEBITS, DEBITS, CREDITS, CREDITS, LARGE])
-            values = sorted(row[0] for row in connection.execute(query, (key,)) if isinstance(row[0], str))
+            before, query = link.local_reads(), self.chance.choice([DEBITS, DEBITS, CREDITS, CREDITS, LARGE])
+            values = sorted(row[0] for row in link.execute(query, (key,)) if isinstance(row[0], str))
             kind = "after-write" if has_written else "large" if query == LARGE else "before-write"
-            kind += "-local" if pool.stats()["local_reads"] > before else "-node"
+            kind += "-local" if link.local_reads() > before else f"-{link.suffix}"
             outcome = "ok" if expected is None or values == sorted(expected) else "unrepeatable"
             self.note(kind, key, values, outcome, begin, time.monotonic_ns(), "" if expected is None else "repeated")
             return values
 
         start = self.chance.choice(["BEGIN DEFERRED", "BEGIN DEFERRED", "SAVEPOINT whole", "BEGIN IMMEDIATE"])
         writes = self.chance.random() < 0.3
-        connection.execute(start)
+        link.execute(start, ())
         snapshot = read(None)
         for _ in range(self.chance.randint(2, 5)):
             if not writes and start != "BEGIN IMMEDIATE":
@@ -93,21 +106,21 @@ class Client:
                 time.sleep(self.chance.choices([0, 0.03, 0.6], [70, 29, 1])[0])
             read(snapshot)
         if not writes:
-            connection.execute(self.chance.choice(["COMMIT", "ROLLBACK"]))
+            link.execute(self.chance.choice(["COMMIT", "ROLLBACK"]), ())
             return
         with self.writing(key, begin, len(snapshot)) as value:
-            connection.execute(WRITE, (key, value))
+            link.execute(WRITE, (key, value))
             for _ in range(2):
                 read([*snapshot, value], has_written=True)
-            connection.execute("COMMIT")
+            link.execute("COMMIT", ())
 
-    def read(self, connection: quorate.Connection, pool: quorate.Pool) -> None:
-        before, begin = pool.stats()["local_reads"], time.monotonic_ns()
+    def read(self, link: Link) -> None:
+        before, begin = link.local_reads(), time.monotonic_ns()
         key = begin // KEY_TIME
-        row = connection.execute(READ, (key,)).fetchall()[0]
+        row = link.execute(READ, (key,))[0]
         debits, end = sorted(row[0].split()), time.monotonic_ns()
         outcome = "ok" if debits == sorted(row[2].split()) else "torn"
-        kind = f"{self.kind}-{'local' if pool.stats()['local_reads'] > before else 'node'}"
+        kind = f"{self.kind}-{'local' if link.local_reads() > before else link.suffix}"
         fields: list[object] = [kind, key, debits, outcome, begin, end]
         if self.result == (key, debits) and outcome == "ok" and time.monotonic() < self.noted + LONGEST_RUN:
             self.last = fields
@@ -116,36 +129,47 @@ class Client:
             self.note(*one)
         self.result, self.last, self.noted = (key, debits), None, time.monotonic()
 
-    def work(self, pool: quorate.Pool) -> bool:
-        """Use one connection, which the pool does not check between the calls. Return False at the end of the input."""
-        with pool.connection(autocommit=True) as connection:
-            while True:
-                writes = self.kind == "write" or (self.kind == "stale" and self.chance.random() < 0.002)
-                if writes:
-                    self.write(connection)
-                elif self.kind == "transact":
-                    self.transact(connection, pool)
-                else:
-                    self.read(connection, pool)
-                pause = PAUSES[self.kind] * self.chance.uniform(0, 2)
-                if select.select([sys.stdin], [], [], pause)[0]:
-                    return False
+    def work(self, link: Link) -> None:
+        """Return at the end of the input."""
+        while True:
+            writes = self.kind == "write" or (self.kind == "stale" and self.chance.random() < 0.002)
+            if writes:
+                self.write(link)
+            elif self.kind == "transact":
+                self.transact(link)
+            else:
+                self.read(link)
+            pause = PAUSES[self.kind] * self.chance.uniform(0, 2)
+            if select.select([sys.stdin], [], [], pause)[0]:
+                return
+
+
+def work_on_pool(client: Client, pool: quorate.Pool) -> None:
+    """Use one connection, which the pool does not check between the calls."""
+    with pool.connection(autocommit=True) as connection:
+
+        def execute(sql: str, parameters: Sequence[object]) -> list[Any]:
+            cursor = connection.execute(sql, parameters)
+            return cursor.fetchall() if cursor.description else []
+
+        client.work(Link(execute, lambda: pool.stats()["local_reads"], "node"))
 
 
 def main() -> None:
     name, kind, url, path = sys.argv[1:]
     client = Client(name, kind, os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT))
     with quorate.Pool(url) as pool:
+        vfs = vfs_testing.Connection(url, busy_timeout=1) if name.startswith("vfs") else None
         print(flush=True)
         while not select.select([sys.stdin], [], [], AFTER_FAILURE)[0]:
             try:
-                if not client.work(pool):
-                    break
-            except quorate.Error as error:
+                return client.work(Link(vfs.execute, lambda: 0, "vfs")) if vfs else work_on_pool(client, pool)
+            except (quorate.Error, vfs_testing.Error) as error:
                 print(f"{name}: {error}", file=sys.stderr)
                 # As in SQLite, a transaction that has read is refused a write beside another one, or after it.
                 if kind != "transact" or (error.code or 0) & 0xFF != SQLITE_BUSY:
                     causes.note(error)
+    return None
 
 
 if __name__ == "__main__":

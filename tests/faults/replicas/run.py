@@ -46,6 +46,7 @@ CHANGES = [
 LEAVE_A_NODE_BEHIND = {"kill a node", "stop the leader", "stop a follower", "cut off the leader", "cut off a follower"}
 # The calls of each kind that a run needs, for its verdict to say something about them.
 FEWEST = {"write": 1, "write after reads": 5, "read-local": 1, "stale-local": 1, "before-write-local": 20, "large-local": 5}
+FEWEST |= {"read-vfs": 1, "stale-vfs": 1, "before-write-vfs": 20, "after-write-vfs": 5}
 
 
 def stale_faults(calls: Sequence[Call]) -> Iterator[str]:
@@ -82,8 +83,11 @@ class Campaign:
     def start(self, machine: int, kind: str) -> None:
         self.started += 1
         url = f"dqlite://{self.folder}/{machine}/main?{OPTIONS}&sslmode=disable&address={self.address(machine)}"
-        url += f"&join={self.address(0)}" * (machine > 0) + f"&max_staleness={STALENESS}ns" * (kind == "stale")
-        command = [*self.network.prefix(machine), sys.executable, str(CLIENT), f"{kind}{self.started}", kind, url]
+        url += f"&join={self.address(0)}" * (machine > 0)
+        if kind.startswith("vfs remote"):
+            url = self.url
+        url += f"&max_staleness={STALENESS}ns" * kind.endswith("stale") + "&early_answers=on" * ("early" in kind)
+        command = [*self.network.prefix(machine), sys.executable, str(CLIENT), f"{kind.replace(' ', '-')}{self.started}", kind.split()[-1], url]
         command.append(str(self.folder / "journal"))
         with (self.folder / "errors").open("ab") as errors:
             client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
@@ -116,13 +120,13 @@ class Campaign:
         elif name == "transfer":
             cluster.transfer(next(node.id for node in cluster.nodes() if node.address == self.address(other)))
         elif name == "kill a reader":
-            for kind in ("read", "transact"):
+            for kind in ("read", "transact", "vfs transact"):
                 self.clients[leader, kind].kill()
                 self.clients[leader, kind].communicate()
                 self.start(leader, kind)
         elif name == "stop a reader":
             # Not the one with transactions, which may hold the write lock.
-            reader = self.clients[leader, "read"]
+            reader = self.clients[leader, self.chance.choice(["read", "vfs read"])]
             reader.send_signal(signal.SIGSTOP)
             try:
                 for change in CHANGES:
@@ -145,8 +149,10 @@ class Campaign:
         faults: Counter[str] = Counter()
         with quorate.Pool(self.url) as pool, quorate.Cluster(self.url) as cluster:
             for machine in range(self.machines):
-                for kind in ["read", "stale", "transact"]:
+                for kind in ["read", "stale", "transact", "vfs read", "vfs transact", "vfs early write"]:
                     self.start(machine, kind)
+            for kind in ["vfs stale", "vfs remote transact"]:
+                self.start(self.machines - 1, kind)
             end = time.monotonic() + seconds
             while time.monotonic() < end:
                 for name in self.chance.sample(names, len(names)):
