@@ -3,13 +3,15 @@
     make bench-workloads [WORKLOADS='NAME...']
 
 Prints `name ours peer ratio` for each workload, or for those whose names contain an argument. `ours` is quorate.sqlite3, or
-quorate.connect if the name ends in `/native`. Times are microseconds for one operation, and sizes KiB. The sides take turns,
+quorate.connect if the name ends in `/native`, or sqlite3 on the VFS for `/vfs`.
+Times are microseconds for one operation, and sizes KiB. The sides take turns,
 and a ratio is the median of the rounds' ratios. The run fails if the sides' results differ. The databases are under TMPDIR,
 which should be on a disk.
 """
 
 from __future__ import annotations
 
+import os
 import random
 import sqlite3
 import subprocess
@@ -30,7 +32,7 @@ from urllib.parse import quote
 import quorate
 import quorate.sqlite3
 
-Driver = Literal["peer", "module", "native"]
+Driver = Literal["peer", "module", "native", "vfs"]
 CUSTOMERS, ITEMS, EVENTS, NOTES = 1_000, 1_000, 100_000, 5_000
 MEGABYTE = random.Random(0).randbytes(1_000_000)
 SCHEMA = (
@@ -46,7 +48,7 @@ SCHEMA = (
 
 
 class Connection(Protocol):
-    """What the three drivers have in common."""
+    """What the drivers have in common."""
 
     def execute(self, sql: str, parameters: Any = ..., /) -> Any: ...
     def executemany(self, sql: str, rows: Iterable[Any], /) -> Any: ...
@@ -84,6 +86,9 @@ class Side:
                 db.execute("PRAGMA journal_mode = WAL")
             db.execute("PRAGMA synchronous = FULL")
             return db
+        if self.driver == "vfs":
+            uri = name if is_memory else f"file:{quote(str(self.folder / name))}?vfs=quorate&{options.removeprefix('?')}"
+            return sqlite3.connect(uri, uri=True, isolation_level=None)
         url = name if is_memory else f"dqlite://{quote(str(self.folder / name))}/main{options}"
         if self.driver == "module":
             return quorate.sqlite3.connect(url, isolation_level=None)
@@ -293,8 +298,8 @@ def report(name: str, ours: Sequence[float], peer: Sequence[float]) -> float:
     return ratio
 
 
-def measure(workload: Workload, sides: list[Side]) -> float:
-    """Run a round that is not counted, and then the others. Another side begins each. Return the ratio of quorate.sqlite3."""
+def measure(workload: Workload, sides: list[Side]) -> dict[Driver, float]:
+    """Run a round that is not counted, and then the others. Another side begins each. Return the ratios to the peer."""
     sides = [side for side in sides if workload.has_native or side.driver != "native"]
     times: dict[Driver, list[float]] = {side.driver: [] for side in sides}
     for turn in range(workload.rounds + 1):
@@ -306,10 +311,8 @@ def measure(workload: Workload, sides: list[Side]) -> float:
             times[side.driver].append((workload.clock() - began) / len(numbers) * 1e6)
         if any(result != results[0] for result in results):
             sys.exit(f"{workload.name}: the results differ")
-    ratio = report(workload.name, times["module"][1:], times["peer"][1:])
-    if workload.has_native:
-        report(f"{workload.name}/native", times["native"][1:], times["peer"][1:])
-    return ratio
+    peer = times.pop("peer")[1:]
+    return {driver: report(f"{workload.name}/{driver}".removesuffix("/module"), own[1:], peer) for driver, own in times.items()}
 
 
 ONE_ROW = """
@@ -351,7 +354,10 @@ def main(wanted: Sequence[str]) -> None:
     def is_wanted(name: str) -> bool:
         return not wanted or any(word in name for word in wanted)
 
-    drivers: tuple[Driver, ...] = ("peer", "module", "native")
+    drivers: tuple[Driver, ...] = ("peer", "module", "native", "vfs")
+    with closing(sqlite3.connect(":memory:")) as loader:
+        loader.enable_load_extension(True)
+        loader.load_extension(os.environ["QUORATE_LIBRARY"])
     with tempfile.TemporaryDirectory() as top, ExitStack() as cleanup:
         sides = [Side(driver, Path(top, driver), cleanup) for driver in drivers]
         for side in sides:
@@ -361,7 +367,8 @@ def main(wanted: Sequence[str]) -> None:
             return
         ratios = [measure(workload, sides) for workload in WORKLOADS if is_wanted(workload.name)]
         if not wanted:
-            print(f"{'geometric-mean':<68}{geometric_mean(ratios):>10.2f}", flush=True)
+            print(f"{'geometric-mean':<68}{geometric_mean(one['module'] for one in ratios):>10.2f}", flush=True)
+            print(f"{'geometric-mean/vfs':<68}{geometric_mean(one['vfs'] for one in ratios):>10.2f}", flush=True)
         if is_wanted(FROM_A_LIST.name):
             measure(FROM_A_LIST, sides)
         if is_wanted(UNDER_GEVENT.name):

@@ -55,7 +55,7 @@ for name in symbols:
     parsed = []
     for part in params:
         array = re.match(r"(.*)\(\*(\w+)\)\[(\d+)\]", part)
-        function = re.match(r"(quorate_\w+_fn) (\w+)", part)
+        function = re.match(r"(quorate_\w+_fn|quorate_sqlite_function) (\w+)", part)
         if array:
             parsed.append(("array", array.group(1).strip(), array.group(2)))
         elif function:
@@ -77,6 +77,8 @@ for name in symbols:
             if type_name == "struct quorate_timestamp":
                 return "valid->timestamp"
             return VALUES.get(own, "0")
+        if type_name == "quorate_sqlite_function":
+            return "abort"
         if kind == "function":
             return f"valid_{own}"
         if kind == "array":
@@ -123,7 +125,8 @@ for name in symbols:
         )
         if own in ("params", "tables"):
             optional = False
-        if hole is not None and optional and DESTRUCTIVE.search(name):
+        # With all its functions, it would call them.
+        if hole is not None and optional and (name == "quorate_vfs_register" or DESTRUCTIVE.search(name)):
             continue
         handles = list(dict.fromkeys(v.removeprefix("&made_") for v in words if v.startswith("&made_")))
         for handle in handles:

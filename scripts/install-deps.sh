@@ -475,6 +475,15 @@ harmless)
     need_networks
     need_haproxy
     ;;
+vfs)
+    has sqlite3 || need "SQLite's shell" sqlite3
+    need_go
+    ;;
+vfs-languages)
+    ruby -r sqlite3 -e '' 2>/dev/null || need "Ruby with its sqlite3" ruby-sqlite3
+    has npm || need npm npm
+    has mvn || need Maven maven
+    ;;
 archive | offsite)
     has rclone || need rclone rclone
     need_networks
@@ -505,6 +514,7 @@ test)
     ;;
 ci | all)
     pkg-config --exists sqlite3 2>/dev/null || need "SQLite's header" libsqlite3-dev
+    has sqlite3 || need "SQLite's shell" sqlite3
     has patch || need patch patch
     has rclone || need rclone rclone
     has lz4 || need lz4 lz4
@@ -525,7 +535,7 @@ ci | all)
     need_component clippy clippy
     ;;
 *)
-    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|harmless|archive|offsite|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
+    echo "usage: $0 demo|engine|engine-tree|lint-c-and-shell|dqlite-suite|sanitizers|coverage|check|test|rust|bench|backup|peers|fuzz|nightly-rust|install|ffi|go|python|django|deployments|wheel|packages|deb|libraries|suites|faults|harmless|vfs|vfs-languages|archive|offsite|power|power-all|simulation|mutants|equivalence|engines|docs|workflows|ci|all" >&2
     exit 2
     ;;
 esac
@@ -544,7 +554,7 @@ after_packages() {
     wheel) make_wheel_tools ;;
     packages) make_packages_tools ;;
     python) make_python_environment python-venv requirements.txt ;;
-    go | faults | harmless | peers | workflows) make_go ;;
+    go | vfs | faults | harmless | peers | workflows) make_go ;;
     libraries)
         make_go
         make_python_environment libraries-venv libraries/requirements.txt

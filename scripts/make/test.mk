@@ -196,6 +196,15 @@ limits limits-quick: debug-library
 	@scripts/install-deps.sh faults
 	$(PYTHON) -m pytest -q -p no:cacheprovider tests/limits $(PYTEST)
 
+# A program's own SQLite on a cluster: tests/vfs/README.md.
+.PHONY: test-vfs test-vfs-languages
+test-vfs: CHOSEN = not test_other_languages
+test-vfs-languages: CHOSEN = test_other_languages
+test-vfs test-vfs-languages: debug-library
+	@scripts/install-deps.sh python
+	@scripts/install-deps.sh $(@:test-%=%)
+	$(PYTHON) -m pytest -q -p no:cacheprovider tests/vfs -k '$(CHOSEN)' $(PYTEST)
+
 # Clusters that meet, and restores into a live one: tests/recovery/README.md.
 .PHONY: recovery recovery-quick
 recovery: PYTEST = --long -s --earlier="$$(tests/released/build.sh)/quorate"

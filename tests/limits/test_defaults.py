@@ -210,7 +210,9 @@ class WithRoles(DiskNodes):
         return None
 
 
-@pytest.mark.parametrize(("is_earlier", "option", "has_quota"), [(True, None, False), (True, "auto", True), (False, None, True)])
+@pytest.mark.parametrize(
+    ("is_earlier", "option", "has_quota"), [(True, None, False), (True, "auto", True), (False, None, True)]
+)
 def test_a_new_member_has_a_quota_only_if_its_cluster_has(tmp_path, is_earlier, option, has_quota):
     """Under its limit, `auto` allows the new members 12 MiB."""
     with WithRoles(tmp_path, ["memory"] * 3, limits=[[], *[["prlimit", f"--as={288 * MIB}"]] * 2]) as nodes:

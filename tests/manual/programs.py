@@ -80,8 +80,8 @@ QUOTED = {
     "docs/tracing.md": ["bindings/go/otelquorate/example_test.go"],
     "docs/go-reference.md": ["examples/go/app/main.go", "bindings/go/dqlite/client/client_test.go"],
 }
-# Blocks that test_sqlalchemy.py, test_real_extensions.py and Django's test_settings.py read from the page and run.
-RUN_ELSEWHERE = {"docs/libraries.md", "docs/django.md", "docs/extensions.md"}
+# Blocks that test_sqlalchemy.py, test_real_extensions.py, Django's test_settings.py and tests/vfs read and run.
+RUN_ELSEWHERE = {"docs/libraries.md", "docs/django.md", "docs/extensions.md", "docs/vfs.md"}
 
 # What stands for the connection string, so that one build serves both databases.
 FROM_ENVIRONMENT = {

@@ -17,9 +17,9 @@
 WRAPPED(quorate_apply_ahead);
 
 static const char *const names[SIGHTS] = {
-	"answers",	 "shared commits", "large commits", "lost commits",   "unknown and applied", "unknown and lost",
-	"refused locks", "stops",	   "hang-ups",	    "parked results", "checkpoints",	     "early answers",
-	"commits of pages", "old bases", "settled commits",
+	"answers",	    "shared commits", "large commits",	 "lost commits",   "unknown and applied", "unknown and lost",
+	"refused locks",    "stops",	      "hang-ups",	 "parked results", "checkpoints",	  "early answers",
+	"commits of pages", "old bases",      "settled commits",
 };
 
 /* Shared with the runs. */

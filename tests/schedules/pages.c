@@ -115,12 +115,15 @@ static uint64_t put_write(struct page_client *session, unsigned id, uint64_t flo
 	/* A database in memory has no WAL. */
 	file[18] = file[19] = 1;
 	REQUIRE(sqlite3_open(":memory:", &db) == SQLITE_OK);
-	REQUIRE(sqlite3_deserialize(db, "main", file, size, size, SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE) == SQLITE_OK);
-	REQUIRE(sqlite3_prepare_v2(db, "SELECT n, id FROM log ORDER BY n DESC", -1, &last, NULL) == SQLITE_OK && sqlite3_step(last) == SQLITE_ROW);
+	REQUIRE(sqlite3_deserialize(db, "main", file, size, size, SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE) ==
+		SQLITE_OK);
+	REQUIRE(sqlite3_prepare_v2(db, "SELECT n, id FROM log ORDER BY n DESC", -1, &last, NULL) == SQLITE_OK &&
+		sqlite3_step(last) == SQLITE_ROW);
 	uint64_t row = (uint64_t)sqlite3_column_int(last, 0);
 	(session->has_seen_ahead ? judge_early_row : judge_row)(row, (uint64_t)sqlite3_column_int(last, 1), floor);
 	sqlite3_finalize(last);
-	snprintf(sql, sizeof sql, "INSERT INTO log (id, mark, filler) VALUES (%u, '" MARK "', zeroblob(%u))", id, id, (unsigned)some_time(8000));
+	snprintf(sql, sizeof sql, "INSERT INTO log (id, mark, filler) VALUES (%u, '" MARK "', zeroblob(%u))", id, id,
+		 (unsigned)some_time(8000));
 	REQUIRE(sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK);
 	file = sqlite3_serialize(db, "main", &size, SQLITE_SERIALIZE_NOCOPY);
 	file[18] = file[19] = 2;

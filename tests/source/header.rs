@@ -403,6 +403,10 @@ fn every_exported_function_begins_with_its_boundary() {
 /// reason and the program that calls them.
 const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
+        "quorate_vfs_register",
+        "needs a SQLite in the program: tests/vfs/test_manual.py",
+    ),
+    (
         "quorate_callbacks_revoke",
         "would end the callbacks of the other thread: revoke.c",
     ),

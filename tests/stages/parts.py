@@ -107,6 +107,7 @@ PARTS = {
     "archive": targets("test-archive"),
     "archive-campaign": targets("archive-campaign"),
     "offsite": targets("test-offsite"),
+    "vfs-languages": targets("test-vfs-languages"),
     "bystanders": targets("bystanders"),
     "limits": targets("limits PYTEST='--long -s -k \"not test_campaign and not test_disk\"'"),
     "limits-campaign": targets("limits PYTEST='--long -s -k test_campaign'"),

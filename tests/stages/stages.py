@@ -117,6 +117,7 @@ REST = [
     test("errors", f"{MAKE} --assume-old=conformance-runners test-errors", "runners", "python-tools"),
     test("host-names", f"{MAKE} harmless EVENTS=postgres/name", "go-check"),
     test("limits", f"{MAKE} limits-quick PYTEST=--ignore=tests/limits/test_silence.py", "python-tools"),
+    test("vfs", f"{MAKE} test-vfs", "python-tools", "go-compile"),
     test("archiver", f"{MAKE} test-archive-brief", "python-tools"),
     test("recovery", f"{MAKE} recovery-quick", "python-tools"),
     test("c", f"{MAKE} ffi-quick"),

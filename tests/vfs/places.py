@@ -48,7 +48,8 @@ class Members(DqliteNodes):
     def joined(self, options=""):
         """Give the URI of one more member, which follows and has all data."""
         address = f"{self.host}.9:9001"
-        uri = f"file:{self.directory}/member?vfs=quorate&database=test&address={address}&join={self.address(0)}&node_linger=0&{options}"
+        options = f"address={address}&join={self.address(0)}&node_linger=0&{options}"
+        uri = f"file:{self.directory}/member?vfs=quorate&database=test&{options}"
         with connect(uri), Cluster(self.url()) as client:
             until("its role", lambda: any(node.address == address and node.role != NodeRole.SPARE for node in client.nodes()))
             yield uri

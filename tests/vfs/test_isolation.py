@@ -112,7 +112,10 @@ def test_a_forked_child_opens_its_own_connection(place):
 
 
 def test_a_deleted_database_is_empty_and_can_be_written_again(tmp_path):
-    with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db, quorate.Pool(f"dqlite://{tmp_path}/data/main") as pool:
+    with (
+        connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db,
+        quorate.Pool(f"dqlite://{tmp_path}/data/main") as pool,
+    ):
         for name in "first", "second":
             db.execute(f"CREATE TABLE {name} AS {FILL}")
             assert pool.query_row(f"SELECT count(*) FROM {name}") == (400,)

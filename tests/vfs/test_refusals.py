@@ -46,7 +46,9 @@ def test_files_beside_the_directory_are_no_journal_of_it(tmp_path):
     for ending in "journal", "wal":
         (tmp_path / f"data-{ending}").write_text("the user's")
     with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db:
-        db.executescript("CREATE TABLE t (a); PRAGMA journal_mode = PERSIST; INSERT INTO t VALUES (1); PRAGMA journal_mode = DELETE")
+        db.executescript(
+            "CREATE TABLE t (a); PRAGMA journal_mode = PERSIST; INSERT INTO t VALUES (1); PRAGMA journal_mode = DELETE"
+        )
     assert [file.read_text() for file in tmp_path.glob("data-*")] == ["the user's"] * 2
 
 
@@ -97,7 +99,10 @@ def test_roles_hold(tmp_path):
 
 def test_a_schema_that_the_node_cannot_read_does_not_concern_it(tmp_path):
     with Members(tmp_path, 1) as nodes:
-        for sql in "CREATE TABLE t (a); CREATE VIEW v AS SELECT 1; UPDATE sqlite_schema SET sql = 'LATER' WHERE name = 'v'", "INSERT INTO t VALUES (1)":
+        for sql in (
+            "CREATE TABLE t (a); CREATE VIEW v AS SELECT 1; UPDATE sqlite_schema SET sql = 'LATER' WHERE name = 'v'",
+            "INSERT INTO t VALUES (1)",
+        ):
             with connect(nodes.uri()) as db:
                 db.executescript(f"PRAGMA writable_schema = ON; {sql}")
 
@@ -105,7 +110,9 @@ def test_a_schema_that_the_node_cannot_read_does_not_concern_it(tmp_path):
 class PageClient(wire.Client):
     def __init__(self, address):
         super().__init__(address, 30)
-        self.socket.sendall(wire.request(wire.OPEN, wire.text("test") + wire.word(OPENS_PAGES) + wire.text(""), extra=wire.OPENS_NATIVE))
+        self.socket.sendall(
+            wire.request(wire.OPEN, wire.text("test") + wire.word(OPENS_PAGES) + wire.text(""), extra=wire.OPENS_NATIVE)
+        )
         self.receive()
 
     def copy(self, action, first, second, name=""):
@@ -135,7 +142,7 @@ def test_pages_need_the_lock_and_the_present_base(tmp_path):
                 with pytest.raises(wire.Failure):
                     client.exec("COMMIT")
             for sql in "SELECT * FROM t", "DELETE FROM t", "SAVEPOINT a", "PRAGMA page_size", "SELECT random()":
-                with pytest.raises(wire.Failure, match="not authorized|prohibited"):
+                with pytest.raises(wire.Failure, match=r"not authorized|prohibited"):
                     client.exec(sql)
         assert value(driver, "SELECT a FROM t") == 2
         with pytest.raises(Exception, match="no such function"):
@@ -159,7 +166,11 @@ def test_no_page_stops_a_node_or_touches_another_database(tmp_path, seed):
             for _ in range(600):
                 entry, size = client.entry_and_size()
                 new_size = max(1, size + chance.choice([0, 0, 0, 1, 2, -1, -2, -size]))
-                numbers = {chance.randint(1, new_size), *range(size + 1, new_size + 1), *chance.choice([[1], [1], [], [0], [size + 9], [1 << 32]])}
+                numbers = {
+                    chance.randint(1, new_size),
+                    *range(size + 1, new_size + 1),
+                    *chance.choice([[1], [1], [], [0], [size + 9], [1 << 32]]),
+                }
                 header = first[:28] + struct.pack(">I", chance.choice([new_size] * 5 + [0, 1 << 31])) + first[32:]
                 pages = [(number, damaged(header) if number == 1 else chance.randbytes(4096)) for number in sorted(numbers)]
                 client.exec("BEGIN IMMEDIATE")

@@ -55,7 +55,11 @@ def test_two_connections_get_what_they_get_from_a_file(place, tmp_path, seed, va
     chance = random.Random(f"{seed} {vacuum} {place.uri.rpartition('&')[2]}")
     with ExitStack() as stack:
         ours, judge = Program(stack, place.uri), Program(stack, f"file:{tmp_path}/judge.db")
-        for sql in f"PRAGMA auto_vacuum = {vacuum}", "PRAGMA journal_mode = WAL", "CREATE TABLE t (id INTEGER PRIMARY KEY, n, body)":
+        for sql in (
+            f"PRAGMA auto_vacuum = {vacuum}",
+            "PRAGMA journal_mode = WAL",
+            "CREATE TABLE t (id INTEGER PRIMARY KEY, n, body)",
+        ):
             assert ours.run(0, sql) == judge.run(0, sql)
         for step in range(300):
             index, sql = chance.choice([0, 0, 0, 1]), statement(chance)
@@ -103,7 +107,10 @@ def test_files_are_attached_and_copied_in_both_directions(place, tmp_path):
         old.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 'old' AS a, randomblob(50000)")
         old.backup(db)
         db.executescript(f"ATTACH '{tmp_path}/old.db' AS old; ATTACH '{tmp_path}/new.db' AS new")
-        db.executescript("BEGIN; CREATE TABLE new.u AS SELECT a FROM old.t; UPDATE old.t SET a = 'seen'; UPDATE main.t SET a = 'ours'; COMMIT")
+        db.executescript(
+            "BEGIN; CREATE TABLE new.u AS SELECT a FROM old.t; UPDATE old.t SET a = 'seen';"
+            "UPDATE main.t SET a = 'ours'; COMMIT"
+        )
         db.execute(f"VACUUM INTO '{tmp_path}/vacuumed.db'")
         with closing(sqlite3.connect(tmp_path / "copy.db")) as copy:
             db.backup(copy)
@@ -117,14 +124,18 @@ def test_files_are_attached_and_copied_in_both_directions(place, tmp_path):
 
 @pytest.mark.parametrize(
     "setting",
-    [*(f"journal_mode = {mode}" for mode in ("WAL", "TRUNCATE", "PERSIST", "MEMORY", "OFF")), "synchronous = OFF"]
-    + ["locking_mode = EXCLUSIVE", "page_size = 8192", "encoding = 'UTF-16'", "mmap_size = 1000000"],
+    [
+        *(f"journal_mode = {mode}" for mode in ("WAL", "TRUNCATE", "PERSIST", "MEMORY", "OFF")),
+        *("synchronous = OFF", "locking_mode = EXCLUSIVE", "page_size = 8192", "encoding = 'UTF-16'", "mmap_size = 1000000"),
+    ],
 )
 def test_each_commit_arrives_whatever_the_pragmas(tmp_path, setting):
     with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db:
         db.executescript(f"PRAGMA {setting}; PRAGMA cache_size = 3; CREATE TABLE t (a)")
         for count in 1, 2, 3:
-            db.executescript("INSERT INTO t VALUES (randomblob(30000)); BEGIN; INSERT INTO t SELECT randomblob(90000); ROLLBACK")
+            db.executescript(
+                "INSERT INTO t VALUES (randomblob(30000)); BEGIN; INSERT INTO t SELECT randomblob(90000); ROLLBACK"
+            )
             with closing(quorate.connect(f"dqlite://{tmp_path}/data/main", autocommit=True, node_linger="0")) as driver:
                 assert value(driver, "SELECT count(*) FROM t") == value(db, "SELECT count(*) FROM t") == count
                 driver.execute("UPDATE t SET a = 0")

@@ -103,7 +103,8 @@ bool quorate_begin_pages(struct client *client)
 {
 	quorate_ignore_schema(client->db);
 	return quorate_table_of(client->file) != NULL && client->gateway->config->vfs.page_size == PAGED_SIZE &&
-	       sqlite3_create_function(client->db, FUNCTION, 4, SQLITE_UTF8 | SQLITE_DIRECTONLY, client, put_pages, NULL, NULL) == SQLITE_OK;
+	       sqlite3_create_function(client->db, FUNCTION, 4, SQLITE_UTF8 | SQLITE_DIRECTONLY, client, put_pages, NULL, NULL) ==
+		       SQLITE_OK;
 }
 
 bool quorate_allows_for_pages(int action, const char *function)

@@ -322,7 +322,8 @@ static int put_word(struct gateway *gateway, const char *name, struct buffer *an
 		return SQLITE_NOMEM;
 	}
 	uint64_t slot = quorate_arena_slot_of(patches->arena, view->word);
-	return put_words(answer, (uint64_t[]){ slot * SLOT_SIZE + view->word_number % WORDS_IN_SLOT * sizeof *view->word, view->word->ticket }, 2);
+	return put_words(answer,
+			 (uint64_t[]){ slot * SLOT_SIZE + view->word_number % WORDS_IN_SLOT * sizeof *view->word, view->word->ticket }, 2);
 }
 
 static int put_outcome(struct client *client, uint64_t id, uint64_t after, struct buffer *answer)

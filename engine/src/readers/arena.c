@@ -88,7 +88,8 @@ static bool add_chunk(struct arena *arena)
 		return false;
 	}
 	arena->blocks = blocks;
-	char *start = mmap(NULL, size_of_chunk(chunk), PROT_READ | PROT_WRITE, MAP_SHARED, arena->file, (off_t)arena->block_count * (off_t)BLOCK_SIZE);
+	char *start = mmap(NULL, size_of_chunk(chunk), PROT_READ | PROT_WRITE, MAP_SHARED, arena->file,
+			   (off_t)arena->block_count * (off_t)BLOCK_SIZE);
 	if (start == MAP_FAILED) {
 		return false;
 	}
@@ -248,7 +249,9 @@ void quorate_arena_own(struct arena *arena)
 	struct shared_node *node = quorate_arena_at(arena, 0);
 	struct futex_list *list = &node->robust;
 	if (list->first == NULL) {
-		*list = (struct futex_list){ .first = &list->entry, .futex_offset = (char *)&node->owner - (char *)&list->entry, .entry = list };
+		*list = (struct futex_list){ .first = &list->entry,
+					     .futex_offset = (char *)&node->owner - (char *)&list->entry,
+					     .entry = list };
 		if (syscall(SYS_set_robust_list, list, offsetof(struct futex_list, entry)) == 0) {
 			node->owner = (uint32_t)syscall(SYS_gettid);
 		}

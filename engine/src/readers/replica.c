@@ -108,7 +108,8 @@ enum read_result quorate_replica_open(struct replica *replica, int file, const c
 		return GONE;
 	}
 	replica->shares_clock = replica->node->clock == own.clock;
-	bool is_usable = runs_sql ? strncmp(replica->node->build, own.build, sizeof own.build) == 0 : replica->node->pages_format == PAGES_FORMAT;
+	bool is_usable =
+		runs_sql ? strncmp(replica->node->build, own.build, sizeof own.build) == 0 : replica->node->pages_format == PAGES_FORMAT;
 	/* The node takes such a name for a URI. */
 	return is_usable && strncmp(name, "file:", 5) != 0 && find(replica, name) ? ANSWERED : NOT_NOW;
 }

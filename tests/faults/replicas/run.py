@@ -87,7 +87,8 @@ class Campaign:
         if kind.startswith("vfs remote"):
             url = self.url
         url += f"&max_staleness={STALENESS}ns" * kind.endswith("stale") + "&early_answers=on" * ("early" in kind)
-        command = [*self.network.prefix(machine), sys.executable, str(CLIENT), f"{kind.replace(' ', '-')}{self.started}", kind.split()[-1], url]
+        name = f"{kind.replace(' ', '-')}{self.started}"
+        command = [*self.network.prefix(machine), sys.executable, str(CLIENT), name, kind.split()[-1], url]
         command.append(str(self.folder / "journal"))
         with (self.folder / "errors").open("ab") as errors:
             client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
