@@ -36,7 +36,6 @@ pub(super) enum Lock {
 }
 
 pub(super) struct Leader {
-    source: Arc<Source>,
     link: Option<PageLink>,
     /// Count the links and the grants of the lock.
     pub(super) link_number: u64,
@@ -44,6 +43,8 @@ pub(super) struct Leader {
     /// The bits of the slots that have a state.
     slots: u64,
     pub(super) lock: Lock,
+    /// Dropped last, as in `Local`.
+    source: Arc<Source>,
 }
 
 /// The connections that may have an offer, and whether a thread looks at them.

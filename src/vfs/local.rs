@@ -20,9 +20,10 @@ struct Open {
 }
 
 pub(super) struct Local {
-    source: Arc<Source>,
     open: Option<Open>,
     attempts: Attempts,
+    /// Dropped last: a node lingers only if its user has closed all connections before it leaves.
+    source: Arc<Source>,
 }
 
 impl Local {

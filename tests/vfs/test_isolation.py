@@ -6,6 +6,8 @@ import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 import quorate
@@ -122,3 +124,23 @@ def test_a_deleted_database_is_empty_and_can_be_written_again(tmp_path):
             with pool.transaction() as transaction:
                 transaction.execute("PRAGMA delete_database")
             until("an empty database", lambda: value(db, "SELECT count(*) FROM sqlite_schema") == 0)
+
+
+def test_a_connection_for_each_request_keeps_the_node(tmp_path):
+    """The node's process has the directory as an argument."""
+
+    def hosts():
+        found = set()
+        for line in Path("/proc").glob("[0-9]*/cmdline"):
+            with suppress(OSError):
+                found |= {line.parent.name} if bytes(tmp_path / "data") in line.read_bytes() else set()
+        return found
+
+    seen = []
+    for _ in range(8):
+        with connect(f"file:{tmp_path}/data?vfs=quorate") as db:
+            db.executescript("CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1); SELECT * FROM t")
+            seen.append(hosts())
+    assert seen[-1] and seen[-1] in seen[:-1]
+    with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db:
+        assert value(db, "SELECT count(*) FROM t") == 8
