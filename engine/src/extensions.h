@@ -103,7 +103,8 @@
  *
  * This one is for a connection that has opened with OPENS_PAGES. The first number is an entry, or 0, and the second has the bits below.
  * The answer has the leader's term, the entry of the last change, the last entry that is applied, and the number of pages; that number
- * again with the commits that lie ahead; and the lengths of three lists, which follow:
+ * again with the commits that lie ahead; the lengths of three lists; and a number that is random for each start of the node.
+ * The lists follow:
  * - the pages that were written after the client's entry, with 32 bits each. Its length may be ALL_PAGES, and it is then left out;
  * - some of those pages, each behind its number;
  * - in the same form, the pages of the commits that lie ahead, if the connection has the write lock. */

@@ -67,6 +67,8 @@ pub(crate) struct View {
     /// The pages of the commits that are not applied yet, and the size that those leave.
     pub(crate) ahead: Vec<(u32, Arc<Page>)>,
     pub(crate) pages_ahead: u32,
+    /// Another after each start of the node. One that starts from an older copy repeats its terms.
+    pub(crate) run: u64,
 }
 
 /// What a leader knows of a commit.
@@ -473,6 +475,7 @@ pub(crate) fn read_view(mut body: &[u8]) -> Option<View> {
         written,
         sent,
         ahead,
+        run,
     ] = take_words(&mut body)?;
     let written = match written {
         ALL_PAGES => None,
@@ -500,6 +503,7 @@ pub(crate) fn read_view(mut body: &[u8]) -> Option<View> {
         sent: take_pages(&mut body, sent)?,
         ahead: take_pages(&mut body, ahead)?,
         pages_ahead: pages_ahead.try_into().ok()?,
+        run,
     };
     body.is_empty().then_some(view)
 }
@@ -529,6 +533,7 @@ mod tests {
             written,
             lists[0],
             lists[1],
+            view.run,
         ];
         let mut body = words.map(u64::to_le_bytes).concat();
         body.extend(
@@ -566,6 +571,7 @@ mod tests {
                 sent,
                 ahead,
                 pages_ahead: random.u32(..),
+                run: random.u64(..),
             };
             let mut body = encode(&view);
             assert_eq!(read_view(&body), Some(view));

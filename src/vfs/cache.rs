@@ -14,6 +14,7 @@ const MOST_PAGES: NonZeroUsize =
 pub(super) struct Cache {
     /// The newest view. Each page is as it was from its own entry up to this one's.
     known: Version,
+    run: u64,
     pages: LruCache<u32, (u64, Arc<Page>)>,
 }
 
@@ -21,6 +22,7 @@ impl Cache {
     pub(super) fn new() -> Cache {
         Cache {
             known: Version::default(),
+            run: 0,
             pages: LruCache::sparse(MOST_PAGES),
         }
     }
@@ -32,7 +34,7 @@ impl Cache {
 
     /// Follows the answer to a question with the entry `after`.
     pub(super) fn learn(&mut self, after: u64, view: &View) {
-        let is_same_leader = view.version.term == self.known.term;
+        let is_same_leader = (view.version.term, view.run) == (self.known.term, self.run);
         if is_same_leader && view.version.entry <= self.known.entry {
             return;
         }
@@ -46,7 +48,7 @@ impl Cache {
                 .for_each(|number| drop(self.pages.pop(number))),
             None => self.pages.clear(),
         }
-        self.known = view.version;
+        (self.known, self.run) = (view.version, view.run);
         for (number, page) in &view.sent {
             self.pages
                 .put(*number, (view.version.changed, Arc::clone(page)));
@@ -124,6 +126,7 @@ mod tests {
                             sent,
                             ahead: Vec::new(),
                             pages_ahead: 6,
+                            run: 1,
                         },
                     ));
                 }

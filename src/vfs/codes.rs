@@ -40,8 +40,26 @@ pub(super) fn lost_snapshot() -> Error {
 /// Returns the error for a database of another format than a node stores.
 pub(super) fn other_format() -> Error {
     let message = "a database of a cluster has pages of 4096 bytes, none of them reserved: convert the source with PRAGMA page_size \
-        and VACUUM, or use quorate restore";
+        and VACUUM, or use quorate restore, and open this connection anew";
     Error::new(ErrorKind::Unsupported, message).with_code(READ_ONLY)
+}
+
+/// Returns the error of a write after another error. SQLite has to take its code for one of I/O.
+pub(super) fn has_failed() -> Error {
+    let message = "an earlier error has ended this transaction: roll it back";
+    Error::new(ErrorKind::Disconnected, message).with_outcome(Outcome::Rejected)
+}
+
+/// A connection that never unlocks never sees the commits of others, and does not show which of its syncs are commits.
+pub(super) fn keeps_lock() -> Error {
+    let message = "a database of a cluster cannot be attached with locking_mode=EXCLUSIVE: set PRAGMA main.locking_mode instead, \
+        and open this connection anew";
+    Error::new(ErrorKind::Unsupported, message).with_code(READ_ONLY)
+}
+
+pub(super) fn partly_committed(cause: Error) -> Error {
+    (cause.context("only some databases of the transaction were committed"))
+        .with_outcome(Outcome::Unknown)
 }
 
 /// Reports whether the same request may succeed on a new connection.

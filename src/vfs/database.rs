@@ -1,5 +1,6 @@
 //! The transactions of one connection: its snapshots, their pages, and the write lock. It knows nothing of SQLite's protocol.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,10 +77,14 @@ impl Database {
         let snapshot = match self.take_offer(will_write) {
             Some(offered) => offered,
             None => {
-                self.local.open();
+                // A local read asks for no time.
+                let deadline = LazyCell::new(|| self.source.deadline());
+                self.local.open(|| *deadline);
                 match self.local.begin() {
                     Some(version) => Snapshot::new(version, None),
-                    None => self.ask_leader().inspect_err(|_| self.local.keep(0))?,
+                    None => self
+                        .ask_leader(*deadline)
+                        .inspect_err(|_| self.local.keep(0))?,
                 }
             }
         };
@@ -100,9 +105,8 @@ impl Database {
         Some(offered)
     }
 
-    fn ask_leader(&mut self) -> Result<Snapshot> {
+    fn ask_leader(&mut self, deadline: Deadline) -> Result<Snapshot> {
         self.uses_leader = true;
-        let deadline = self.source.deadline();
         let has_replica = self.local.is_open();
         let (view, pin) = self.leader.lock().persist(deadline, |leader| {
             loop {

@@ -8,7 +8,7 @@ use ring::rand::{SystemRandom, generate};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::replica::{PAGE_SIZE, Page};
-use crate::vfs::codes::{lost_snapshot, other_format};
+use crate::vfs::codes::{has_failed, keeps_lock, lost_snapshot, other_format, partly_committed};
 use crate::vfs::database::Database;
 use crate::vfs::overlay::Overlay;
 use crate::vfs::place::Place;
@@ -39,7 +39,9 @@ pub(super) enum Level {
 enum Phase {
     Writes,
     Committed,
-    /// SQLite rolls back, and what it writes for that is dropped.
+    /// SQLite unlocks next, unless it has `locking_mode=EXCLUSIVE`.
+    Ended,
+    /// Each write and sync fails until the lock ends. So nothing is committed, and a rollback that writes makes SQLite drop its cache.
     Failed,
 }
 
@@ -54,6 +56,8 @@ enum Retry {
 
 thread_local! {
     static RETRY: Cell<Retry> = const { Cell::new(Retry::None) };
+    /// Whether a database is in [`Phase::Committed`]. SQLite syncs all those of a transaction before it unlocks the first.
+    static HAS_COMMITTED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// For SQLite's own busy handler. Reports whether its sleep would only keep the lock idle.
@@ -155,7 +159,8 @@ impl File {
                     && version.changed <= shown.entry
             };
             if base == Base::Ahead || !self.shown.is_some_and(is_same) {
-                (self.first, self.counter) = (None, self.counter.wrapping_add(1));
+                // A commit that has failed leaves SQLite with the next value.
+                (self.first, self.counter) = (None, self.counter.wrapping_add(2));
             }
             self.shown = (base != Base::Ahead).then_some(Shown {
                 losses,
@@ -180,6 +185,7 @@ impl File {
 
     pub(super) fn unlock(&mut self, level: Level) -> Result<()> {
         let mut released = Ok(());
+        HAS_COMMITTED.set(false);
         if self.level == Level::Reserved && level < Level::Reserved {
             self.changes = Overlay::new(&self.database.temporary);
             self.pages = self
@@ -187,7 +193,9 @@ impl File {
                 .snapshot
                 .as_ref()
                 .map_or(0, |snapshot| snapshot.pages);
-            self.phase = Phase::Writes;
+            if std::mem::replace(&mut self.phase, Phase::Writes) == Phase::Failed {
+                self.forget_shown();
+            }
             released = self.database.unlock();
         }
         if self.level > Level::None && level == Level::None {
@@ -196,6 +204,18 @@ impl File {
         }
         self.level = self.level.min(level);
         released
+    }
+
+    /// After most codes, SQLite would keep the half of a statement that it has run, and commit that.
+    pub(super) fn note_failure(&mut self) {
+        if self.level == Level::Reserved {
+            self.phase = Phase::Failed;
+        }
+    }
+
+    /// Reports whether SQLite has had the cause of each further error of this transaction.
+    pub(super) fn has_failed(&self) -> bool {
+        self.phase == Phase::Failed
     }
 
     /// Reports whether the file has those bytes, which are zeros otherwise. Without a lock, it is empty.
@@ -260,24 +280,20 @@ impl File {
     }
 
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) -> Result<()> {
-        if self.phase == Phase::Committed {
-            // Another database of the transaction has failed after this one's commit.
-            self.database
-                .snapshot
-                .iter_mut()
-                .for_each(|snapshot| snapshot.is_lost = true);
-            self.forget_shown();
-            self.phase = Phase::Failed;
-        }
-        if self.phase == Phase::Failed {
-            return Ok(());
+        match self.phase {
+            Phase::Writes => {}
+            Phase::Ended => return Err(keeps_lock()),
+            Phase::Failed => return Err(has_failed()),
+            // SQLite rolls back, since another database of the transaction has failed.
+            Phase::Committed => {
+                (self.database.snapshot.iter_mut()).for_each(|snapshot| snapshot.is_lost = true);
+                return Err(partly_committed(has_failed()));
+            }
         }
         let number = u32::try_from(offset / PAGE_SIZE as u64 + 1)
             .ok()
             .filter(|_| offset.is_multiple_of(PAGE_SIZE as u64));
         let (Some(number), Ok(page)) = (number, <&Page>::try_from(bytes)) else {
-            self.forget_shown();
-            self.phase = Phase::Failed;
             return Err(other_format());
         };
         self.changes.write(number, page)?;
@@ -294,6 +310,9 @@ impl File {
 
     /// For `SQLITE_FCNTL_SYNC`, which also ends a rollback that has spilled. Only a commit raises the change counter.
     pub(super) fn sync(&mut self) -> Result<()> {
+        if self.has_failed() {
+            return Err(has_failed());
+        }
         let mut first = [0; PAGE_SIZE];
         let was_empty = self
             .database
@@ -304,21 +323,20 @@ impl File {
             && self.changes.read(1, &mut first)?
             && (was_empty || number_at(&first, COUNTER) != self.counter)
         {
-            true => self.commit(),
+            true => self.commit().map_err(|error| match HAS_COMMITTED.get() {
+                true => partly_committed(error),
+                false => error,
+            }),
             false => Ok(()),
         }
     }
 
-    /// For `SQLITE_FCNTL_COMMIT_PHASETWO`. A connection that keeps its lock raises the counter only once, so this is its commit.
-    pub(super) fn end_commit(&mut self) -> Result<()> {
-        if self.phase == Phase::Writes && !self.changes.is_empty() {
-            self.commit()?;
+    /// For `SQLITE_FCNTL_COMMIT_PHASETWO`, whose errors SQLite may ignore.
+    pub(super) fn end_commit(&mut self) {
+        HAS_COMMITTED.set(false);
+        if self.phase == Phase::Committed {
+            self.phase = Phase::Ended;
         }
-        if self.phase == Phase::Failed {
-            return Err(lost_snapshot());
-        }
-        self.phase = Phase::Writes;
-        Ok(())
     }
 
     fn commit(&mut self) -> Result<()> {
@@ -337,7 +355,6 @@ impl File {
         let has_first = changes.read(1, &mut first)?;
         // The page size, and the reserved bytes.
         if has_first && (first[16..18] != [0x10, 0] || first[20] != 0) {
-            self.forget_shown();
             return Err(other_format());
         }
         // SQLite cuts the file only after the commit.
@@ -360,6 +377,7 @@ impl File {
         self.database
             .commit(changes, pages, self.last_id, adapt_to_node)?;
         (self.pages, self.phase) = (pages, Phase::Committed);
+        HAS_COMMITTED.set(true);
         let snapshot = self.database.snapshot.as_ref().ok_or_else(lost_snapshot)?;
         let losses = self
             .shown

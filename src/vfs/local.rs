@@ -36,7 +36,7 @@ impl Local {
     }
 
     /// Opens the replica if there is one, but ever more rarely while that fails.
-    pub(super) fn open(&mut self) {
+    pub(super) fn open(&mut self, deadline: impl FnOnce() -> Deadline) {
         let Some(replica) = self
             .source
             .replica
@@ -47,7 +47,7 @@ impl Local {
         };
         let (name, deadline) = (
             self.source.config.name(),
-            self.source.deadline().half().min(Deadline::after(PATIENCE)),
+            deadline().half().min(Deadline::after(PATIENCE)),
         );
         let open = || -> Result<Option<Open>> {
             let mut link = PageLink::to_replica(&self.source.client, replica.address(), deadline)?;

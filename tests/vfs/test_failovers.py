@@ -1,5 +1,6 @@
 """Transactions whose connection or leader is lost."""
 
+import shutil
 import socket
 import sqlite3
 import threading
@@ -8,7 +9,7 @@ from contextlib import nullcontext, suppress
 
 import pytest
 from places import Members, connect, value
-from support import cli, until
+from support import Certificates, cli, until
 from test_isolation import FILL
 from vfs_testing import NOT_LEADER, OUTCOME_UNKNOWN
 
@@ -178,3 +179,49 @@ def test_the_ids_of_commits_disturb_no_copy(tmp_path):
     cli("backup", tmp_path / "data", tmp_path / "copy")
     with connect(f"file:{next(tmp_path.glob('copy/*/main.sqlite'))}") as copy:
         assert value(copy, "SELECT count(*) FROM log") == 3
+
+
+def test_half_of_a_statement_is_never_committed(tmp_path):
+    """SQLite rolls back only after an I/O error, which a wrong certificate is not."""
+    good, bad = Certificates(tmp_path / "good"), Certificates(tmp_path / "bad")
+    good.issue("writer", "write", "test")
+    with Members(tmp_path / "nodes", 1, good.of_node) as nodes:
+
+        def restart(certificates):
+            nodes.kill(0)
+            nodes.arguments = certificates.of_node
+            nodes.restart(0)
+
+        uri = nodes.uri(good.options("writer"))
+        with connect(uri) as db:
+            db.executescript(f"CREATE TABLE t AS {FILL}; CREATE INDEX large ON t (id, zeroblob(500)); CREATE INDEX small ON t (n)")
+        with connect(uri) as db:
+            db.executescript("BEGIN; INSERT INTO t (id, n) VALUES (5000, 0)")
+            restart(bad)
+            with pytest.raises(sqlite3.OperationalError):
+                db.execute("INSERT INTO t (id, n) VALUES (1, 0)")
+            restart(good)
+            with pytest.raises(sqlite3.OperationalError):
+                db.execute("COMMIT")
+            assert (value(db, "PRAGMA integrity_check"), value(db, "SELECT count(*) FROM t")) == ("ok", 400)
+
+
+def test_the_cache_of_a_process_does_not_outlive_a_node_that_gets_an_older_copy(tmp_path):
+    """The copy's node begins the same term once more."""
+    with Members(tmp_path / "nodes", 1) as nodes:
+        with nodes.driver() as driver:
+            driver.execute("CREATE TABLE t AS SELECT 'kept'")
+        nodes.kill(0)
+        shutil.copytree(nodes.folder(0), tmp_path / "copy", ignore=shutil.ignore_patterns("*.sock"))
+        nodes.restart(0)
+        with connect(nodes.uri()) as idle:
+            idle.executescript("INSERT INTO t VALUES ('gone');" * 3)
+            with connect(nodes.uri()) as db:
+                assert value(db, "SELECT count(*) FROM t") == 4
+            nodes.kill(0)
+            shutil.rmtree(nodes.folder(0))
+            shutil.copytree(tmp_path / "copy", nodes.folder(0))
+            nodes.restart(0)
+            with nodes.driver() as driver, connect(nodes.uri()) as db:
+                driver.executescript("".join(f"PRAGMA user_version = {number};" for number in range(1, 10)))
+                assert db.execute("SELECT * FROM t").fetchall() == [("kept",)]

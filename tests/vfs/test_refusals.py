@@ -14,12 +14,16 @@ OPENS_PAGES = 0x50414745 << 32
 VIEW, VIEW_PAGES, OUTCOME = 18, 20, 22
 
 
-def refusal(uri, sql="SELECT * FROM sqlite_schema"):
-    """Return the name of the error, and its cause."""
-    with pytest.raises(sqlite3.Error) as refused, connect(uri) as db:
-        db.executescript(sql)
-    with connect("file:probe?vfs=quorate&host=127.0.0.1:1") as probe:
-        return refused.value.sqlite_errorname, value(probe, "PRAGMA quorate_error")
+@pytest.fixture
+def refusal(capfd):
+    def run(uri, sql="SELECT * FROM sqlite_schema"):
+        """Return the name of the error, and its cause."""
+        capfd.readouterr()
+        with pytest.raises(sqlite3.Error) as refused, connect(uri) as db:
+            db.executescript(sql)
+        return refused.value.sqlite_errorname, capfd.readouterr().err
+
+    return run
 
 
 @pytest.mark.parametrize(
@@ -35,7 +39,7 @@ def refusal(uri, sql="SELECT * FROM sqlite_schema"):
         ("data?host=nowhere&", "port"),
     ],
 )
-def test_a_wrong_place_is_refused_and_left_alone(tmp_path, name, cause):
+def test_a_wrong_place_is_refused_and_left_alone(refusal, tmp_path, name, cause):
     (tmp_path / "file.db").write_text("the user's")
     code, message = refusal(f"file:{tmp_path}/{name}vfs=quorate")
     assert code == "SQLITE_CANTOPEN" and cause in message
@@ -66,7 +70,7 @@ def test_a_copy_with_another_page_size_changes_nothing(tmp_path, size, is_empty)
             assert value(other, "SELECT count(*) FROM sqlite_schema") == (not is_empty)
 
 
-def test_a_stock_server_is_refused(tmp_path):
+def test_a_stock_server_is_refused(refusal, tmp_path):
     with DqliteNodes(tmp_path, host(), 1, program=STOCK_NODE) as nodes:
         code, message = refusal(f"file:test?vfs=quorate&host={nodes.address(0)}")
     assert code == "SQLITE_CANTOPEN" and "use the driver" in message
@@ -83,7 +87,7 @@ def test_a_quota_refuses_a_commit_and_keeps_the_connection(tmp_path):
         assert db.execute("SELECT * FROM t").fetchall() == [(1,)]
 
 
-def test_roles_hold(tmp_path):
+def test_roles_hold(refusal, tmp_path):
     tls = Certificates(tmp_path / "tls")
     for name, role, database in ("reader", "read", "test"), ("writer", "write", "test"), ("stranger", "write", "other"):
         tls.issue(name, role, database)

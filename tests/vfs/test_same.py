@@ -139,16 +139,3 @@ def test_each_commit_arrives_whatever_the_pragmas(tmp_path, setting):
             with closing(quorate.connect(f"dqlite://{tmp_path}/data/main", autocommit=True, node_linger="0")) as driver:
                 assert value(driver, "SELECT count(*) FROM t") == value(db, "SELECT count(*) FROM t") == count
                 driver.execute("UPDATE t SET a = 0")
-
-
-def test_an_attached_database_that_keeps_its_lock_commits_each_time(tmp_path):
-    uri = f"file:{tmp_path}/data?vfs=quorate&node_linger=0"
-    with connect(f"file:{tmp_path}/plain.db") as db, connect(uri) as other:
-        db.executescript(f"PRAGMA locking_mode = EXCLUSIVE; ATTACH '{uri}' AS ours; CREATE TABLE ours.t (a)")
-        for count in 1, 2, 3:
-            db.execute("INSERT INTO t VALUES (1)")
-            assert value(other, "SELECT count(*) FROM t") == count
-        other.execute("DELETE FROM t")
-        with pytest.raises(sqlite3.OperationalError, match="locked"):
-            db.execute("INSERT INTO t VALUES (1)")
-        assert value(other, "SELECT count(*) FROM t") == 0

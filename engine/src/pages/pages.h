@@ -11,6 +11,8 @@
 /* The state of views.c and outcomes.c in a node. */
 struct views {
 	queue all;
+	/* For COPY_VIEW, or 0 before the first. */
+	uint64_t run;
 	/* The slots of the shared file that have words, with a bit for each word that is given out; and where to look first. */
 	struct word_slot {
 		struct shared_word *words;

@@ -221,7 +221,7 @@ static int put_written(struct buffer *answer, const struct page_table *table, co
 
 static int put_view(struct client *client, uint64_t after, uint64_t flags, struct buffer *answer)
 {
-	enum { ENTRY = 2, PAGES, PAGES_AHEAD, WRITTEN, SENT, AHEAD, WORDS };
+	enum { ENTRY = 2, PAGES, PAGES_AHEAD, WRITTEN, SENT, AHEAD, RUN, WORDS };
 	const struct raft *raft = client->gateway->raft;
 	struct view *view = view_of(client->gateway, client->gateway->leader->db->filename);
 	if (view == NULL) {
@@ -244,6 +244,11 @@ static int put_view(struct client *client, uint64_t after, uint64_t flags, struc
 	if (code != SQLITE_OK) {
 		return code;
 	}
+	uint64_t *run = &client->patches->views.run;
+	while (*run == 0) {
+		sqlite3_randomness(sizeof *run, run);
+	}
+	words[RUN] = *run;
 	words[PAGES_AHEAD] = pages;
 	words[SENT] = (ahead - sent) / (sizeof *words + PAGED_SIZE);
 	words[AHEAD] = (answer->offset - ahead) / (sizeof *words + PAGED_SIZE);

@@ -1,6 +1,5 @@
 //! The functions of an open database, and of its journal.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,13 +26,12 @@ use crate::vfs::sqlite::system::Host;
 /// The bytes that SQLite has to reserve for one of our files.
 pub(super) const SIZE: c_int = size_of::<Handle>() as c_int;
 
+/// Written alone, it ends the name of a super-journal. SQLite would not roll back without that file, which another database's rollback
+/// deletes, since it cannot find our journal.
+const JOURNAL_MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
+
 /// The addresses at which SQLite has the names of the journal and the WAL of each open database.
 static BESIDE: PerProcess<RwLock<BTreeSet<usize>>> = PerProcess::new();
-
-thread_local! {
-    /// For `PRAGMA quorate_error`. A VFS can give SQLite only a code.
-    static LAST_ERROR: RefCell<String> = const { RefCell::new(String::new()) };
-}
 
 #[repr(C)]
 struct Handle {
@@ -46,6 +44,8 @@ struct Opened {
     /// Null for a journal.
     name: *const c_char,
     content: Content,
+    /// For `PRAGMA quorate_error`. A VFS can give SQLite only a code.
+    last_error: String,
 }
 
 enum Content {
@@ -80,13 +80,11 @@ pub(super) fn is_beside_database(name: *const c_char) -> bool {
 }
 
 /// Tells of an error, and returns its code. Programs expect locks, and deal with them.
-fn report(error: &Error) -> c_int {
-    let (code, text) = (code_of(error), error.to_string());
+pub(super) fn report(error: &Error) -> c_int {
+    let code = code_of(error);
     if code & 0xff != BUSY {
-        Logger::default().warn_anyway(&text);
+        Logger::default().warn_anyway(&error.to_string());
     }
-    // A thread that is ending has no next statement.
-    let _ = LAST_ERROR.try_with(|last| last.replace(text));
     code
 }
 
@@ -101,7 +99,14 @@ fn guarded(body: impl FnOnce() -> Result<c_int>) -> c_int {
 unsafe fn with(file: *mut RawFile, body: impl FnOnce(&mut Opened) -> Result<c_int>) -> c_int {
     let opened = &mut *(*file.cast::<Handle>()).opened;
     guarded(|| match opened.is_ours() {
-        true => body(opened),
+        true => {
+            let has_failed =
+                matches!(&opened.content, Content::Database(file) if file.has_failed());
+            match body(opened) {
+                Err(error) if has_failed => Ok(code_of(&error)),
+                done => done.inspect_err(|error| opened.note(error)),
+            }
+        }
         false => Err(Error::new(
             ErrorKind::Forked,
             "the connection belongs to the parent process: open a new one after a fork",
@@ -110,6 +115,13 @@ unsafe fn with(file: *mut RawFile, body: impl FnOnce(&mut Opened) -> Result<c_in
 }
 
 impl Opened {
+    fn note(&mut self, error: &Error) {
+        self.last_error = error.to_string();
+        if let Content::Database(file) = &mut self.content {
+            file.note_failure();
+        }
+    }
+
     unsafe fn names_beside(&self) -> [usize; 2] {
         [self.host.api.filename_journal, self.host.api.filename_wal]
             .map(|name_of| name_of(self.name).addr())
@@ -128,6 +140,11 @@ impl Opened {
     fn decide_on_cluster(&mut self) {
         if let Content::Undecided { place, flags } = &self.content {
             let file = File::open(place, flags & OPEN_CREATE != 0, &self.host.temporary);
+            self.last_error = file
+                .as_ref()
+                .err()
+                .map(Error::to_string)
+                .unwrap_or_default();
             self.content = file.map_or_else(
                 |error| Content::Failed(report(&error)),
                 |file| Content::Database(Box::new(file)),
@@ -164,6 +181,7 @@ pub(super) unsafe fn open_database(
             host,
             name,
             content,
+            last_error: String::new(),
         }
         .place_in(file);
         if !granted.is_null() {
@@ -184,6 +202,7 @@ pub(super) unsafe fn open_journal(
         host,
         name: ptr::null(),
         content: Content::Journal(Spool::new(&host.temporary)),
+        last_error: String::new(),
     }
     .place_in(file);
     if !granted.is_null() {
@@ -214,6 +233,7 @@ unsafe fn decide(file: *mut RawFile, connection: *mut c_void) {
             host,
             name,
             content: Content::Failed(code),
+            last_error: String::new(),
         }
         .place_in(file);
     }
@@ -256,6 +276,9 @@ unsafe extern "C" fn write(
     let bytes = slice::from_raw_parts(bytes, count as usize);
     with(file, |opened| match &mut opened.content {
         Content::Database(file) => file.write(offset as u64, bytes).map(|()| OK),
+        Content::Journal(spool) if bytes == JOURNAL_MAGIC => {
+            spool.write(offset as u64, &[0; 8]).map(|()| OK)
+        }
         Content::Journal(spool) => spool.write(offset as u64, bytes).map(|()| OK),
         Content::Undecided { .. } | Content::Failed(_) => Ok(IO_ERROR),
     })
@@ -332,7 +355,10 @@ unsafe extern "C" fn control(file: *mut RawFile, operation: c_int, argument: *mu
         }),
         FCNTL_SYNC | FCNTL_COMMIT_PHASE_TWO => with(file, |opened| match &mut opened.content {
             Content::Database(file) if operation == FCNTL_SYNC => file.sync().map(|()| OK),
-            Content::Database(file) => file.end_commit().map(|()| OK),
+            Content::Database(file) => {
+                file.end_commit();
+                Ok(OK)
+            }
             _ => Ok(NOT_FOUND),
         }),
         FCNTL_PRAGMA => with(file, |opened| Ok(pragma(opened, &mut *argument.cast()))),
@@ -346,9 +372,7 @@ unsafe fn pragma(opened: &mut Opened, [answer, name, value]: &mut [*mut c_char; 
         |text: *mut c_char| (!text.is_null()).then(|| CStr::from_ptr(text).to_string_lossy());
     let name = text(*name).unwrap_or_default();
     let own = match &mut opened.content {
-        _ if name.eq_ignore_ascii_case("quorate_error") => {
-            Some(Some(LAST_ERROR.with_borrow(String::clone)))
-        }
+        _ if name.eq_ignore_ascii_case("quorate_error") => Some(Some(opened.last_error.clone())),
         Content::Database(file) => file
             .pragma(&name, text(*value).as_deref())
             .map(|own| own.map(str::to_owned)),

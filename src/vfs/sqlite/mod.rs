@@ -19,10 +19,10 @@ use std::sync::Arc;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::Mutex;
-use crate::vfs::codes::{CANNOT_OPEN, OK};
+use crate::vfs::codes::{CANNOT_OPEN, OK, keeps_lock};
 use crate::vfs::file::skips_sleep;
 use crate::vfs::sqlite::abi::{Api, OPEN_MAIN_DB, OPEN_MAIN_JOURNAL, RawFile, RawVfs};
-use crate::vfs::sqlite::files::{is_beside_database, open_database, open_journal};
+use crate::vfs::sqlite::files::{is_beside_database, open_database, open_journal, report};
 use crate::vfs::sqlite::system::{Host, TemporaryFile};
 
 const NAME: &CStr = c"quorate";
@@ -121,6 +121,9 @@ unsafe extern "C" fn open(
         open_database(host, name, file, flags, granted)
     } else if flags & OPEN_MAIN_JOURNAL != 0 && is_beside_database(name) {
         open_journal(host, file, flags, granted)
+    } else if is_beside_database(name) {
+        // Only with that mode does SQLite open a WAL without shared memory.
+        report(&keeps_lock())
     } else {
         ((*host.system).open)(host.system, name, file, flags, granted)
     }
@@ -151,7 +154,7 @@ unsafe extern "C" fn access(
     }
 }
 
-/// The name of a remote database is no path.
+/// `name` must come from SQLite, with its parameters behind it.
 unsafe extern "C" fn full_path(
     vfs: *mut RawVfs,
     name: *const c_char,
@@ -159,15 +162,22 @@ unsafe extern "C" fn full_path(
     full: *mut c_char,
 ) -> c_int {
     let host = Host::of(vfs);
-    if (host.api.uri_parameter)(name, c"host".as_ptr()).is_null() {
-        return ((*host.system).full_path)(host.system, name, size, full);
+    let (before, behind) = host.affixes(name);
+    let (mut code, mut path) = (OK, CStr::from_ptr(name));
+    if before.is_empty() {
+        code = ((*host.system).full_path)(host.system, name, size, full);
+        // It has another success for a symbolic link.
+        if code & 0xff != OK {
+            return code;
+        }
+        path = CStr::from_ptr(full);
     }
-    let length = CStr::from_ptr(name).count_bytes() + 1;
-    if length > size as usize {
+    let whole = [before.as_bytes(), path.to_bytes(), behind.as_bytes(), b"\0"].concat();
+    if whole.len() > size as usize {
         return CANNOT_OPEN;
     }
-    ptr::copy_nonoverlapping(name, full, length);
-    OK
+    ptr::copy_nonoverlapping(whole.as_ptr(), full.cast(), whole.len());
+    code
 }
 
 unsafe extern "C" fn randomness(vfs: *mut RawVfs, size: c_int, bytes: *mut c_char) -> c_int {

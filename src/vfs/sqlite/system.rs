@@ -1,6 +1,7 @@
 //! What the VFS takes from the SQLite that it is registered with, and from the VFS of that one's system.
 
 use std::ffi::{CStr, c_char, c_int};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ptr;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -27,6 +28,23 @@ impl Host {
         &*(*vfs).data.cast()
     }
 
+    /// Returns what the full path of a database has around its name or its directory.
+    ///
+    /// SQLite shares a cache between equal paths, and puts a super-journal beside the main database. After a crash, the recovery of an
+    /// attached file looks for that, so it needs a place that outlasts a reboot.
+    pub(super) unsafe fn affixes(&self, name: *const c_char) -> (&'static str, String) {
+        let [hosts, database] = [c"host", c"database"].map(|key| {
+            let value = (self.api.uri_parameter)(name, key.as_ptr());
+            value.as_ref().map(|_| CStr::from_ptr(value))
+        });
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((hosts, database));
+        let behind = hosts.or(database).map(|_| format!("#{hash:016x}"));
+        (
+            hosts.map_or("", |_| "/var/tmp/"),
+            behind.unwrap_or_default(),
+        )
+    }
+
     /// `name` is that of a database, as SQLite has passed it.
     pub(super) unsafe fn place(&self, name: *const c_char) -> Result<Place> {
         let text = |text: *const c_char| {
@@ -39,8 +57,12 @@ impl Host {
             .take_while(|key| !key.is_null());
         let parameters =
             keys.map(|key| Ok((text(key)?, text((self.api.uri_parameter)(name, key))?)));
+        let (path, (before, behind)) = (text(name)?, self.affixes(name));
+        let bare = path
+            .strip_prefix(before)
+            .and_then(|rest| rest.strip_suffix(&behind));
         Ok(Place {
-            name: text(name)?,
+            name: bare.unwrap_or(&path).to_owned(),
             parameters: parameters.collect::<Result<_>>()?,
         })
     }
