@@ -92,6 +92,8 @@ pub(super) struct File {
     counter: u32,
     last_id: u64,
     claims_wal: bool,
+    /// Its directory or its cluster does not prove that.
+    must_exist: bool,
 }
 
 fn number_at(page: &Page, offset: usize) -> u32 {
@@ -133,6 +135,7 @@ impl File {
             counter: 0,
             last_id: u64::from_le_bytes(random.expose()),
             claims_wal: false,
+            must_exist: !may_create && place.names_database(),
         })
     }
 
@@ -152,6 +155,14 @@ impl File {
                 .database
                 .begin(RETRY.replace(Retry::None) == Retry::Certain)?;
             let (version, base, pages) = (snapshot.version, snapshot.base, snapshot.pages);
+            if pages == 0 && self.must_exist {
+                self.database.end();
+                let name = self.database.source.config.name();
+                let message = format!(
+                    "the database {name} has never been written; correct its name, or create it with mode=rwc"
+                );
+                return Err(Error::new(ErrorKind::Config, message));
+            }
             // A node that was lost meanwhile counts for the next snapshot too.
             let is_same = |shown: Shown| {
                 shown.losses == self.database.source.losses()
@@ -402,22 +413,18 @@ impl File {
         Ok(())
     }
 
-    /// Answers a pragma in SQLite's place. The inner `None` is an answer without a row.
-    pub(super) fn pragma(
-        &mut self,
-        name: &str,
-        value: Option<&str>,
-    ) -> Option<Option<&'static str>> {
+    /// Answers a pragma in SQLite's place. SQLite also makes the answer the name of its column, so there has to be one.
+    pub(super) fn pragma(&mut self, name: &str, value: Option<&str>) -> Option<&'static str> {
         let is = |wanted: &str| value.is_some_and(|value| value.eq_ignore_ascii_case(wanted));
         match name.to_ascii_lowercase().as_str() {
             // Programs ask for a WAL so that readers and writers do not block each other, and they do not.
             "journal_mode" => {
                 self.claims_wal = is("wal") || (self.claims_wal && value.is_none());
-                self.claims_wal.then_some(Some("wal"))
+                self.claims_wal.then_some("wal")
             }
-            "locking_mode" if is("exclusive") => Some(Some("normal")),
+            "locking_mode" if is("exclusive") => Some("normal"),
             // As for a file with a WAL.
-            "page_size" if value.is_some() => Some(None),
+            "page_size" if value.is_some() && !is("4096") => Some("4096"),
             _ => None,
         }
     }

@@ -64,6 +64,12 @@ impl Place {
             .then(|| Path::new(&self.name))
     }
 
+    pub(super) fn names_database(&self) -> bool {
+        self.parameter("host")
+            .or(self.parameter("database"))
+            .is_some()
+    }
+
     /// Reports whether an ATTACH or a VACUUM INTO means a cluster by it, and no ordinary file.
     pub(super) fn is_surely_ours(&self) -> bool {
         self.parameter("vfs") == Some("quorate") || self.directory().is_none_or(Path::is_dir)
@@ -109,6 +115,13 @@ impl Place {
 
 fn obstacle(path: &Path, may_create: bool) -> Option<String> {
     let shown = path.display();
+    if path
+        .iter()
+        .any(|part| part.as_encoded_bytes().starts_with(b"file:"))
+        && !path.exists()
+    {
+        return Some("SQLite has taken a URI for a path: let it read URIs, as with uri=True in Python or SQLITE_USE_URI=1 in Node.js".to_owned());
+    }
     let names = fs::read_dir(path).and_then(|all| {
         all.map(|entry| Ok(entry?.file_name()))
             .collect::<io::Result<Vec<_>>>()

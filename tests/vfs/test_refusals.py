@@ -37,6 +37,7 @@ def refusal(capfd):
         ("data?immutable=1&", "use mode=ro"),
         ("data?on_connect=PRAGMA foreign_keys = ON&", "is for the driver"),
         ("data?host=nowhere&", "port"),
+        ("file:data%3Fhost=nowhere?", "has taken a URI for a path"),
     ],
 )
 def test_a_wrong_place_is_refused_and_left_alone(refusal, tmp_path, name, cause):
@@ -197,3 +198,19 @@ def test_no_page_stops_a_node_or_touches_another_database(tmp_path, seed):
             nodes.restart(index)
         with connect(nodes.uri("database=other")) as other:
             assert (value(other, "SELECT a FROM t"), value(other, "PRAGMA integrity_check")) == (7, "ok")
+
+
+@pytest.mark.parametrize("mode", ["ro", "rw"])
+def test_a_mistyped_name_is_no_new_database_without_the_mode_for_that(refusal, tmp_path, mode):
+    with Members(tmp_path, 1) as nodes, connect(nodes.uri(f"mode={mode}")) as early:
+        code, message = refusal(nodes.uri(f"mode={mode}"))
+        assert code == "SQLITE_CANTOPEN" and "never been written" in message
+        with connect(nodes.uri()) as db:
+            db.execute("CREATE TABLE t AS SELECT 1")
+        assert value(early, "SELECT * FROM t") == 1
+
+
+@pytest.mark.parametrize(("size", "answer"), [(4096, []), (8192, [("4096",)])])
+def test_a_page_size_is_answered_without_an_error(tmp_path, size, answer):
+    with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db:
+        assert db.execute(f"PRAGMA page_size = {size}").fetchall() == answer

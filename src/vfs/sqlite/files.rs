@@ -372,13 +372,11 @@ unsafe fn pragma(opened: &mut Opened, [answer, name, value]: &mut [*mut c_char; 
         |text: *mut c_char| (!text.is_null()).then(|| CStr::from_ptr(text).to_string_lossy());
     let name = text(*name).unwrap_or_default();
     let own = match &mut opened.content {
-        _ if name.eq_ignore_ascii_case("quorate_error") => Some(Some(opened.last_error.clone())),
-        Content::Database(file) => file
-            .pragma(&name, text(*value).as_deref())
-            .map(|own| own.map(str::to_owned)),
+        _ if name.eq_ignore_ascii_case("quorate_error") => Some(opened.last_error.as_str()),
+        Content::Database(file) => file.pragma(&name, text(*value).as_deref()),
         _ => None,
     };
-    if let Some(Some(own)) = &own {
+    if let Some(own) = own {
         *answer = opened.host.give(own);
     }
     own.map_or(NOT_FOUND, |_| OK)
