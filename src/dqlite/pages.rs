@@ -390,7 +390,7 @@ fn open(
     terms: Terms,
     call: &Call<'_>,
 ) -> Result<[u32; STATEMENTS.len()]> {
-    let id = u64::from(terms.wants_proof) * (WANTS_PROOF << 32) | u64::from(std::process::id());
+    let id = (u64::from(terms.wants_proof) * (WANTS_PROOF << 32)) | u64::from(std::process::id());
     let flags = OPENS_PAGES << 32 | (u64::from(terms.answers_early) * ANSWERS_EARLY);
     channel.request(&Request::Client { id }, call)?;
     if !channel.has_own_engine() {

@@ -139,8 +139,15 @@ impl File {
         })
     }
 
-    pub(super) fn size(&self) -> u64 {
-        u64::from(self.pages) * PAGE_SIZE as u64
+    /// VACUUM INTO asks without a lock, to find out whether its target is new.
+    pub(super) fn size(&mut self) -> Result<u64> {
+        let is_unlocked = self.level == Level::None;
+        self.lock(Level::Shared)?;
+        let size = u64::from(self.pages) * PAGE_SIZE as u64;
+        if is_unlocked {
+            self.unlock(Level::None)?;
+        }
+        Ok(size)
     }
 
     /// Makes SQLite empty its cache when it next begins to read.

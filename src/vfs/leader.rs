@@ -48,7 +48,9 @@ pub(super) struct Leader {
 }
 
 /// The connections that may have an offer, and whether a thread looks at them.
-static OFFERS: PerProcess<Mutex<(Vec<Weak<Mutex<Leader>>>, bool)>> = PerProcess::new();
+type Offers = (Vec<Weak<Mutex<Leader>>>, bool);
+
+static OFFERS: PerProcess<Mutex<Offers>> = PerProcess::new();
 
 impl Leader {
     pub(super) fn new(source: &Arc<Source>) -> Leader {

@@ -194,7 +194,9 @@ def test_half_of_a_statement_is_never_committed(tmp_path):
 
         uri = nodes.uri(good.options("writer"))
         with connect(uri) as db:
-            db.executescript(f"CREATE TABLE t AS {FILL}; CREATE INDEX large ON t (id, zeroblob(500)); CREATE INDEX small ON t (n)")
+            db.executescript(
+                f"CREATE TABLE t AS {FILL}; CREATE INDEX large ON t (id, zeroblob(500)); CREATE INDEX small ON t (n)"
+            )
         with connect(uri) as db:
             db.executescript("BEGIN; INSERT INTO t (id, n) VALUES (5000, 0)")
             restart(bad)

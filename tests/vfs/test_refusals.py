@@ -3,6 +3,8 @@
 import random
 import sqlite3
 import struct
+import subprocess
+import sys
 from contextlib import closing, suppress
 
 import pytest
@@ -214,3 +216,25 @@ def test_a_mistyped_name_is_no_new_database_without_the_mode_for_that(refusal, t
 def test_a_page_size_is_answered_without_an_error(tmp_path, size, answer):
     with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db:
         assert db.execute(f"PRAGMA page_size = {size}").fetchall() == answer
+
+
+def test_vacuum_into_leaves_a_database_alone(tmp_path):
+    target = f"file:{tmp_path}/target?vfs=quorate&node_linger=0"
+    with connect(":memory:") as db, connect(target) as other:
+        other.execute("PRAGMA user_version = 42")
+        with pytest.raises(sqlite3.OperationalError, match="output file already exists"):
+            db.executescript(f"CREATE TABLE t (a); VACUUM INTO '{target}'")
+        assert value(other, "PRAGMA user_version") == 42
+
+
+@pytest.mark.parametrize("name", ["missing/data", "data?mode=ro"])
+def test_as_the_default_it_refuses_a_missing_path_at_the_open(tmp_path, name):
+    program = """
+import os, sqlite3, sys
+loader = sqlite3.connect(":memory:")
+loader.enable_load_extension(True)
+loader.load_extension(os.environ["QUORATE_LIBRARY"], entrypoint="sqlite3_quorate_default_init")
+sqlite3.connect(sys.argv[1], uri=True)
+"""
+    done = subprocess.run([sys.executable, "-c", program, f"file:{tmp_path}/{name}"], capture_output=True, text=True)
+    assert "there is no directory" in done.stderr and "unable to open" in done.stderr

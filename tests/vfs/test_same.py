@@ -108,8 +108,7 @@ def test_files_are_attached_and_copied_in_both_directions(place, tmp_path):
         old.backup(db)
         db.executescript(f"ATTACH '{tmp_path}/old.db' AS old; ATTACH '{tmp_path}/new.db' AS new")
         db.executescript(
-            "BEGIN; CREATE TABLE new.u AS SELECT a FROM old.t; UPDATE old.t SET a = 'seen';"
-            "UPDATE main.t SET a = 'ours'; COMMIT"
+            "BEGIN; CREATE TABLE new.u AS SELECT a FROM old.t; UPDATE old.t SET a = 'seen';UPDATE main.t SET a = 'ours'; COMMIT"
         )
         db.execute(f"VACUUM INTO '{tmp_path}/vacuumed.db'")
         with closing(sqlite3.connect(tmp_path / "copy.db")) as copy:

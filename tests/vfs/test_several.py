@@ -34,7 +34,9 @@ def test_a_failed_commit_leaves_nothing_in_the_cache(nodes, tmp_path, main, has_
                 db.execute("COMMIT")
             cursor.close()
             # A cluster cannot take its commit back, so the transaction must not be run again.
-            assert (failed.value.sqlite_errorcode, rows(db, "m")) == ((517, []) if main == "file" else (OUTCOME_UNKNOWN, [(1,)]))
+            assert (failed.value.sqlite_errorcode, rows(db, "m")) == (
+                (517, []) if main == "file" else (OUTCOME_UNKNOWN, [(1,)])
+            )
             db.execute("INSERT INTO t VALUES (3, 0)")
             assert rows(db, "t") == rows(driver, "t") == [(1, 100), (2, 555), (3, 0)]
 
@@ -46,7 +48,9 @@ def test_an_attached_database_that_keeps_its_lock_loses_no_commit(nodes, tmp_pat
         acknowledged = 0
         for _ in range(4):
             try:
-                db.executescript(f"PRAGMA journal_mode = {journal}; BEGIN; INSERT INTO m VALUES (1); INSERT INTO t (n) VALUES (1)")
+                db.executescript(
+                    f"PRAGMA journal_mode = {journal}; BEGIN; INSERT INTO m VALUES (1); INSERT INTO t (n) VALUES (1)"
+                )
                 db.execute("COMMIT")
                 acknowledged += 1
             except sqlite3.OperationalError:
@@ -58,7 +62,11 @@ def test_an_attached_database_that_keeps_its_lock_loses_no_commit(nodes, tmp_pat
 def test_a_shared_cache_is_that_of_one_database(nodes, tmp_path):
     embedded = f"file:{tmp_path}/data?vfs=quorate&node_linger=0"
     with Members(tmp_path / "others", 1) as others:
-        for first, second in (embedded, f"{embedded}&database=b"), (nodes.uri(), others.uri()), (nodes.uri(), nodes.uri("database=b")):
+        for first, second in (
+            (embedded, f"{embedded}&database=b"),
+            (nodes.uri(), others.uri()),
+            (nodes.uri(), nodes.uri("database=b")),
+        ):
             with connect(f"{first}&cache=shared") as one, connect(f"{second}&cache=shared") as other:
                 one.execute("CREATE TABLE IF NOT EXISTS own (a)")
                 assert rows(other, "sqlite_schema") == []

@@ -169,6 +169,9 @@ pub(super) unsafe fn open_database(
                 &host.temporary,
             )?)),
             false => {
+                if !Path::new(&place.name).exists() {
+                    place.check(flags & OPEN_CREATE != 0)?;
+                }
                 if Path::new(&place.name).is_file()
                     && access(&place.name, Access::WRITE_OK).is_err()
                 {
@@ -302,8 +305,8 @@ extern "C" fn sync(_: *mut RawFile, _: c_int) -> c_int {
 
 unsafe extern "C" fn size(file: *mut RawFile, size: *mut i64) -> c_int {
     with(file, |opened| {
-        *size = match &opened.content {
-            Content::Database(file) => file.size() as i64,
+        *size = match &mut opened.content {
+            Content::Database(file) => file.size()? as i64,
             Content::Journal(spool) => spool.size() as i64,
             Content::Undecided { .. } | Content::Failed(_) => 0,
         };
