@@ -10,7 +10,7 @@
 #define LONG_WAIT (LIMITS_WAIT | WAIT_IS_COARSE | WAIT_MASK)
 #define PUT "SELECT quorate_put_pages(?, ?, ?, ?)"
 /* The words of a view. */
-enum { ENTRY = 2, PAGES, PAGES_AHEAD, AHEAD = 7, RUN, WORDS };
+enum { ENTRY = 2, PAGES, PAGES_AHEAD, AHEAD = 7, NODE_RUN, WORDS };
 
 struct page_client {
 	struct faults faults;
