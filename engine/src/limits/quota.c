@@ -175,7 +175,9 @@ void quorate_quota_end(struct patches *patches)
 uint64_t quorate_quota_features(const struct patches *patches)
 {
 	uint64_t limit = patches->quota.own;
-	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | HAS_QUOTA | patches->quota.entry_limit;
+	/* Until the next look, the limit is that from before quorate_engine_take_all_room. */
+	uint64_t holds = patches->quota.next_look == 0 ? 0 : HAS_QUOTA;
+	return (limit > DATA_LIMIT_MASK ? DATA_LIMIT_MASK : limit & DATA_LIMIT_MASK) | holds | patches->quota.entry_limit;
 }
 
 /* A voter that is down keeps its limit, since it has to hold the data when it is back. */

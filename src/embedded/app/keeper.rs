@@ -407,19 +407,20 @@ impl Run {
         };
         let cluster = self.cluster.within(STEP_TIMEOUT);
         let mut nodes = cluster.nodes().map_err(explain)?;
-        if !nodes.iter().any(|node| node.id == self.task.id) {
-            if let Err(error) = joining.check(&nodes) {
-                // A client keeps the leader that it has found.
-                self.cluster = ClusterClient::start(self.task.client.clone(), DqliteBackend::new)?;
-                self.cluster.cancel.clone_from(&cluster.cancel);
-                return Err(error);
-            }
+        let is_new = !nodes.iter().any(|node| node.id == self.task.id);
+        if is_new && let Err(error) = joining.check(&nodes) {
+            // A client keeps the leader that it has found.
+            self.cluster = ClusterClient::start(self.task.client.clone(), DqliteBackend::new)?;
+            self.cluster.cancel.clone_from(&cluster.cancel);
+            return Err(error);
+        }
+        // The leader keeps the limit that it has last heard, and may promote a member at once.
+        joining.follow_quota(&cluster).map_err(explain)?;
+        if is_new {
             self.learn(&nodes)?;
             self.join(&cluster, &nodes).map_err(explain)?;
             nodes = cluster.nodes()?;
         }
-        // The node is still a spare.
-        joining.follow_quota(&cluster).map_err(explain)?;
         // Roles that are taken for a cluster of two would stay until the leader's next check.
         let expected = joining.initial.as_ref().map_or(0, |list| list.size());
         let limit = Deadline::after(GATHERING.0);
