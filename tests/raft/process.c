@@ -241,6 +241,7 @@ void start(struct machine *machine)
 	/* A process in a sync ends after it. */
 	process->blocked_until = time_of(before);
 	process->patches.node = node;
+	queue_init(&process->patches.views.all);
 	node->raft_io = (struct raft_io){
 		.version = 1, .init = init_io, .start = start_io, .send = send_to_peer, .time = loop_time, .random = random_between
 	};
