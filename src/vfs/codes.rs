@@ -58,8 +58,13 @@ pub(super) fn keeps_lock() -> Error {
 }
 
 pub(super) fn partly_committed(cause: Error) -> Error {
-    (cause.context("only some databases of the transaction were committed"))
+    (cause.context("other databases of the transaction may have committed"))
         .with_outcome(Outcome::Unknown)
+}
+
+/// Reports whether its code tells a program to run the transaction again.
+pub(super) fn invites_retry(error: &Error) -> bool {
+    [BUSY, OLD_SNAPSHOT, ERROR_NOT_LEADER as c_int].contains(&code_of(error))
 }
 
 /// Reports whether the same request may succeed on a new connection.

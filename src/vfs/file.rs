@@ -8,7 +8,7 @@ use ring::rand::{SystemRandom, generate};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::replica::{PAGE_SIZE, Page};
-use crate::vfs::codes::{has_failed, keeps_lock, lost_snapshot, other_format, partly_committed};
+use crate::vfs::codes::{has_failed, invites_retry, keeps_lock, lost_snapshot, other_format, partly_committed};
 use crate::vfs::database::Database;
 use crate::vfs::overlay::Overlay;
 use crate::vfs::place::Place;
@@ -94,6 +94,8 @@ pub(super) struct File {
     claims_wal: bool,
     /// Its directory or its cluster does not prove that.
     must_exist: bool,
+    /// SQLite commits the main database first, and tells nobody. One with a WAL cannot take that back.
+    pub(super) is_attached: bool,
 }
 
 fn number_at(page: &Page, offset: usize) -> u32 {
@@ -136,6 +138,7 @@ impl File {
             last_id: u64::from_le_bytes(random.expose()),
             claims_wal: false,
             must_exist: !may_create && place.names_database(),
+            is_attached: false,
         })
     }
 
@@ -341,9 +344,11 @@ impl File {
             && self.changes.read(1, &mut first)?
             && (was_empty || number_at(&first, COUNTER) != self.counter)
         {
-            true => self.commit().map_err(|error| match HAS_COMMITTED.get() {
-                true => partly_committed(error),
-                false => error,
+            true => self.commit().map_err(|error| {
+                match HAS_COMMITTED.get() || (self.is_attached && invites_retry(&error)) {
+                    true => partly_committed(error),
+                    false => error,
+                }
             }),
             false => Ok(()),
         }

@@ -20,10 +20,10 @@ def rows(db, table):
 
 
 @pytest.mark.parametrize("has_cursor", [False, True])
-@pytest.mark.parametrize("main", ["file", "cluster"])
+@pytest.mark.parametrize("main", ["DELETE", "WAL", "cluster"])
 def test_a_failed_commit_leaves_nothing_in_the_cache(nodes, tmp_path, main, has_cursor):
-    with connect(f"file:{tmp_path}/plain.db" if main == "file" else nodes.uri("database=first")) as db:
-        db.executescript(f"CREATE TABLE m (a); ATTACH '{nodes.uri()}' AS second")
+    with connect(f"file:{tmp_path}/plain.db" if main != "cluster" else nodes.uri("database=first")) as db:
+        db.executescript(f"PRAGMA journal_mode = {main}; CREATE TABLE m (a); ATTACH '{nodes.uri()}' AS second")
         db.executescript("BEGIN; INSERT INTO m VALUES (1); UPDATE t SET n = 0 WHERE id = 1")
         cursor = db.execute("SELECT * FROM t" if has_cursor else "SELECT 1")
         nodes.kill(0)
@@ -33,10 +33,8 @@ def test_a_failed_commit_leaves_nothing_in_the_cache(nodes, tmp_path, main, has_
             with pytest.raises(sqlite3.OperationalError) as failed:
                 db.execute("COMMIT")
             cursor.close()
-            # A cluster cannot take its commit back, so the transaction must not be run again.
-            assert (failed.value.sqlite_errorcode, rows(db, "m")) == (
-                (517, []) if main == "file" else (OUTCOME_UNKNOWN, [(1,)])
-            )
+            # A cluster and a WAL cannot take their commits back, so the transaction must not be run again.
+            assert (failed.value.sqlite_errorcode, rows(db, "m")) == (OUTCOME_UNKNOWN, [] if main == "DELETE" else [(1,)])
             db.execute("INSERT INTO t VALUES (3, 0)")
             assert rows(db, "t") == rows(driver, "t") == [(1, 100), (2, 555), (3, 0)]
 

@@ -218,10 +218,14 @@ pub(super) unsafe fn open_journal(
 unsafe fn decide(file: *mut RawFile, connection: *mut c_void) {
     let opened = &mut **(*file.cast::<Handle>()).opened;
     let (host, name) = (opened.host, opened.name);
+    let is_main = (host.api.db_filename)(connection, c"main".as_ptr()) == name;
+    if let Content::Database(file) = &mut opened.content {
+        file.is_attached = !is_main;
+    }
     let Content::Undecided { flags, .. } = opened.content else {
         return;
     };
-    if (host.api.db_filename)(connection, c"main".as_ptr()) == name {
+    if is_main {
         return opened.decide_on_cluster();
     }
     close(file);
