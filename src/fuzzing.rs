@@ -227,6 +227,11 @@ pub fn host_message(data: &[u8]) {
     crate::embedded::host::read_and_write(data);
 }
 
+/// Reads bytes as the state of a database that a leader sends to the VFS.
+pub fn view(data: &[u8]) {
+    crate::dqlite::pages::read_view(data);
+}
+
 /// Reads bytes as a file of an archive, and as the log that a leader sends to an archiver.
 pub fn archive(data: &[u8]) {
     crate::dqlite::copies::archive::read_as_any_part(data);

@@ -85,6 +85,7 @@ targets!(
     sql_functions,
     statements,
     topology,
+    view,
 );
 
 #[test]
