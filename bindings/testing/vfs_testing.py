@@ -43,6 +43,7 @@ class Connection:
 
     def __init__(self, url: str, busy_timeout: float) -> None:
         load()
+        self.url = url
         self.db = sqlite3.connect(uri_of(url), timeout=busy_timeout, uri=True, autocommit=True, check_same_thread=False)
 
     def execute(self, sql: str, parameters: Sequence[object] = ()) -> list[Any]:

@@ -15,6 +15,7 @@ import random
 import select
 import sys
 import time
+import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, NamedTuple
@@ -36,6 +37,8 @@ WRITE = "INSERT INTO debit VALUES (?, ?, zeroblob(200))"
 # In seconds, on average.
 PAUSES = {"write": 0.05, "read": 0.002, "stale": 0.002, "transact": 0.02}
 AFTER_FAILURE = 0.2
+# The share of the transactions of the VFS amid which a process forks.
+FORKS = 0.05
 SQLITE_BUSY = 5
 # In seconds: how long a read may wait to be written to the journal.
 LONGEST_RUN = 0.1
@@ -46,6 +49,8 @@ class Link(NamedTuple):
     local_reads: Callable[[], int]
     # That of a read which is not counted as local.
     suffix: str
+    # The connection that a forked child inherits.
+    vfs: vfs_testing.Connection | None = None
 
 
 class Client:
@@ -54,7 +59,7 @@ class Client:
         self.chance, self.numbers = random.Random(name), itertools.count()
         self.result: tuple[int, list[str]] | None = None
         self.last: list[object] | None = None
-        self.noted = 0.0
+        self.noted, self.child = 0.0, 0
 
     def note(self, *fields: object) -> None:
         # In one piece, because all clients append to the same file, and may be killed.
@@ -82,6 +87,30 @@ class Client:
         with self.writing(begin // KEY_TIME, begin) as value:
             link.execute(WRITE, (begin // KEY_TIME, value))
 
+    def fork(self, link: Link) -> None:
+        """Now and then, start a child that closes the open transaction of its parent, and reads and writes by itself."""
+        if self.child and os.waitpid(self.child, os.WNOHANG)[0]:
+            self.child = 0
+        if link.vfs is None or self.child or self.chance.random() > FORKS:
+            return
+        name = f"{self.name}-child{next(self.numbers)}"
+        self.child = os.fork()
+        if self.child:
+            return
+        try:
+            link.vfs.db.close()
+            child = Client(name, "read", self.journal)
+            own = Link(vfs_testing.Connection(link.vfs.url, busy_timeout=1).execute, lambda: 0, "forked")
+            child.read(own)
+            child.write(own)
+        except vfs_testing.Error as error:
+            print(f"{name}: {error}", file=sys.stderr)
+        except BaseException:
+            traceback.print_exc()
+            self.note("fork", 0, [], "crashed", 0, 0)
+        finally:
+            os._exit(0)
+
     def transact(self, link: Link) -> None:
         """Read a set several times, and perhaps add to it. Each read must return what the first has, and the own write."""
         begin = time.monotonic_ns()
@@ -100,6 +129,7 @@ class Client:
         writes = self.chance.random() < 0.3
         link.execute(start, ())
         snapshot = read(None)
+        self.fork(link)
         for _ in range(self.chance.randint(2, 5)):
             if not writes and start != "BEGIN IMMEDIATE":
                 # Others commit meanwhile. The longest pause outlasts a lease.
@@ -110,6 +140,7 @@ class Client:
             return
         with self.writing(key, begin, len(snapshot)) as value:
             link.execute(WRITE, (key, value))
+            self.fork(link)
             for _ in range(2):
                 read([*snapshot, value], has_written=True)
             link.execute("COMMIT", ())
@@ -163,7 +194,7 @@ def main() -> None:
         print(flush=True)
         while not select.select([sys.stdin], [], [], AFTER_FAILURE)[0]:
             try:
-                return client.work(Link(vfs.execute, lambda: 0, "vfs")) if vfs else work_on_pool(client, pool)
+                return client.work(Link(vfs.execute, lambda: 0, "vfs", vfs)) if vfs else work_on_pool(client, pool)
             except (quorate.Error, vfs_testing.Error) as error:
                 print(f"{name}: {error}", file=sys.stderr)
                 # As in SQLite, a transaction that has read is refused a write beside another one, or after it.

@@ -46,7 +46,7 @@ CHANGES = [
 LEAVE_A_NODE_BEHIND = {"kill a node", "stop the leader", "stop a follower", "cut off the leader", "cut off a follower"}
 # The calls of each kind that a run needs, for its verdict to say something about them.
 FEWEST = {"write": 1, "write after reads": 5, "read-local": 1, "stale-local": 1, "before-write-local": 20, "large-local": 5}
-FEWEST |= {"read-vfs": 1, "stale-vfs": 1, "before-write-vfs": 20, "after-write-vfs": 5}
+FEWEST |= {"read-vfs": 1, "stale-vfs": 1, "before-write-vfs": 20, "after-write-vfs": 5, "read-forked": 3}
 
 
 def stale_faults(calls: Sequence[Call]) -> Iterator[str]:
@@ -70,6 +70,12 @@ def stale_faults(calls: Sequence[Call]) -> Iterator[str]:
         seen[read.client, read.key] = found
 
 
+def kill(client: subprocess.Popen[bytes]) -> None:
+    """End a client and the children that it has forked. The host of its node is in another group."""
+    os.killpg(client.pid, signal.SIGKILL)
+    client.communicate()
+
+
 class Campaign:
     def __init__(self, network: Network, folder: Path, machines: int, seed: int) -> None:
         self.network, self.folder, self.machines, self.chance = network, folder, machines, random.Random(seed)
@@ -91,7 +97,7 @@ class Campaign:
         command = [*self.network.prefix(machine), sys.executable, str(CLIENT), name, kind.split()[-1], url]
         command.append(str(self.folder / "journal"))
         with (self.folder / "errors").open("ab") as errors:
-            client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
+            client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, process_group=0)
         self.clients[machine, kind] = client
         if client.stdout is None or not client.stdout.readline():
             raise SystemExit(f"a client has not opened {url}: see {self.folder}/errors")
@@ -122,8 +128,7 @@ class Campaign:
             cluster.transfer(next(node.id for node in cluster.nodes() if node.address == self.address(other)))
         elif name == "kill a reader":
             for kind in ("read", "transact", "vfs transact"):
-                self.clients[leader, kind].kill()
-                self.clients[leader, kind].communicate()
+                kill(self.clients[leader, kind])
                 self.start(leader, kind)
         elif name == "stop a reader":
             # Not the one with transactions, which may hold the write lock.
@@ -170,16 +175,13 @@ class Campaign:
     def stored(self) -> list[str]:
         """End the clients that write, and return all values. The others keep the nodes running."""
         for place in [place for place in self.clients if place[1] != "read"]:
-            client = self.clients.pop(place)
-            client.kill()
-            client.communicate()
+            kill(self.clients.pop(place))
         with quorate.Pool(f"{self.url}&consistency=linearizable") as pool:
             return [value for (value,) in pool.query("SELECT value FROM debit", timeout=30)]
 
     def end(self) -> None:
         for client in self.clients.values():
-            client.kill()
-            client.communicate()
+            kill(client)
         for machine in range(self.machines):
             self.signal_node(machine, signal.SIGKILL)
 
@@ -196,6 +198,7 @@ def judge(folder: Path, stored: Sequence[str]) -> Counter[str]:
     failures = Counter(stale_faults(calls))
     failures.update("a part of a commit" for call in calls if call.outcome == "torn")
     failures.update("a transaction has left its snapshot" for call in calls if call.outcome == "unrepeatable")
+    failures.update("a forked child has crashed" for call in calls if call.outcome == "crashed")
     failures.update(f"too few calls of the kind {kind}" for kind, fewest in FEWEST.items() if kinds[kind] < fewest)
     # A transaction's first read stands for the others, which are equal to it and end later.
     current = [call for call in calls if not call.kind.startswith("stale") and call.form != "repeated"]
