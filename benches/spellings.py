@@ -16,7 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import quorate.sqlite3
+import quorate
 import workloads as w
 
 Operation = Callable[[Any, int], object]
@@ -43,7 +43,7 @@ def by_literal(db: Any, n: int) -> object:
 
 def as_rows(db: Any, sql: str) -> object:
     cursor = db.cursor()
-    cursor.row_factory = (sqlite3 if isinstance(db, sqlite3.Connection) else quorate.sqlite3).Row
+    cursor.row_factory = (sqlite3 if isinstance(db, sqlite3.Connection) else quorate).Row
     return sum(row["amount"] for row in cursor.execute(sql))
 
 

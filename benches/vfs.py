@@ -25,7 +25,7 @@ ROOT = Path(__file__).resolve().parents[1]
 PREFIX = Path(os.environ.get("PREFIX", ROOT / "target/prefix"))
 os.environ["QUORATE_LIBRARY"] = f"{PREFIX}/lib/libquorate.so"
 sys.path[:0] = [str(ROOT / "bindings/python/src"), str(ROOT / "bindings/testing")]
-import quorate.sqlite3  # noqa: E402
+import quorate  # noqa: E402
 import vfs_testing  # noqa: E402
 from dqlite_testing import Node  # noqa: E402
 
@@ -34,7 +34,7 @@ ADDRESS, ROWS, SECONDS, ROUNDS, READS = "127.77.8.3:9600", 10_000, 2, 3, 5_000
 
 def connect(name: str) -> Any:
     if name.startswith("dqlite:"):
-        return quorate.sqlite3.connect(name, timeout=60, isolation_level=None)
+        return quorate.connect(name, autocommit=True, busy_timeout="60s")
     vfs_testing.load()
     db = sqlite3.connect(name, timeout=60, uri=True, isolation_level=None)
     db.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL")

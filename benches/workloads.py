@@ -3,15 +3,13 @@
     make bench-workloads [WORKLOADS='NAME...']
 
 Prints `name ours peer ratio` for each workload, or for those whose names contain an argument. `ours` is quorate.sqlite3, or
-quorate.connect if the name ends in `/native`, or sqlite3 on the VFS for `/vfs`.
-Times are microseconds for one operation, and sizes KiB. The sides take turns,
+quorate.connect if the name ends in `/native`. Times are microseconds for one operation, and sizes KiB. The sides take turns,
 and a ratio is the median of the rounds' ratios. The run fails if the sides' results differ. The databases are under TMPDIR,
 which should be on a disk.
 """
 
 from __future__ import annotations
 
-import os
 import random
 import sqlite3
 import subprocess
@@ -32,7 +30,7 @@ from urllib.parse import quote
 import quorate
 import quorate.sqlite3
 
-Driver = Literal["peer", "module", "native", "vfs"]
+Driver = Literal["peer", "module", "native"]
 CUSTOMERS, ITEMS, EVENTS, NOTES = 1_000, 1_000, 100_000, 5_000
 MEGABYTE = random.Random(0).randbytes(1_000_000)
 SCHEMA = (
@@ -86,12 +84,10 @@ class Side:
                 db.execute("PRAGMA journal_mode = WAL")
             db.execute("PRAGMA synchronous = FULL")
             return db
-        if self.driver == "vfs":
-            uri = name if is_memory else f"file:{quote(str(self.folder / name))}?vfs=quorate&{options.removeprefix('?')}"
-            return sqlite3.connect(uri, uri=True, isolation_level=None)
-        url = name if is_memory else f"dqlite://{quote(str(self.folder / name))}/main{options}"
+        path = quote(str(self.folder / name))
         if self.driver == "module":
-            return quorate.sqlite3.connect(url, isolation_level=None)
+            return quorate.sqlite3.connect(name if is_memory else f"file:{path}{options}", uri=True, isolation_level=None)
+        url = name if is_memory else f"dqlite://{path}/main{options}"
         return quorate.connect(url, autocommit=True)
 
     @cached_property
@@ -115,7 +111,7 @@ class Side:
         """A second connection, because a function adds work to each statement of its connection."""
         _ = self.shop
         db = self.cleanup.enter_context(closing(self.connect("shop")))
-        assert isinstance(db, (sqlite3.Connection, quorate.sqlite3.Connection))
+        assert isinstance(db, sqlite3.Connection)
         db.create_function("checksum", 1, lambda text: zlib.crc32(text.encode()), deterministic=True)
         return db
 
@@ -330,7 +326,7 @@ def resident(database: Path) -> int:
     pages = 0
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
-            if bytes(database) in (process / "cmdline").read_bytes().split(b"\0"):
+            if any(word.startswith(bytes(database)) for word in (process / "cmdline").read_bytes().split(b"\0")):
                 pages += int((process / "statm").read_text().split()[1])
     return pages * PAGESIZE // 1024
 
@@ -354,10 +350,7 @@ def main(wanted: Sequence[str]) -> None:
     def is_wanted(name: str) -> bool:
         return not wanted or any(word in name for word in wanted)
 
-    drivers: tuple[Driver, ...] = ("peer", "module", "native", "vfs")
-    with closing(sqlite3.connect(":memory:")) as loader:
-        loader.enable_load_extension(True)
-        loader.load_extension(os.environ["QUORATE_LIBRARY"])
+    drivers: tuple[Driver, ...] = ("peer", "module", "native")
     with tempfile.TemporaryDirectory() as top, ExitStack() as cleanup:
         sides = [Side(driver, Path(top, driver), cleanup) for driver in drivers]
         for side in sides:
@@ -368,7 +361,6 @@ def main(wanted: Sequence[str]) -> None:
         ratios = [measure(workload, sides) for workload in WORKLOADS if is_wanted(workload.name)]
         if not wanted:
             print(f"{'geometric-mean':<68}{geometric_mean(one['module'] for one in ratios):>10.2f}", flush=True)
-            print(f"{'geometric-mean/vfs':<68}{geometric_mean(one['vfs'] for one in ratios):>10.2f}", flush=True)
         if is_wanted(FROM_A_LIST.name):
             measure(FROM_A_LIST, sides)
         if is_wanted(UNDER_GEVENT.name):

@@ -251,7 +251,7 @@ static int start(const struct event *event, bool is_open, const char *process)
     int ends[2], id = getpid(), port = 9300 + cells++;
     char folder[] = "life-XXXXXX";
     int length = snprintf(place, sizeof place, "dqlite://./data/app?node_process=%s", process);
-    if (event->has_port) sprintf(place + length, "&address=127.%d.%d.%d:%d", 1 + (id >> 16), id >> 8 & 255, id & 255, port);
+    if (event->has_port) sprintf(place + length, "&node_linger=0&address=127.%d.%d.%d:%d", 1 + (id >> 16), id >> 8 & 255, id & 255, port);
     CHECK(pipe(ends) == 0);
     if (fork() == 0) {
         CHECK(mkdtemp(folder) && chdir(folder) == 0 && dup2(ends[1], VERDICT) == VERDICT);

@@ -93,9 +93,6 @@ for name in symbols:
         if name == "quorate_cancel_wait":
             # It returns when the handle is fired, and the other calls need one that is not.
             return "valid->fired"
-        if bare == "quorate_mailbox":
-            # Only a node that calls a function of Python makes one.
-            return "NULL"
         if bare in HANDLES and type_name.count("*") == 0:
             return f"valid->{bare[len('quorate_'):]}"
         if own == "tables":

@@ -168,10 +168,9 @@ static quorate_many many;
 
 static quorate_status write_sets(const char *pickle, size_t length)
 {
-    bool is_applied = false;
     many = (quorate_many){0};
     return quorate_session_write(connection, TEXT("INSERT INTO pickled VALUES (?, ?)"), (const uint8_t *)pickle, length, NULL, &many,
-                                 QUORATE_BEGIN_NEVER, false, DEFAULT, &is_applied, &error);
+                                 QUORATE_BEGIN_NEVER, DEFAULT, &error);
 }
 
 #define EXEC(want, pickle) EXPECT(want, write_sets(pickle, sizeof pickle - 1))

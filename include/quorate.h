@@ -162,11 +162,6 @@ struct ArrowArrayStream {
 
 
 /**
- * The bytes of a mailbox.
- */
-#define QUORATE_MAILBOX_SIZE 16376
-
-/**
  * The timeout that the pool is configured with: the option `timeout`, 30 seconds unless set.
  */
 #define QUORATE_TIMEOUT_DEFAULT -1
@@ -897,17 +892,9 @@ enum quorate_step
      */
     QUORATE_STEP_COMMIT = 3,
     /**
-     * The same, but keeps the transaction if SQLite refuses and keeps it, as for a deferred foreign key.
-     */
-    QUORATE_STEP_COMMIT_OR_KEEP = 4,
-    /**
      * Rolls back the transaction, if there is one.
      */
     QUORATE_STEP_ROLL_BACK = 5,
-    /**
-     * Rolls back a transaction that a call has begun, or answers false if it may have written.
-     */
-    QUORATE_STEP_ROLL_BACK_UNWRITTEN = 6,
     /**
      * Rolls back, and answers as `quorate_connection_can_roll_back` would have.
      */
@@ -960,14 +947,6 @@ enum quorate_step
      * Returns the error of unread rows that has aborted the transaction, as its next statement would.
      */
     QUORATE_STEP_REPORT_ROWS = 19,
-    /**
-     * Rolls back a transaction that SQLite has undone after an error, or answers false.
-     */
-    QUORATE_STEP_ROLL_BACK_UNDONE = 20,
-    /**
-     * The same after an interrupted write, for any transaction in which a call has failed.
-     */
-    QUORATE_STEP_ROLL_BACK_INTERRUPTED = 21,
 };
 #ifndef __cplusplus
 #if __STDC_VERSION__ >= 202311L
@@ -1090,11 +1069,6 @@ typedef struct quorate_endpoints quorate_endpoints;
  * An error: what went wrong, what became of the statement, and which server reported it.
  */
 typedef struct quorate_error quorate_error;
-
-/**
- * The program's side of a mailbox.
- */
-typedef struct quorate_mailbox quorate_mailbox;
 
 /**
  * A running node.
@@ -1743,10 +1717,6 @@ typedef struct quorate_session_state {
      * The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
      */
     uint64_t transaction;
-    /**
-     * The part of `total_changes()` that is of writes which were tried and undone.
-     */
-    int64_t undone_changes;
     /**
      * As `quorate_connection_in_transaction`.
      */
@@ -2401,8 +2371,7 @@ quorate_status quorate_config_new(const char *url,
  * - `group_commit` (default pool): which concurrent writes the driver puts into one commit, on a server that shares none itself: `pool` those made directly on the pool, `on` also those on checked-out connections, such as those of database/sql, `off` none. See docs/old-servers.md
  * - `max_staleness` (default 0s): lets a pool on a follower read its own replica if that is no further behind the leader than this; 0 is off. It needs an embedded database or an app, and excludes `consistency=linearizable`
  * - `rewrite` (default on): whether statements are rewritten so that times and decimal numbers compare by their values; `off` sends SQL as it is written. See docs/types.md
- * - `sqlite_values` (default off): whether values are sent as by SQLite's other drivers: a time with its own offset and not in UTC, and a string of digits also to a column that rounds it. `quorate.sqlite3`, Django and the replacement for go-dqlite set it
- * - `read_ahead` (default off): whether `executemany` of Python's `quorate.sqlite3` may take rows from an iterator before the earlier ones have run
+ * - `sqlite_values` (default off): whether values are sent as by SQLite's other drivers: a time with its own offset and not in UTC, and a string of digits also to a column that rounds it. The replacement for go-dqlite sets it
  * - `convert_types` (default on): whether values in columns declared BOOLEAN, DATE, DATETIME or TIMESTAMP are returned as booleans and timestamps; `off` returns the integers and strings that are stored
  * - `early_answers` (default off): whether the statements of a write transaction may show commits that are not durable yet, so that concurrent transactions share their commits. Its COMMIT waits for them. See docs/dqlite.md
  * - `max_message` (default 4294967295): the largest response that is accepted, in bytes
@@ -2412,7 +2381,7 @@ quorate_status quorate_config_new(const char *url,
  * - `address`: `host:port` at which other nodes reach the node of an embedded database; it is saved in the data directory
  * - `join`: the nodes whose cluster an embedded database joins, separated by commas; used until it has joined
  * - `node_process` (default auto): where the node of an embedded database runs: `separate` in a process of its own, or the open fails; `caller` in this process; `auto` in a process of its own if the `quorate` executable is found
- * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process opens and closes it repeatedly; 0 always stops it
+ * - `node_linger` (default 2s): how long the node of an embedded database keeps running after its last user has closed it, if that process opens and closes it repeatedly. One with an `address` runs until that process ends. 0 always stops it
  * - `attempt_timeout` (default 15s): how long one node may take to name the leader
  * - `probe_limit` (default 10): how many nodes are asked at once
  * - `probe_delay` (default 250ms): the longest that the last known leader may take before other nodes are asked too
@@ -4384,9 +4353,6 @@ quorate_status quorate_session_query_local(const struct quorate_connection *conn
  * of a list of tuples, whose values are None, bool, int, float, str or bytes. `begin` is a `quorate_begin`. `batch` and `cancel`
  * may be NULL.
  *
- * With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
- * `out_applied` is false and there is no error: run them one by one.
- *
  * Since 0.5.0.
  */
 quorate_status quorate_session_write(const struct quorate_connection *connection,
@@ -4397,10 +4363,8 @@ quorate_status quorate_session_write(const struct quorate_connection *connection
                                      const struct quorate_batch *batch,
                                      struct quorate_many *many,
                                      int32_t begin,
-                                     bool is_attempt,
                                      int64_t timeout_ms,
                                      const struct quorate_cancel *cancel,
-                                     bool *out_applied,
                                      struct quorate_error **out_error);
 
 /**
@@ -4814,55 +4778,6 @@ quorate_status quorate_pending_finish(const struct quorate_pending *pending,
  * Since 0.3.0.
  */
 void quorate_pending_free(struct quorate_pending *pending);
-
-/* =========
- * Mailboxes
- * =========
- *
- * These functions are for the Python package. The node of an embedded database calls its user-defined functions over a
- * socket, and those that follow each other quickly through a mailbox in shared memory. One thread at a time may use a
- * mailbox.
- */
-
-/**
- * Maps the file that a node has sent, which the caller closes. Returns NULL if that is not possible. All calls then take
- * the socket.
- *
- * Since 0.4.0.
- */
-struct quorate_mailbox *quorate_mailbox_open(int32_t descriptor);
-
-/**
- * Returns the bytes that have each call, and get its answer. They belong to the mailbox. Returns NULL for NULL.
- *
- * Since 0.4.0.
- */
-void *quorate_mailbox_bytes(const struct quorate_mailbox *mailbox);
-
-/**
- * Must precede each answer by the socket, which `quorate_mailbox_next` must follow. `cancel` is the handle of the
- * statement, and may be NULL. Does nothing for NULL.
- *
- * Since 0.4.0.
- */
-void quorate_mailbox_listen(const struct quorate_mailbox *mailbox,
-                            const struct quorate_cancel *cancel);
-
-/**
- * Hands over the answer to the last call of the mailbox, and waits up to 2 ms for another. Returns 1 if the bytes have
- * one, and 0 if the next will take the socket. Returns -1 for NULL, and if the statement is cancelled: nothing was
- * handed over then, and the caller must close the socket.
- *
- * Since 0.4.0.
- */
-int32_t quorate_mailbox_next(const struct quorate_mailbox *mailbox);
-
-/**
- * Frees a mailbox. NULL is allowed.
- *
- * Since 0.4.0.
- */
-void quorate_mailbox_free(struct quorate_mailbox *mailbox);
 
 /* ====
  * COPY
@@ -6141,6 +6056,14 @@ quorate_status quorate_vfs_register(quorate_sqlite_function vfs_find,
                                     quorate_sqlite_function allocate,
                                     bool as_default,
                                     struct quorate_error **out_error);
+
+/**
+ * Returns the error with which the VFS has last refused to open a database on this thread, and forgets it. SQLite only says "unable to
+ * open database file". Returns `QUORATE_STATUS_OK` if there is none.
+ *
+ * Since 0.7.0.
+ */
+quorate_status quorate_vfs_last_error(struct quorate_error **out_error);
 
 /* =======
  * Version

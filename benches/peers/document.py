@@ -116,8 +116,6 @@ def whole_programs(_: Path, __: bool) -> str:
         name, *microseconds, ratio = line.split()
         if name.endswith("/native"):
             cells.append((WORKLOADS[name.removesuffix("/native")], "ratio with `quorate.connect`", ratio))
-        elif name.endswith("/vfs"):
-            cells.append((WORKLOADS[name.removesuffix("/vfs")], "ratio with the VFS", ratio))
         elif not name.endswith("-kib"):
             times = [embedded.duration(float(time) * 1e3) for time in microseconds]
             cells += [(WORKLOADS[name], column, time) for column, time in zip(["`quorate.sqlite3`", "sqlite3"], times)]

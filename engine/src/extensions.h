@@ -250,9 +250,6 @@
 /* A bit in the number of columns of ROWS. Their names are followed by their declared types, of which a missing one is empty. */
 #define HAS_DECLARED_TYPES 0x100000000
 
-/* The bytes of a call of a program's function, or of its answer, that fit a mailbox (mailbox.c). */
-#define MAILBOX_SIZE 16376
-
 /* The memory that a client shares for a statement that it repeats (repeats.c). It has the size of an answer, a word that the node sets
  * once, the answer, a state, an unused word, and a request. The words have 32 bits. Each side polls a cache line of its own. */
 #define REPEATS_SIZE 16384

@@ -3,7 +3,6 @@
 #include "chores.h"
 #include "raft/raft.h"
 #include "readers/readers.h"
-#include "requests/blobs.h"
 #include "requests/requests.h"
 #include "requests/threads.h"
 #include "storage/storage.h"
@@ -230,7 +229,6 @@ static void free_client(void *argument)
 		client->patches->client_count--;
 	}
 	quorate_parking_end(client);
-	quorate_callbacks_end(client);
 	quorate_repeats_end(&client->repeats);
 	quorate_memory_end(client);
 	free(client->request.error.long_message);
@@ -286,9 +284,6 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 	client->db = leader->conn;
 	client->patches = patches;
 	patches->client_count++;
-	quorate_callbacks_begin(client, leader->conn);
-	quorate_blobs_begin(leader->conn);
-	quorate_blob_rows_begin(leader->conn);
 	quorate_trees_begin(leader->conn);
 	for (int count = 1; count <= 2; count++) {
 		sqlite3_create_function(leader->conn, "quorate_set_rowid", count, SQLITE_UTF8 | SQLITE_DIRECTONLY, NULL, set_row_id, NULL,

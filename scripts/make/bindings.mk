@@ -61,7 +61,7 @@ python-bench: build
 # What Python programs do, beside sqlite3. WORKLOADS has parts of the names to run.
 bench-workloads: build
 	@scripts/install-deps.sh python
-	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(PYTHON) $(if $(filter spellings,$(WORKLOADS)),benches/spellings.py,benches/workloads.py $(WORKLOADS))
+	QUORATE_LIBRARY=$(CURDIR)/target/$(CARGO_PROFILE)/libquorate.so QUORATE_PROGRAM=$(CURDIR)/target/$(CARGO_PROFILE)/quorate $(PYTHON) $(if $(filter spellings everyday,$(WORKLOADS)),benches/$(WORKLOADS).py,benches/workloads.py $(WORKLOADS))
 
 wheel: wheel-tools build
 	sh bindings/python/tools/wheel.sh '$(STAGE)/libquorate.so' '$(STAGE)/quorate'

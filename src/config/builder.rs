@@ -97,7 +97,6 @@ setters! {
     max_staleness: Duration,
     rewrite: bool,
     sqlite_values: bool,
-    read_ahead: bool,
     convert_types: bool,
     early_answers: bool,
     max_message: u32,

@@ -29,8 +29,6 @@ pub(crate) struct DqliteConfig {
     pub(crate) max_staleness: Option<Duration>,
     pub(crate) rewrite: bool,
     pub(crate) sqlite_values: bool,
-    /// Only Python looks at it.
-    pub(crate) read_ahead: bool,
     pub(crate) convert_types: bool,
     pub(crate) early_answers: bool,
     pub(crate) max_message: u32,
@@ -115,7 +113,6 @@ impl fmt::Debug for DqliteConfig {
             .field("max_staleness", &self.max_staleness)
             .field("rewrite", &self.rewrite)
             .field("sqlite_values", &self.sqlite_values)
-            .field("read_ahead", &self.read_ahead)
             .field("convert_types", &self.convert_types)
             .field("early_answers", &self.early_answers)
             .field("max_message", &self.max_message)
@@ -223,7 +220,6 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     field!("max_staleness", dqlite.max_staleness, limit),
     field!("rewrite", dqlite.rewrite, switch),
     field!("sqlite_values", dqlite.sqlite_values, switch),
-    field!("read_ahead", dqlite.read_ahead, switch),
     field!("convert_types", dqlite.convert_types, switch),
     field!("early_answers", dqlite.early_answers, switch),
     field!("max_message", dqlite.max_message, message_size),

@@ -265,7 +265,6 @@ impl Config {
                 max_staleness: None,
                 rewrite: true,
                 sqlite_values: false,
-                read_ahead: false,
                 convert_types: true,
                 early_answers: false,
                 // The server has accepted each row that it sends, and a declared length allocates no memory.
@@ -487,6 +486,15 @@ impl Config {
     /// Returns the data directory of `dqlite:///directory/database`, or `None` for any other connection string.
     pub fn directory(&self) -> Option<&std::path::Path> {
         self.dqlite.directory.as_deref().map(std::path::Path::new)
+    }
+
+    /// Returns a copy with another path for its data directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_directory(&self, path: &std::path::Path) -> Config {
+        let mut config = self.clone();
+        config.dqlite.directory = Some(path.to_string_lossy().into_owned());
+        config
     }
 
     /// Returns the deadline of a call that starts now and has no deadline of its own.

@@ -12,6 +12,7 @@ pub(crate) fn removed(name: &str) -> Option<Error> {
         "compatibility" => {
             "leave it out, after the steps for it under \"Upgrading\" in CHANGELOG.md; without those, a program may miss its rows"
         }
+        "read_ahead" => "leave it out; quorate.sqlite3 runs each row at SQLite's speed",
         "library" => ONE_ENGINE,
         "disk_mode" => "use storage=disk, with which the directory opens as it is",
         "role_management" | "target_voters" | "target_standbys" => {

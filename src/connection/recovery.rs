@@ -109,7 +109,6 @@ pub(super) struct Resting {
     pub(super) is_patient: bool,
     /// Whether it follows `PRAGMA data_version` or `total_changes()`, which begin anew on the next session.
     pub(super) has_history: bool,
-    pub(super) has_called: bool,
 }
 
 impl RecoveringSession {

@@ -17,13 +17,9 @@ impl RecoveringSession {
         let Some(seat) = self.lease.as_ref().and_then(|lease| lease.peek()?.seat()) else {
             return;
         };
-        // Python's sqlite3 module may begin with the total, whether or not the program wants it.
-        let (sql, is_later) = (
-            sql.to_ascii_lowercase(),
-            std::mem::replace(&mut self.resting.has_called, true),
-        );
+        let sql = sql.to_ascii_lowercase();
         self.resting.has_history |= sql.contains("data_version")
-            || is_later && sql.contains("total_changes") && !sql.starts_with(OWN_COUNTERS);
+            || sql.contains("total_changes") && !sql.starts_with(OWN_COUNTERS);
         let is_kept = match self.resting.is_patient {
             true => seat.wake(),
             false => seat.wake_for(call),

@@ -16,8 +16,6 @@ use crate::value::ValueRef;
 use crate::value::params::{BatchItem, ParamsRef};
 
 const QUERY_ONLY: &str = "query_only";
-/// With this statement, Python's sqlite3 module says that the session has functions of the program. Only it can define them again.
-const CALLBACKS: &str = "PRAGMA quorate_callbacks = 1";
 const NO_PARAMS: ParamsRef<'static> = ParamsRef::Positional(&[]);
 
 /// What is known of the state of a connection's session. Most connections have none, and so no value of this type.
@@ -63,7 +61,7 @@ impl Settings {
         if !facts.marks {
             return;
         }
-        let changes = changes_of(sql, ran.was_in_transaction);
+        let changes = Changes::of(sql, Dialect::Sqlite, ran.was_in_transaction);
         self.has_other_state |= changes.has_other_state;
         if ran.has_succeeded || ran.is_unknown || facts.has_several() {
             self.keep(changes.settings, ran.has_succeeded);
@@ -75,7 +73,7 @@ impl Settings {
         for equal in items.chunk_by(|one, next| std::sync::Arc::ptr_eq(&one.sql, &next.sql)) {
             let sql = &equal[0].sql;
             if texts.facts_of(sql).marks {
-                let changes = changes_of(sql, false);
+                let changes = Changes::of(sql, Dialect::Sqlite, false);
                 self.has_other_state |= changes.has_other_state;
                 self.keep(changes.settings, false);
             }
@@ -116,7 +114,7 @@ impl Settings {
         let Some(name) = self.missing.first() else {
             return Ok(());
         };
-        if !sql.is_empty() && !changes_of(sql, false).has_other_statements {
+        if !sql.is_empty() && !Changes::of(sql, Dialect::Sqlite, false).has_other_statements {
             return Ok(());
         }
         Err(Error::new(
@@ -172,17 +170,6 @@ impl Settings {
     /// Records that the driver turns `query_only` on until the end of the transaction.
     pub(super) fn note_read_only(&mut self) {
         self.is_read_only = true;
-    }
-}
-
-fn changes_of(sql: &str, in_transaction: bool) -> Changes {
-    if sql != CALLBACKS {
-        return Changes::of(sql, Dialect::Sqlite, in_transaction);
-    }
-    let (name, statement) = ("quorate_callbacks".into(), None);
-    Changes {
-        settings: vec![Setting { name, statement }],
-        ..Changes::default()
     }
 }
 

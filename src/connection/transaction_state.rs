@@ -567,11 +567,6 @@ impl Connection {
         self.session.transaction.lost().is_some()
     }
 
-    /// Reports whether the server is known to have rolled back all of the transaction after an error.
-    pub(crate) fn is_undone_by_server(&self) -> bool {
-        self.session.transaction == TransactionState::Lost(Lost::Ended)
-    }
-
     /// Closes the connection, and thereby loses the transaction that is open on it.
     pub(crate) fn lose_transaction(&mut self) {
         self.session.lose_transaction();

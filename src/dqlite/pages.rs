@@ -419,8 +419,12 @@ fn open(
             (channel.unexpected("DB")).context(format_args!("opening the database {name:?}"))
         );
     };
-    if !channel.is_native() || channel.extra() & HAS_PAGES == 0 {
+    if !channel.is_native() {
         return Err(unsupported());
+    }
+    // A node of 0.6 is about to be replaced, or to hand over, during an upgrade.
+    if channel.extra() & HAS_PAGES == 0 {
+        return Err(Error::new(ErrorKind::Connect, unsupported().message()));
     }
     let mut statements = [0; STATEMENTS.len()];
     for statement in &mut statements {

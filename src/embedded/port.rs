@@ -30,8 +30,8 @@ pub(super) fn check_has_tls(config: &Config, address: &str) -> Result<()> {
     Err(Error::new(
         ErrorKind::Config,
         format!(
-            "the node of the directory already runs, and its port {address} is open without TLS: first close the pools, \
-             clients and apps that use the directory, then open it with the TLS options"
+            "the node of the directory already runs, and its port {address} is open without TLS: first end the programs \
+             that use the directory, then open it with the TLS options"
         ),
     ))
 }

@@ -68,7 +68,6 @@ mod copy;
 mod credentials;
 mod error;
 mod hook;
-mod mailbox;
 mod node;
 mod nodes;
 mod notice;

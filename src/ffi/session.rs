@@ -198,9 +198,6 @@ pub unsafe extern "C" fn quorate_session_query_local(
 /// Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` does. If `batch` is NULL, `sets` is the pickle
 /// of a list of tuples, whose values are None, bool, int, float, str or bytes. `begin` is a `quorate_begin`. `batch` and `cancel`
 /// may be NULL.
-///
-/// With `is_attempt`, for dqlite, the sets are applied all or none. If one of them fails, or could end the transaction,
-/// `out_applied` is false and there is no error: run them one by one.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_session_write(
     connection: *const quorate_connection,
@@ -211,38 +208,28 @@ pub unsafe extern "C" fn quorate_session_write(
     batch: *const quorate_batch,
     many: *mut quorate_many,
     begin: i32,
-    is_attempt: bool,
     timeout_ms: i64,
     cancel: *const quorate_cancel,
-    out_applied: *mut bool,
     out_error: *mut *mut quorate_error,
 ) -> quorate_status {
-    completable(
-        cancel,
-        out_error,
-        Out(out_applied, "out_applied"),
-        move || {
-            let mut inside = borrow(connection, "connection")?.enter()?;
-            let sql = text(sql, sql_len, "sql")?;
-            let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
-            let (batch, sets) = (batch.as_ref(), slice(sets, sets_len, "sets")?);
-            let sets = batch.is_none().then(|| Sets::read(sets)).transpose()?;
-            let sets = sets.as_ref().map(Sets::all).unwrap_or_default();
-            let mut write = |connection: &mut Connection| {
-                many.add(|all| match batch {
-                    Some(batch) => all.send(connection, &batch.lock()),
-                    None => all.send_each(connection, sql, &sets),
-                })
-            };
-            inside.turn(&bounds(timeout_ms, cancel)?, |turn| {
-                turn.prepare_many(sql, begin)?;
-                Ok(match is_attempt {
-                    true => turn.attempt_rows(write)?,
-                    false => write(turn.for_writes()?).map(|()| true)?,
-                })
+    completable(cancel, out_error, (), move || {
+        let mut inside = borrow(connection, "connection")?.enter()?;
+        let sql = text(sql, sql_len, "sql")?;
+        let many = many.as_mut().ok_or_else(|| Failure::null("many"))?;
+        let (batch, sets) = (batch.as_ref(), slice(sets, sets_len, "sets")?);
+        let sets = batch.is_none().then(|| Sets::read(sets)).transpose()?;
+        let sets = sets.as_ref().map(Sets::all).unwrap_or_default();
+        let mut write = |connection: &mut Connection| {
+            many.add(|all| match batch {
+                Some(batch) => all.send(connection, &batch.lock()),
+                None => all.send_each(connection, sql, &sets),
             })
-        },
-    )
+        };
+        inside.turn(&bounds(timeout_ms, cancel)?, |turn| {
+            turn.prepare_many(sql, begin)?;
+            Ok(write(turn.for_writes()?)?)
+        })
+    })
 }
 
 /// Like `quorate_rows_fetch_pickle`, for a cursor of `connection`, with bounds of its own. It may return no rows before their

@@ -7,7 +7,7 @@ use crate::ffi::boundary::boundary;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::{Failure, quorate_status};
 use crate::vfs::sqlite::abi::Api;
-use crate::vfs::sqlite::register_with;
+use crate::vfs::sqlite::{LAST_REFUSAL, register_with};
 
 /// A function of SQLite, of any type.
 pub type quorate_sqlite_function = Option<unsafe extern "C" fn()>;
@@ -44,5 +44,17 @@ pub unsafe extern "C" fn quorate_vfs_register(
             given(allocate, "allocate")?,
         ]);
         Ok(register_with(api, as_default)?)
+    })
+}
+
+/// Returns the error with which the VFS has last refused to open a database on this thread, and forgets it. SQLite only says "unable to
+/// open database file". Returns `QUORATE_STATUS_OK` if there is none.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_vfs_last_error(
+    out_error: *mut *mut quorate_error,
+) -> quorate_status {
+    boundary(out_error, (), || match LAST_REFUSAL.take() {
+        Some(error) => Err(error.into()),
+        None => Ok(()),
     })
 }

@@ -8,7 +8,9 @@ use ring::rand::{SystemRandom, generate};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::replica::{PAGE_SIZE, Page};
-use crate::vfs::codes::{has_failed, invites_retry, keeps_lock, lost_snapshot, other_format, partly_committed};
+use crate::vfs::codes::{
+    has_failed, invites_retry, keeps_lock, lost_snapshot, other_format, partly_committed,
+};
 use crate::vfs::database::Database;
 use crate::vfs::overlay::Overlay;
 use crate::vfs::place::Place;
@@ -397,6 +399,7 @@ impl File {
             changes.remove(1);
         }
         self.last_id = self.last_id.wrapping_add(1);
+        self.database.source.note_write()?;
         self.database
             .commit(changes, pages, self.last_id, adapt_to_node)?;
         (self.pages, self.phase) = (pages, Phase::Committed);

@@ -43,8 +43,16 @@ pub(super) struct Leader {
     /// The bits of the slots that have a state.
     slots: u64,
     pub(super) lock: Lock,
-    /// Dropped last, as in `Local`.
     source: Arc<Source>,
+}
+
+impl Drop for Leader {
+    fn drop(&mut self) {
+        let is_idle = matches!(self.lock, Lock::Free) && self.slots == 0;
+        if let Some(link) = self.link.take().filter(|link| is_idle && !link.is_broken()) {
+            self.source.leader_links.put(link);
+        }
+    }
 }
 
 /// The connections that may have an offer, and whether a thread looks at them.
@@ -69,11 +77,11 @@ impl Leader {
         match &mut self.link {
             Some(link) => Ok(link),
             none => {
-                let link = none.insert(PageLink::to_leader(
-                    &self.source.client,
-                    self.source.terms,
-                    deadline,
-                )?);
+                let source = &self.source;
+                let link = none.insert(match source.leader_links.take() {
+                    Some(idle) => idle,
+                    None => PageLink::to_leader(&source.client, source.terms, deadline)?,
+                });
                 self.link_number += 1;
                 Ok(link)
             }

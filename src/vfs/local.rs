@@ -14,7 +14,7 @@ use crate::vfs::source::Source;
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The node keeps what the viewer asks for, for as long as the link lasts.
-struct Open {
+pub(super) struct Open {
     link: PageLink,
     viewer: Box<dyn Viewer>,
 }
@@ -22,15 +22,23 @@ struct Open {
 pub(super) struct Local {
     open: Option<Open>,
     attempts: Attempts,
-    /// Dropped last: a node lingers only if its user has closed all connections before it leaves.
     source: Arc<Source>,
+}
+
+impl Drop for Local {
+    fn drop(&mut self) {
+        self.keep(0);
+        if let Some(open) = self.open.take().filter(|open| !open.link.is_broken()) {
+            self.source.local_links.put(open);
+        }
+    }
 }
 
 impl Local {
     pub(super) fn new(source: &Arc<Source>) -> Local {
         Local {
             source: Arc::clone(source),
-            open: None,
+            open: source.local_links.take(),
             attempts: Attempts::default(),
         }
     }

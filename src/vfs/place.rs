@@ -4,7 +4,10 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::config::Config;
+use rustix::fs::{Access, access};
+
+use crate::config::{Config, Database};
+use crate::embedded::node::{directory_of, is_stand_in, make_stand_in};
 use crate::error::{Error, ErrorKind, Result};
 
 /// SQLite reads these itself. go-sqlite3 leaves its own in the URI too, which begin with an underscore.
@@ -12,17 +15,15 @@ const OF_SQLITE: [&str; 6] = ["vfs", "mode", "cache", "psow", "modeof", "8_3_nam
 /// With these, SQLite takes no locks, and so no snapshots.
 const WITHOUT_LOCKS: [&str; 2] = ["immutable", "nolock"];
 /// These options are about statements, which the VFS never sees.
-const OF_STATEMENTS: [&str; 16] = [
+const OF_STATEMENTS: [&str; 14] = [
     "acquire_timeout",
     "busy_timeout",
     "convert_types",
-    "exactly_once",
     "group_commit",
     "log_slow",
     "multiplexing",
     "on_connect",
     "placeholders",
-    "read_ahead",
     "report_values",
     "rewrite",
     "session_reset",
@@ -31,7 +32,8 @@ const OF_STATEMENTS: [&str; 16] = [
     "transaction_mode",
 ];
 /// A node has a file with a name that begins so from its start.
-const OF_A_NODE: [&str; 10] = [
+const OF_A_NODE: [&str; 11] = [
+    "quorate-file",
     "quorate-node",
     "quorate-timing",
     "quorate-founded",
@@ -57,11 +59,21 @@ impl Place {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// Returns the data directory, unless the database is remote.
-    pub(super) fn directory(&self) -> Option<&Path> {
-        self.parameter("host")
-            .is_none()
-            .then(|| Path::new(&self.name))
+    /// Returns the path, unless the database is named in another way.
+    fn path(&self) -> Option<&Path> {
+        let other = self.parameter("host").or(self.parameter("url"));
+        other.is_none().then(|| Path::new(&self.name))
+    }
+
+    /// Reports whether the database has a file that this process may not write.
+    pub(super) fn is_read_only(&self) -> bool {
+        let is_so = |path: &Path| path.is_file() && access(path, Access::WRITE_OK).is_err();
+        match self.parameter("url") {
+            Some(url) => {
+                Config::parse(url).is_ok_and(|config| config.directory().is_some_and(is_so))
+            }
+            None => self.path().is_some_and(is_so),
+        }
     }
 
     pub(super) fn names_database(&self) -> bool {
@@ -72,18 +84,49 @@ impl Place {
 
     /// Reports whether an ATTACH or a VACUUM INTO means a cluster by it, and no ordinary file.
     pub(super) fn is_surely_ours(&self) -> bool {
-        self.parameter("vfs") == Some("quorate") || self.directory().is_none_or(Path::is_dir)
+        self.parameter("vfs") == Some("quorate")
+            || self
+                .path()
+                .is_none_or(|path| path.is_dir() || is_stand_in(path))
     }
 
-    pub(super) fn config(&self) -> Result<Config> {
+    /// Returns the configuration, with the true data directory. Makes the file of a new database.
+    pub(super) fn locate(&self, may_create: bool) -> Result<Config> {
+        let config = self.config()?;
+        if let Some(obstacle) = config
+            .directory()
+            .filter(|path| path.is_file())
+            .and_then(|path| obstacle(path, may_create))
+        {
+            return Err(Error::new(ErrorKind::Config, obstacle));
+        }
+        if let Some(path) = self.path().filter(|path| !path.is_dir()) {
+            self.check(may_create)?;
+            if self.parameter("mode") == Some("ro") && !is_stand_in(path) {
+                let message = format!(
+                    "{} is an empty file, and mode=ro makes no database of it",
+                    path.display()
+                );
+                return Err(Error::new(ErrorKind::Config, message));
+            }
+            make_stand_in(path)?;
+        }
+        Ok(match config.directory() {
+            Some(path) => config.with_directory(&directory_of(path)?),
+            None => config,
+        })
+    }
+
+    fn config(&self) -> Result<Config> {
         let name = self.parameter("database");
-        let mut config = match self.parameter("host") {
-            Some(hosts) => Config::of_hosts(hosts, name.unwrap_or(&self.name))?,
-            None => Config::of_directory(&self.name, name.unwrap_or("main"))?,
+        let mut config = match (self.parameter("url"), self.parameter("host")) {
+            (Some(url), _) => of_url(url)?,
+            (None, Some(hosts)) => Config::of_hosts(hosts, name.unwrap_or(&self.name))?,
+            (None, None) => Config::of_directory(&self.name, name.unwrap_or("main"))?,
         };
         for (name, value) in &self.parameters {
             let refusal = match name.as_str() {
-                "host" | "database" => continue,
+                "host" | "database" | "url" => continue,
                 name if OF_SQLITE.contains(&name) || name.starts_with('_') => continue,
                 name if WITHOUT_LOCKS.contains(&name) => {
                     "would leave queries without a snapshot; use mode=ro"
@@ -106,11 +149,22 @@ impl Place {
 
     /// Fails unless the path has a node, or may get one.
     pub(super) fn check(&self, may_create: bool) -> Result<()> {
-        match self.directory().and_then(|path| obstacle(path, may_create)) {
+        match self.path().and_then(|path| obstacle(path, may_create)) {
             Some(obstacle) => Err(Error::new(ErrorKind::Config, obstacle)),
             None => Ok(()),
         }
     }
+}
+
+/// Drivers may share a connection string, so its options about statements are no mistake, unless they would change results.
+fn of_url(url: &str) -> Result<Config> {
+    let config = Config::parse(url)?;
+    let refusal = match config.database() {
+        Database::Dqlite if config.pool.on_connect.iter().next().is_none() => return Ok(config),
+        Database::Dqlite => "the VFS runs no statements: run those of on_connect yourself",
+        _ => "the VFS is for dqlite; open other databases with the driver",
+    };
+    Err(Error::new(ErrorKind::Config, refusal))
 }
 
 fn obstacle(path: &Path, may_create: bool) -> Option<String> {
@@ -121,6 +175,16 @@ fn obstacle(path: &Path, may_create: bool) -> Option<String> {
         && !path.exists()
     {
         return Some("SQLite has taken a URI for a path: let it read URIs, as with uri=True in Python or SQLITE_USE_URI=1 in Node.js".to_owned());
+    }
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if name
+        .split_once('?')
+        .is_some_and(|(_, rest)| rest.contains('='))
+        && !path.exists()
+    {
+        return Some(
+            "the path has options, which only a URI takes: begin it with `file:`".to_owned(),
+        );
     }
     let names = fs::read_dir(path).and_then(|all| {
         all.map(|entry| Ok(entry?.file_name()))
@@ -136,10 +200,13 @@ fn obstacle(path: &Path, may_create: bool) -> Option<String> {
             return (!needed.is_dir())
                 .then(|| format!("there is no directory {}", needed.display()));
         }
+        Err(_) if path.metadata().is_ok_and(|file| file.len() == 0) || is_stand_in(path) => {
+            return None;
+        }
         Err(_) if path.is_file() => {
             return Some(format!(
-                "{shown} is a file, and a node keeps its databases in a directory. Name a path that does not exist yet; to copy an \
-                 SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`; to open the file itself, give vfs=unix"
+                "{shown} is no database of quorate. Name a path that does not exist yet; to copy an SQLite file there, run \
+                 `quorate restore FILE NEW_PATH`; to open the file itself, give vfs=unix"
             ));
         }
         Err(error) => return Some(format!("{shown}: {error}")),

@@ -8,22 +8,48 @@ use std::time::Duration;
 
 use crate::config::{Config, Consistency};
 use crate::dqlite::ClusterClient;
-use crate::dqlite::pages::Terms;
+use crate::dqlite::pages::{PageLink, Terms};
 use crate::embedded::home;
+use crate::embedded::node::directory::stand_in::outdate_copies;
 use crate::error::Result;
 use crate::lock::Mutex;
 use crate::net::deadline::{Deadline, Moment};
 use crate::net::replica::{Replica, Version};
 use crate::process::PerProcess;
 use crate::vfs::cache::Cache;
+use crate::vfs::local::Open;
 use crate::vfs::place::Place;
 
-/// A directory that was deleted and made again has another inode.
-type Key = (Place, Option<u64>);
+/// With the name of the database, which is new for each unnamed throwaway one, and the inode of its directory, which may be made again.
+type Key = (Place, String, Option<u64>);
+
+/// So many links of closed connections are kept of each kind. Sites open a connection for each request.
+const MOST_IDLE: usize = 16;
 
 static SOURCES: PerProcess<Mutex<HashMap<Key, Weak<Source>>>> = PerProcess::new();
 
+/// The links that closed connections have left.
+pub(super) struct Idle<T>(Mutex<Vec<T>>);
+
+impl<T> Idle<T> {
+    pub(super) fn take(&self) -> Option<T> {
+        self.0.lock().pop()
+    }
+
+    pub(super) fn put(&self, link: T) {
+        let mut all = self.0.lock();
+        if all.len() < MOST_IDLE {
+            all.push(link);
+        }
+    }
+}
+
 pub(super) struct Source {
+    /// Dropped first: a node lingers only if its user has closed all connections before it leaves.
+    pub(super) leader_links: Idle<PageLink>,
+    pub(super) local_links: Idle<Open>,
+    /// When the copies of the database's file were last outdated, if a connection has written.
+    outdated: Mutex<Option<Moment>>,
     pub(super) client: ClusterClient,
     pub(super) config: Config,
     pub(super) terms: Terms,
@@ -40,22 +66,39 @@ pub(super) struct Source {
     next_refresh: Mutex<Moment>,
 }
 
-fn key_of(place: &Place) -> Key {
-    let inode = place.directory().and_then(|path| path.metadata().ok());
-    (place.clone(), inode.map(|status| status.ino()))
+fn key_of(place: &Place, config: &Config) -> Key {
+    let status = config.directory().and_then(|path| path.metadata().ok());
+    (
+        place.clone(),
+        config.name().to_owned(),
+        status.map(|status| status.ino()),
+    )
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        if self.outdated.lock().is_some()
+            && let Err(error) = self.config.directory().map_or(Ok(()), outdate_copies)
+        {
+            self.config.logger.warn(format_args!("{error}"));
+        }
+    }
 }
 
 impl Source {
     /// Starts the node of a directory, unless that runs.
     pub(super) fn of(place: &Place, may_create: bool) -> Result<Arc<Source>> {
-        let key = key_of(place);
+        let config = place.locate(may_create)?;
+        let key = key_of(place, &config);
         if let Some(source) = SOURCES.get().lock().get(&key).and_then(Weak::upgrade) {
             return Ok(source);
         }
-        let config = place.config()?;
         place.check(may_create)?;
-        let client = ClusterClient::start_as_pool(config.clone(), home::backend)?;
+        let client = ClusterClient::start_as_pool(config.clone(), home::backend_of_pages)?;
         let source = Arc::new(Source {
+            leader_links: Idle(Mutex::default()),
+            local_links: Idle(Mutex::default()),
+            outdated: Mutex::default(),
             terms: Terms {
                 answers_early: config.dqlite.early_answers,
                 wants_proof: config.pool.consistency == Consistency::Linearizable,
@@ -70,7 +113,7 @@ impl Source {
             asked: Mutex::default(),
             next_refresh: Mutex::new(Moment::recent()),
         });
-        let key = key_of(place);
+        let key = key_of(place, &source.config);
         let mut sources = SOURCES.get().lock();
         sources.retain(|_, source| source.strong_count() > 0);
         sources.insert(key, Arc::downgrade(&source));
@@ -88,6 +131,20 @@ impl Source {
     pub(super) fn note_loss(&self) {
         self.losses.fetch_add(1, Ordering::SeqCst);
         *self.cache.lock() = Cache::new();
+        self.leader_links.0.lock().clear();
+        self.local_links.0.lock().clear();
+    }
+
+    /// Must precede each commit.
+    pub(super) fn note_write(&self) -> Result<()> {
+        /// It takes a sync.
+        const INTERVAL: Duration = Duration::from_secs(1);
+        let (mut last, now) = (self.outdated.lock(), Moment::recent());
+        if last.is_none_or(|last| now.since(last) >= INTERVAL) {
+            self.config.directory().map_or(Ok(()), outdate_copies)?;
+            *last = Some(now);
+        }
+        Ok(())
     }
 
     /// Keeps later snapshots from lacking the change of this entry.

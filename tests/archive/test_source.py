@@ -30,7 +30,7 @@ def host_of(directory):
 
 
 def address():
-    return f"address={HOST}:{next(PORTS)}"
+    return f"node_linger=0&address={HOST}:{next(PORTS)}"
 
 
 @pytest.mark.parametrize("has_address", [False, True])
@@ -102,7 +102,7 @@ def test_another_cluster_at_the_address_of_a_directory_is_not_archived(node, tmp
     insert(node.url(), 1)
     with Archiver(node.folder(0), archive) as archiver:
         node.kill(0)
-        with quorate.Pool(f"dqlite://{tmp_path}/new/app?address={node.address(0)}") as new:
+        with quorate.Pool(f"dqlite://{tmp_path}/new/app?node_linger=0&address={node.address(0)}") as new:
             new.exec(TABLE)
             lag = archiver.metrics()["lag_seconds"]
             wait_for("a lag", lambda: archiver.metrics()["lag_seconds"] > lag + 4 or None)
@@ -168,7 +168,7 @@ def test_the_directory_is_left_to_whoever_needs_it(tmp_path, archive, who, optio
                 elif who == "quorate recover":
                     run("recover", nodes.folder(0), "--yes")
                 else:
-                    stack.enter_context(service(f"{url}?address={nodes.address(0)}"))
+                    stack.enter_context(service(f"{url}?node_linger=0&address={nodes.address(0)}"))
                 insert(url, number)
                 archiver.catch_up()
     assert numbers(archive) == [1, 2, 3]

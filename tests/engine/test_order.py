@@ -8,11 +8,11 @@ from pathlib import Path
 FOLDER = Path(__file__).resolve().parents[2] / "engine/src/requests"
 # From the bottom up.
 ORDER = [
-    *("text", "blobs", "blob_rows", "mailbox", "repeats", "request", "errors", "stops", "turns", "gaps"),
+    *("text", "repeats", "request", "errors", "stops", "turns", "gaps"),
     *("threads", "writers", "sessions", "outbox", "answers"),
     *("statements", "memory", "schema", "writes", "native_rows", "rows", "closing"),
     *("nameless", "temporary", "spool", "results", "conflicts", "parked"),
-    *("loadable", "authorizer", "callbacks", "native", "shared_commits"),
+    *("loadable", "authorizer", "native", "shared_commits"),
     *("admission", "pipeline", "jobs", "prepare", "refusals", "arrivals"),
 ]
 SOURCES = {file.stem: re.sub(r'(?s)/\*.*?\*/|"(\\.|[^"\\\n])*"', "", file.read_text("utf-8")) for file in FOLDER.glob("*.c")}

@@ -1,4 +1,4 @@
-"""A runner for SQLAlchemy, quorate.sqlite3, `Cursor.stream` and psycopg, with the lines of ../conformance/protocol.py."""
+"""A runner for SQLAlchemy, `Cursor.stream` and psycopg, with the lines of ../conformance/protocol.py."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import warnings
 from typing import Any
 
 import psycopg
-import quorate.sqlite3
+import quorate
 import sqlalchemy
 from sqlalchemy.dialects import registry
 
@@ -29,8 +29,6 @@ class Runner:
     def connect(self, autocommit: bool) -> Any:
         if self.interface == "psycopg":
             return psycopg.connect(self.url, autocommit=autocommit)
-        if self.interface == "sqlite3":
-            return quorate.sqlite3.connect(self.url, isolation_level=None if autocommit else "DEFERRED")
         if self.interface == "stream":
             return quorate.connect(self.url, autocommit=autocommit, log=self.log)
         level = {"isolation_level": "AUTOCOMMIT"} if autocommit else {}

@@ -47,7 +47,7 @@ SCHEMAS = {
         CREATE INDEX of_program ON mark (program)""",
     "picodata": "CREATE TABLE mark (program INT, step INT, PRIMARY KEY (program, step))",
 }
-PYTHON = ("python", "sqlalchemy", "sqlite3")
+PYTHON = ("python", "sqlalchemy")
 OURS = ("rust", "c", "go", *PYTHON, "stream")
 PEERS = ("psycopg", "pgx")
 AXES: dict[str, tuple[str, ...]] = {
@@ -106,7 +106,6 @@ class Program:
             self.database == "picodata"
             and not (has_pool and not self.is_transaction and self.victim == "write" and self.cause in ("none", "sql")),
             self.database == "picodata" and (self.form == "script" or self.place != "first row" or self.options),
-            self.interface == "sqlite3" and not is_dqlite,
             self.options == "group_commit=on" and not is_dqlite,
             not has_pool and (self.scope == "pool" or not is_calls or self.cause == "cancel"),
             # The calls of an interface.

@@ -29,7 +29,7 @@ HERE = Path(__file__).resolve().parent
 PLAYERS = {
     **COMMANDS,
     "python": [*COMMANDS["python"], "execute"],
-    **{name: [sys.executable, str(HERE / "dbapi.py"), name] for name in ("sqlalchemy", "sqlite3", "stream", "psycopg")},
+    **{name: [sys.executable, str(HERE / "dbapi.py"), name] for name in ("sqlalchemy", "stream", "psycopg")},
     "pgx": [str(ROOT / "target/conformance/pgx")],
 }
 # The deadlines of a victim, in milliseconds. On a busy machine the first can pass in another statement.

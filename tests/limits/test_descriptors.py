@@ -49,7 +49,7 @@ def test_leaked_connections_leave_room(tmp_path, has_tls):
 @pytest.mark.parametrize("process", ["caller", "separate"])
 def test_an_embedded_node_uses_its_hard_limit(tmp_path, process):
     address = f"{host()}:9001"
-    url = f"dqlite://{tmp_path}/data/shop?address={address}&node_process={process}"
+    url = f"dqlite://{tmp_path}/data/shop?node_linger=0&address={address}&node_process={process}"
     program = f"import quorate, sys; pool = quorate.Pool({url!r}); pool.query('SELECT 1'); print(flush=True); sys.stdin.read()"
     command = ["prlimit", "--nofile=128:1024", sys.executable, "-c", program]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

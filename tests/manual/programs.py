@@ -63,7 +63,6 @@ PAGES = [
     Page("docs/watches.md", "python", re.escape("['bake', 'peel', 'slice']\napple 3\napple 4\napple None\n")),
     Page("docs/tracing.md", "python", re.escape("ok: SELECT 1 + 1\n")),
     Page("docs/python-porting.md", "python", re.escape("apple\n")),
-    Page("docs/python-reference.md", "python", re.escape("(b'apple',)\n")),
     Page("docs/rust-porting.md", "rust", "box 1\n"),
     Page("docs/transactions.md", "python", re.escape("[False, True, True, True]\n(100,)\n")),
     Page("docs/dqlite.md", "python", re.escape("UNKNOWN (1,)\n(1,)\ntimeout True\n(1,)\nbusy\n(0,)\n(2,)\n")),

@@ -261,14 +261,18 @@ fn a_single_database_becomes_the_first_of_a_cluster() {
     pool.exec("INSERT INTO t VALUES (1)", ()).unwrap();
 
     // The database is in use, and cannot change its address.
-    let with_address = format!("?address={}", address(0));
+    let with_address = format!("?node_linger=0&address={}", address(0));
     let error = Pool::open(&url(&directories[0], &with_address)).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Config, "{error}");
     pool.close().unwrap();
 
     let mut pools = vec![Pool::open(&url(&directories[0], &with_address)).unwrap()];
     for (index, directory) in directories.iter().enumerate().skip(1) {
-        let options = format!("?address={}&join={}", address(index), address(0));
+        let options = format!(
+            "?node_linger=0&address={}&join={}",
+            address(index),
+            address(0)
+        );
         pools.push(Pool::open(&url(directory, &options)).unwrap());
     }
     for pool in &pools {
@@ -297,7 +301,7 @@ fn a_single_database_becomes_the_first_of_a_cluster() {
     let pool = Pool::open(&url(&lonely, "")).unwrap();
     pool.exec("CREATE TABLE own (n)", ()).unwrap();
     pool.close().unwrap();
-    let options = format!("?address={}&join={}", address(7), address(0));
+    let options = format!("?node_linger=0&address={}&join={}", address(7), address(0));
     let error = Pool::open(&url(&lonely, &options)).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Config, "{error}");
     assert!(error.message().contains("database of its own"), "{error}");
@@ -316,8 +320,8 @@ fn two_databases_are_one_over_tls() {
         certificates.path("cluster.key"),
         certificates.path("ca.crt")
     );
-    let first = format!("?address={host}:9001{tls}");
-    let options = format!("?address={host}:9002&join={host}:9001{tls}");
+    let first = format!("?node_linger=0&address={host}:9001{tls}");
+    let options = format!("?node_linger=0&address={host}:9002&join={host}:9001{tls}");
     let first = Pool::open(&url(&directories[0], &first)).unwrap();
     first.exec("CREATE TABLE t (n)", ()).unwrap();
     let mut second = Pool::open(&url(&directories[1], &options)).unwrap();
@@ -379,7 +383,7 @@ fn a_copy_of_a_directory_is_a_database_of_its_own() {
 fn a_directory_that_cannot_be_opened_returns_the_cause() {
     let directory = TempDir::new();
     let file = directory.path().join("file");
-    fs::write(&file, "").unwrap();
+    fs::write(&file, "not a database").unwrap();
     let listener = TcpListener::bind((loopback(), 9001)).unwrap();
     let taken = listener.local_addr().unwrap();
     let path = directory.path().display();
@@ -410,12 +414,12 @@ fn a_directory_that_cannot_be_opened_returns_the_cause() {
             "host:port",
         ),
         (
-            format!("dqlite://{path}/data/main?address={taken}"),
+            format!("dqlite://{path}/data/main?node_linger=0&address={taken}"),
             ErrorKind::Node,
             "in use",
         ),
         (
-            format!("dqlite://{taken}/main?address={taken}"),
+            format!("dqlite://{taken}/main?node_linger=0&address={taken}"),
             ErrorKind::Config,
             "dqlite:///directory",
         ),
@@ -426,7 +430,10 @@ fn a_directory_that_cannot_be_opened_returns_the_cause() {
     }
     // The failures leave nothing behind that prevents the next start.
     let free = format!("{}:9001", loopback());
-    let pool = Pool::open(&format!("dqlite://{path}/data/main?address={free}")).unwrap();
+    let pool = Pool::open(&format!(
+        "dqlite://{path}/data/main?node_linger=0&address={free}"
+    ))
+    .unwrap();
     pool.exec("CREATE TABLE t (n)", ()).unwrap();
 
     // A URL with a store and no host keeps its earlier meaning.

@@ -173,7 +173,10 @@ fn an_embedded_database_follows_a_corrected_join() {
     pool.exec("CREATE TABLE t AS SELECT 7", ()).unwrap();
     let open = |node| {
         let (data, own, join) = (site.data(2), site.address(2), site.address(node));
-        let url = format!("dqlite://{}/app?address={own}&join={join}", data.display());
+        let url = format!(
+            "dqlite://{}/app?node_linger=0&address={own}&join={join}",
+            data.display()
+        );
         Pool::open(&url).unwrap()
     };
     open(9).close().unwrap();

@@ -515,7 +515,7 @@ fn a_follower_reads_its_replica_only_within_max_staleness() {
         };
         url(
             &directories[index],
-            &format!("?address={ip}:900{}{join}", index + 1),
+            &format!("?node_linger=0&address={ip}:900{}{join}", index + 1),
         )
     };
     let first = with_table(&member(0));

@@ -94,7 +94,12 @@ fn a_directory_keeps_the_choice_for_its_address_until_it_gets_tls() {
     }
     for process in ["separate", "caller"] {
         let directory = TempDir::new();
-        let text = |options: &str| url(&directory, &format!("?node_process={process}{options}"));
+        let text = |options: &str| {
+            url(
+                &directory,
+                &format!("?node_linger=0&node_process={process}{options}"),
+            )
+        };
         // A connection string that was shown and read again means the same.
         let open = |options: &str| Pool::open(&Config::parse(&text(options)).unwrap().to_string());
         let works = |options: &str| {

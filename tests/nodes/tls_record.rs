@@ -43,7 +43,8 @@ impl Place {
     }
 
     fn url(&self, options: &str) -> String {
-        url(&self.directory, options)
+        let options = options.trim_start_matches('?');
+        url(&self.directory, &format!("?node_linger=0&{options}"))
     }
 
     fn secured(&self) -> String {
@@ -93,7 +94,7 @@ fn a_member_that_is_opened_plainly_reaches_its_leader() {
     let leader = Pool::open(&place.secured()).unwrap();
     let directory = TempDir::new();
     let (own, other) = (place.address.replace(":9001", ":9002"), &place.address);
-    let joins = format!("?address={own}&join={other}&{}", place.tls());
+    let joins = format!("?node_linger=0&address={own}&join={other}&{}", place.tls());
     for (rows, options) in [(1, &*joins), (2, "")] {
         let member = Pool::open(&url(&directory, options)).unwrap();
         let insert = "INSERT INTO t VALUES (1)";

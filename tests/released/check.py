@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import re
 import runpy
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Callable
@@ -77,7 +78,15 @@ def python(old: Path, new: Path) -> Found:
     for change in griffe.find_breaking_changes(before, now):
         parameters = [one.name for one in (change.old_value, change.new_value) if isinstance(one, griffe.Parameter)]
         found[change.obj.path + (f"({parameters[0]})" if parameters else "")] = change.kind.value
-    return found
+    return {path: kind for path, kind in found.items() if not is_of_sqlite3(path)}
+
+
+def is_of_sqlite3(path: str) -> bool:
+    """Return whether quorate.sqlite3 takes a name from the standard module, which griffe does not read."""
+    module, _, name = path.rpartition(".")
+    owners = {"": sqlite3, ".dbapi2": sqlite3, "._connection.Connection": sqlite3.Connection}
+    is_own = name in ("connect", "Connection")
+    return not is_own and any(module == f"quorate.sqlite3{end}" and hasattr(one, name) for end, one in owners.items())
 
 
 def go(old: Path, new: Path) -> Found:

@@ -24,14 +24,13 @@ class Seen(NamedTuple):
 class Player:
     """One connection and its cursors. Each kind of step is a method."""
 
-    def __init__(self, module: Any, database: str, options: dict[str, Any], has_functions: bool) -> None:
+    def __init__(self, module: Any, database: str, options: dict[str, Any]) -> None:
         for name in ("BOOLEAN", "TIMESTAMP"):
             module.register_converter(name, lambda stored, name=name: (name, stored))
         self.module, self.connection = module, module.connect(database, **options)
         self.cursors: dict[int, Any] = {}
         self.connection.executescript(SCHEMA)
-        if has_functions:
-            self.connection.create_function("same", 1, lambda value: value)
+        self.connection.create_function("same", 1, lambda value: value)
 
     def play(self, step: Step) -> Seen:
         result, error = None, None

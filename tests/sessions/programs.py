@@ -24,7 +24,6 @@ WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 300)
     INSERT INTO fixed SELECT x, nullif(x % 3, 2), printf('%.40c', 'p') FROM c;
 COMMIT;
 """
-# `executemany` takes another path if the schema has this.
 ROLLS_BACK = "CREATE TRIGGER ends BEFORE INSERT ON item WHEN new.n > 21 AND new.n < 24 BEGIN SELECT RAISE(ROLLBACK, 'end'); END"
 ENDLESS = "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)"
 ENDLESS_SLOT = 3
@@ -49,8 +48,8 @@ class Program(NamedTuple):
 
 
 class _Generator:
-    def __init__(self, seed: int, has_functions: bool) -> None:
-        self.random, self.has_functions = random.Random(seed), has_functions
+    def __init__(self, seed: int) -> None:
+        self.random = random.Random(seed)
         self.steps: list[Step] = []
         # Whether a rollback may undo a change of the schema, which ends SQLite's open cursors.
         self.has_new_schema = False
@@ -85,8 +84,7 @@ class _Generator:
         self.add("many", f"INSERT {self.conflict()} INTO item {COLUMNS} VALUES (?, ?, ?, ?, ?)", rows)
 
     def read(self) -> None:
-        same = "same(note)" if self.has_functions else "note"
-        queries = "SELECT * FROM item ORDER BY id", f"SELECT {same}, hex(note), typeof(at) FROM item ORDER BY id"
+        queries = "SELECT * FROM item ORDER BY id", "SELECT same(note), hex(note), typeof(at) FROM item ORDER BY id"
         self.add("execute", self.pick(*queries, "SELECT * FROM scratch", "SELECT * FROM missing"), ())
 
     def cursor(self) -> None:
@@ -101,7 +99,7 @@ class _Generator:
         self.add(*self.pick(("fetch", slot, 1), ("fetch", slot, 90), ("fetch", slot, None), ("close", slot), ("drop", slot)))
 
     def endless(self) -> None:
-        """A result that cannot be read to its end, so the node parks it for other statements."""
+        """A result that cannot be read to its end."""
         self.add("open", ENDLESS_SLOT, f"{ENDLESS} SELECT x, printf('%.9000c', 'e') FROM c", "endless")
         self.add("fetch", ENDLESS_SLOT, self.pick(1, 100))
         for _ in range(0 if self.has_new_schema else self.pick(0, 1, 3)):
@@ -114,7 +112,7 @@ class _Generator:
             self.add(self.pick("close", "drop"), slot)
 
     def interrupt(self) -> None:
-        value = self.pick("x", "same(x)") if self.has_functions else "x"
+        value = self.pick("x", "same(x)")
         slow = f"{ENDLESS} SELECT max({value}) FROM c"
         statements = (
             ("query", slow),
@@ -136,7 +134,6 @@ class _Generator:
 
     def temporary(self) -> None:
         if self.random.random() < 0.6:
-            # If the table is missing too, sqlite3 reports that, and quorate.sqlite3 the refusal of a BEGIN IMMEDIATE.
             self.add("execute", "PRAGMA query_only = 0", ())
             self.add("execute", "INSERT INTO scratch VALUES (?, ?)", (self.pick(*FLAGS), self.pick(*NOTES)))
             return
@@ -157,9 +154,9 @@ class _Generator:
         self.add("state")
 
 
-def generate(seed: int, has_functions: bool, length: int = 40) -> Program:
-    """Return the program of a seed. `has_functions` says whether it may call the user-defined function `same`."""
-    one = _Generator(seed, has_functions)
+def generate(seed: int, length: int = 40) -> Program:
+    """Return the program of a seed."""
+    one = _Generator(seed)
     options = {"isolation_level": one.pick("", "", None, "IMMEDIATE"), "detect_types": one.pick(0, 1)}
     weights = {
         one.write: 10, one.many: 2, one.read: 3, one.cursor: 4, one.use_cursor: 6, one.endless: 2, one.interrupt: 2,

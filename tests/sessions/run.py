@@ -54,11 +54,9 @@ PLACES = {"embedded": embedded, "tcp": over_tcp}
 
 def judge(seed: int, place: str, url: str, reached: Counter[str]) -> bool:
     """Run the program of a seed on both modules, step by step. Return whether they agree."""
-    has_functions = place == "embedded"
-    program = generate(seed, has_functions)
-    # sqlite3 begins a transaction for a statement that it has cached, even if that no longer compiles.
-    theirs = Player(sqlite3, ":memory:", {**program.options, "cached_statements": 0}, has_functions)
-    ours = Player(quorate.sqlite3, url.replace("/test", f"/test{seed}"), program.options, has_functions)
+    program = generate(seed)
+    theirs = Player(sqlite3, ":memory:", program.options)
+    ours = Player(quorate.sqlite3, url.replace("/test", f"/test{seed}"), program.options)
     with closing(theirs.connection), closing(ours.connection):
         for number, step in enumerate(program.steps):
             before = theirs.connection.in_transaction, set(theirs.cursors)

@@ -34,7 +34,6 @@ const SOURCES: &[&str] = &[
     "batch",
     "steps",
     "pending",
-    "mailbox",
     "copy",
     "notice",
     "notification",
@@ -415,8 +414,8 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
         "the model knows no command tags and no bytes of the server: raw.c",
     ),
     (
-        "quorate_mailbox_",
-        "only the Python package has user-defined functions: test_function_calls.py",
+        "quorate_vfs_last_error",
+        "it needs a program with SQLite: test_sqlite_paths.py",
     ),
     (
         "quorate_pending_",

@@ -56,7 +56,7 @@ def test_files_beside_the_directory_are_no_journal_of_it(tmp_path):
         db.executescript(
             "CREATE TABLE t (a); PRAGMA journal_mode = PERSIST; INSERT INTO t VALUES (1); PRAGMA journal_mode = DELETE"
         )
-    assert [file.read_text() for file in tmp_path.glob("data-*")] == ["the user's"] * 2
+    assert [file.read_text() for file in tmp_path.glob("data-[jw]*")] == ["the user's"] * 2
 
 
 @pytest.mark.parametrize("size", [1024, 8192])

@@ -2,60 +2,50 @@
 
     python bindings/python/suites/cpython.py
 
-It needs Python 3.11 with its package `test`. It prints how many tests pass, and fails if one fails for a cause that is not
+It needs Python's package `test`. It prints how many tests pass, and fails if one fails for a cause that is not
 named here.
 """
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
-import shutil
 import sys
 import tempfile
 import unittest
 import warnings
 from collections import Counter
 from pathlib import Path
+from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "src"))
 
 from quorate import sqlite3
 
+CONNECT, NUMBERS = sqlite3.connect, itertools.count()
 MODULES = ("backup", "dbapi", "dump", "factory", "hooks", "regression", "transactions", "types", "userfunctions")
 # By the name of a test and the text of its failure. The first match counts.
 CAUSES = {
-    "`set_authorizer`": r"set_authorizer is not supported",
-    "`getlimit` and `setlimit`": r"[gs]etlimit is not supported",
-    "a database is a directory": (
-        r"IsADirectoryError|undecodable|test_connection_bad_reinit|test_error_code_on_exception|test_ctx_mgr_rollback_if_commit"
-    ),
-    "undocumented or deprecated: calling a connection, `__init__` again, `enable_shared_cache`": (
-        r"'Connection' object is not callable|test_connection_reinit|enable_shared_cache"
-    ),
-    "what sqlite3 refuses works: a cursor within its own call, a buffer with gaps, a list that changes": (
-        r"test_recursive_cursor|non_contiguous_blob|test_bind_mutating_list"
-    ),
-    "`backup` copies `main`, in one step": r"BackupTests.test_(database_source_name|modifying_progress|progress)\b",
-    "`iterdump` has other statements": r"DumpTests",
-    "a text that is not UTF-8": r"test_error_msg_decode_error",
-    "a function cannot use its own connection": r"test_table_lock_cursor_non_readonly_select",
-    "`PRAGMA count_changes`": r"PRAGMA count_changes",
+    "a path must be UTF-8": r"undecodable",
+    "it expects an empty directory to be refused": r"test_connection_bad_reinit|test_error_code_on_exception",
+    "`connect` also takes its arguments by position": r"test_connect_positional_arguments|_as_positional_arg",
+    "a factory gets a URI, and must open that": r"test_factory_database_arg",
+    "its child process makes the file with the standard module": r"test_ctx_mgr_rollback_if_commit_failed",
+    "it needs a database in memory, whose backup begins again after a write": r"test_modifying_progress",
 }
 
 
-class Result(unittest.TestResult):
-    def stopTest(self, test: unittest.TestCase) -> None:
-        # A test that could not delete its database must not make the next one fail.
-        for path in Path().glob("@test*"):
-            shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
-        super().stopTest(test)
+def connect_to_file(database: Any, *arguments: Any, **options: Any) -> Any:
+    """Most of the tests use `:memory:`, which would not reach the VFS."""
+    return CONNECT(f"{next(NUMBERS)}.db" if database == ":memory:" else database, *arguments, **options)
 
 
 def main() -> int:
+    sqlite3.connect = connect_to_file
     sys.modules["sqlite3"] = sqlite3
     warnings.simplefilter("ignore")
-    result = Result()
+    result = unittest.TestResult()
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         unittest.defaultTestLoader.loadTestsFromNames([f"test.test_sqlite3.test_{name}" for name in MODULES]).run(result)

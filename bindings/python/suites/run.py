@@ -20,7 +20,6 @@ from collections import Counter
 from pathlib import Path
 from xml.etree import ElementTree
 
-import sqlite_vec
 from programs import CAUSES, PROGRAMS, Program
 
 HERE = Path(__file__).resolve().parent
@@ -77,16 +76,11 @@ def run_tests(program: Program, source: Path, report: Path, is_ours: bool, packa
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, paths)), "TMPDIR": str(temporary), "PYTHONHASHSEED": "0"}
     # Hypothesis then has fixed examples, and no time limit.
     environment["CI"] = "1"
-    if program.begins_with_file:
-        environment["SUITE_BEGINS_WITH_FILE"] = "1"
-    if program.loads_sqlite_vec:
-        environment["QUORATE_EXTENSIONS"] = sqlite_vec.loadable_path()
     # Flask and sqlite-utils ask for their own version.
     for metadata in source.glob("PKG-INFO"):
         (installed := source / f"{program.package.replace('-', '_')}-{program.version}.dist-info").mkdir()
         shutil.copy(metadata, installed / "METADATA")
     options = ["-q", "-o", "addopts=", "-W", "ignore", f"--timeout={TIMEOUT}", "--tb=short", "--continue-on-collection-errors"]
-    options += ["-p", "refused_paths"] * is_ours
     with report.with_suffix(".log").open("w") as log:
         command = [sys.executable, "-m", "pytest", *options, f"--junitxml={report}", *program.tests]
         subprocess.run(command, cwd=source / program.folder, env=environment, stdout=log, stderr=log, check=False)
@@ -102,11 +96,9 @@ def compare(program: Program) -> bool:
         cause = next((cause for cause, pattern in CAUSES.items() if re.search(pattern, f"{name}\n{fault}")), None)
         causes[cause or "unknown"] += 1
         unknown += [f"{name}: {fault.splitlines()[0][:200]}"] * (cause is None)
-    change = "the swap" + ", and an empty file first" * program.begins_with_file
-    change += ", and `QUORATE_EXTENSIONS`" * program.loads_sqlite_vec
     rest = "; ".join(f"{cause} ({count})" for cause, count in causes.most_common())
     passed = len(wanted) - sum(causes.values())
-    row = f"| {program.name} {program.version} | {passed:,} of {len(wanted):,} | {change} | {rest} |"
+    row = f"| {program.name} {program.version} | {passed:,} of {len(wanted):,} | {rest} |"
     print(row, *unknown, sep="\n", flush=True)
     return bool(wanted) and not unknown
 

@@ -12,7 +12,6 @@ from unittest.mock import Mock
 import pytest
 import quorate
 import sqlalchemy as sa
-from quorate import sqlite3 as ours
 
 ENDLESS = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
 
@@ -53,7 +52,7 @@ def test_a_deserializer_gets_the_text_of_the_server(picodata):
     assert rows == [("<[1.123456789012345678, 19.90]>", "<null>", None, ["<1.10>", None], [1, 2], [float("inf")])] * 200
 
 
-@pytest.mark.parametrize("module", [sqlite3, ours])
+@pytest.mark.parametrize("module", [sqlite3, quorate])
 def test_a_factory_can_build_on_row(module):
     class Own(module.Row):
         def __init__(self, cursor, values):
@@ -69,62 +68,20 @@ def test_a_factory_can_build_on_row(module):
         assert [(row["a"], row.cursor) for row in cursor] == [(1, cursor)]
 
 
-@pytest.mark.parametrize("module", [sqlite3, ours])
+@pytest.mark.parametrize("module", [sqlite3, quorate])
 def test_a_proxy_of_a_row_counts_as_one(module):
-    assert isinstance(Mock(spec=module.Row), ours.Row)
+    assert isinstance(Mock(spec=module.Row), quorate.Row)
 
 
 @pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16le", "UTF-16be"])
 def test_a_dump_recreates_a_database_in_any_encoding(encoding):
     row = (1, "it's \u0100\U0001f350", b"\0\xff", 1.5)
-    with closing(ours.connect(":memory:", isolation_level=None)) as db, closing(sqlite3.connect(":memory:")) as copy:
+    with closing(quorate.connect(":memory:", isolation_level=None)) as db, closing(sqlite3.connect(":memory:")) as copy:
         db.executescript(f"PRAGMA encoding = '{encoding}'; CREATE TABLE t (a, b, c, d, e)")
         db.execute("INSERT INTO t VALUES (?, ?, ?, ?, 'a' || char(0) || 'b')", row)
         assert copy.executescript("\n".join(db.iterdump())).execute("SELECT * FROM t").fetchall() == [(*row, "a\0b")]
 
 
 def test_an_object_with_a_buffer_is_a_blob(dqlite):
-    with closing(ours.connect(dqlite)) as db:
+    with closing(quorate.connect(dqlite)) as db:
         assert db.execute("SELECT ?", (array("B", b"ab"),)).fetchall() == [(b"ab",)]
-
-
-def test_only_the_loading_of_an_extension_is_refused(dqlite):
-    with closing(ours.connect(dqlite)) as db:
-        db.enable_load_extension(True)
-        with pytest.raises(ours.NotSupportedError):
-            db.load_extension("missing")
-
-
-@pytest.mark.parametrize("module", [sqlite3, ours])
-def test_the_methods_and_private_names_of_a_subclass_are_its_own(module):
-    def unused(*_):
-        raise AssertionError("the module has called a method of the subclass")
-
-    names = ["_autocommit", "_open", "_run", "_native", "_connection", "_fetch", "_level", "__next__"]
-    own = dict.fromkeys(names, property(unused, unused))
-    with closing(module.connect(":memory:", factory=type("Connection", (module.Connection,), own))) as db:
-        cursor = db.cursor(type("Cursor", (module.Cursor,), own))
-        with db:
-            cursor.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
-        assert (cursor.execute("SELECT n FROM t").fetchone(), db.in_transaction) == ((1,), False)
-
-
-def test_a_block_ends_through_the_methods_of_a_subclass():
-    calls = []
-
-    class Audited(ours.Connection):
-        def commit(self):
-            with self:
-                calls.append("commit")
-
-        def rollback(self):
-            calls.append("rollback")
-            super().rollback()
-
-    with closing(ours.connect(":memory:", factory=Audited)) as db:
-        with db:
-            db.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
-        with pytest.raises(ours.OperationalError), db:
-            db.execute("INSERT INTO t VALUES (2)").execute("wrong")
-        db.isolation_level = None
-        assert (calls, db.execute("SELECT n FROM t").fetchall()) == (["commit", "rollback", "commit"], [(1,)])

@@ -19,7 +19,6 @@ from typing import Any, NamedTuple
 
 import pytest
 import quorate
-import quorate.sqlite3
 from dqlite_testing.wire import count_messages
 
 from clusters import Cluster
@@ -191,16 +190,16 @@ def generated() -> Iterator[tuple[int, str]]:
     ("source", "figures"),
     [
         pytest.param(lambda: list(generated()), Cost(6, 55), id="list"),
-        pytest.param(generated, Cost(52, 52), id="generator"),
-        pytest.param(lambda: csv.reader(f"{n},{text}" for n, text in generated()), Cost(52, 52), id="csv"),
+        pytest.param(generated, Cost(6, 55), id="generator"),
+        pytest.param(lambda: csv.reader(f"{n},{text}" for n, text in generated()), Cost(6, 55), id="csv"),
     ],
 )
 def test_executemany_of_50_rows(node: Relay, table: str, source: Callable[[], Iterable[Any]], figures: Cost) -> None:
     def load() -> None:
-        with db:
-            db.executemany("INSERT INTO log VALUES (?, ?)", source())
+        db.executemany("INSERT INTO log VALUES (?, ?)", source())
+        db.commit()
 
-    with closing(quorate.sqlite3.connect(node.url(table))) as db:
+    with closing(quorate.connect(node.url(table))) as db:
         db.execute("CREATE TABLE log (n, message)")
         cost = node.measure(load)
     assert cost.is_within(figures), cost

@@ -32,7 +32,7 @@ def test_a_verifier_is_refused_where_it_would_not_be_asked(place: str, tmp_path:
 
 @pytest.mark.parametrize("option", ["sslrootcert", "sslcert", "sslkey", "sslservername"])
 def test_dqlite_takes_no_certificate_without_a_mode(option: str, dqlite: str, tmp_path: Path) -> None:
-    for url in (dqlite, f"dqlite://{tmp_path}/main?address={programs.address()}"):
+    for url in (dqlite, f"dqlite://{tmp_path}/main?node_linger=0&address={programs.address()}"):
         with pytest.raises(quorate.Error, match=f"{option} has no effect.*verify-ca"):
             quorate.Pool(url, **{option: "name"})
     quorate.connect(dqlite, sslmode="disable", **{option: "name"}).close()

@@ -21,10 +21,8 @@ INTERFACES = {
             db = sqlite3.connect(url, check_same_thread=False)
             db.row_factory = sqlite3.Row
             db.execute("CREATE TABLE IF NOT EXISTS saved (name TEXT)")
-            if is_embedded:
-                db.create_function("same", 1, lambda value: value)
             def save():
-                db.execute(f"INSERT INTO saved VALUES ({'same(?)' if is_embedded else '?'})", (name,))
+                db.execute("INSERT INTO saved VALUES (?)", (name,))
                 db.commit()
                 return db.execute("SELECT count(*) FROM saved WHERE name = ?", (name,)).fetchone()[0]
             return save
@@ -79,7 +77,6 @@ INTERFACES = {
 BEFORE_THE_IMPORT = """
 import atexit, os, sys
 url = sys.argv[1]
-is_embedded = url.startswith((":memory:", "dqlite:///"))
 def tell(name, save, write=os.write):
     write(1, f"{name}: {save()}\\n".encode())
 atexit.register(lambda: tell("early handler", early))
@@ -243,15 +240,15 @@ def test_a_finalizer_commits_although_a_thread_keeps_its_module(dqlite: str) -> 
 def test_a_finalizer_gets_the_connection_from_a_daemon_thread(tmp_path: Path) -> None:
     program = """
         import os, sys, threading
-        from quorate import sqlite3
-        db = sqlite3.connect(sys.argv[1], check_same_thread=False, isolation_level=None)
+        import quorate
+        db = quorate.connect(sys.argv[1], autocommit=True)
         db.execute("CREATE TABLE saved (name TEXT)")
         # The frames of a thread keep their names alive, so these are not those of the program.
         worker = {"db": db, "is_running": threading.Event()}
         exec('''def work():
-            db.create_function("tell", 0, is_running.set)
             while True:
-                db.execute("SELECT tell()").fetchall()
+                db.execute("SELECT count(*) FROM saved").fetchall()
+                is_running.set()
         ''', worker)
         threading.Thread(target=worker["work"], daemon=True).start()
         worker["is_running"].wait()

@@ -15,7 +15,6 @@ from urllib.parse import quote
 
 import pytest
 import quorate
-import quorate.sqlite3 as ours
 from cluster import loopback
 from dqlite_testing import DqliteNodes
 from dqlite_testing.cluster import FAST_ELECTIONS
@@ -58,7 +57,7 @@ def cli(*words: str | Path, status: int = 0) -> str:
 
 
 def python(program: str, *words: str | Path, **environment: str) -> str:
-    command = [sys.executable, "-c", f"import sys, quorate, quorate.sqlite3\n{program}", *words]
+    command = [sys.executable, "-c", f"import sys, quorate\n{program}", *words]
     return subprocess.check_output(command, env=os.environ | environment, text=True, timeout=60)
 
 
@@ -125,7 +124,7 @@ def test_a_follower_without_the_extension_asks_the_leader(library: Path, tmp_pat
             return None
 
     with Nodes(tmp_path / "nodes", loopback(), 2, arguments=["--extension", library]) as nodes:
-        address, options = f"{loopback()}:9003", {"join": nodes.address(0), "max_staleness": "1h"}
+        address, options = f"{loopback()}:9003", {"join": nodes.address(0), "max_staleness": "1h", "node_linger": 0}
         with quorate.Pool(f"dqlite://{tmp_path}/third/main", address=address, **options) as follower:
             fill(follower)
             with quorate.Cluster(nodes.url()) as cluster:
@@ -143,7 +142,7 @@ def test_a_path_is_written_as_for_sqlite(url: str, library: Path, tmp_path: Path
             assert pool.query_row("SELECT twice(2)") == (4,)
     with pytest.raises(quorate.Error, match=r"cannot load the extension geo2.so: .* write \./NAME"):
         quorate.Pool(url, extensions="geo2.so")
-    program = "db = quorate.sqlite3.connect(':memory:'); db.load_extension('geo2'); print(*db.execute('SELECT twice(2)'))"
+    program = "db = quorate.connect(':memory:'); db.load_extension('geo2'); print(*db.execute('SELECT twice(2)'))"
     assert python(program, QUORATE_EXTENSIONS="geo2", LD_LIBRARY_PATH=str(tmp_path)) == "(4,)\n"
 
 
@@ -220,21 +219,21 @@ def test_a_statement_keeps_to_the_rules_of_the_node(url: str, library: Path) -> 
 
 
 def test_a_function_writes_only_in_the_transaction_of_its_client(url: str, library: Path) -> None:
-    with quorate.Pool(url, extensions=library), closing(ours.connect(url, isolation_level=None)) as db:
+    with quorate.Pool(url, extensions=library), closing(quorate.connect(url, isolation_level=None)) as db:
         db.execute("CREATE TABLE t (n)")
-        with pytest.raises(ours.OperationalError, match="readonly"):
+        with pytest.raises(quorate.DatabaseError, match="readonly"):
             db.execute("SELECT run('INSERT INTO t VALUES (1)')")
         for statement in ("SELECT run('SAVEPOINT s')", "INSERT INTO t VALUES (run('BEGIN'))"):
-            with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
+            with pytest.raises(quorate.DatabaseError, match="cannot begin or end a transaction"):
                 db.execute(statement)
         db.execute("BEGIN IMMEDIATE")
         db.execute("SELECT run('SAVEPOINT s; INSERT INTO t VALUES (2); RELEASE s')")
-        with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
+        with pytest.raises(quorate.DatabaseError, match="cannot begin or end a transaction"):
             db.execute("SELECT run('COMMIT; BEGIN; INSERT INTO t VALUES (3); COMMIT')")
         assert db.execute("SELECT keep('RELEASE a')").fetchall() == [(0,)]
         db.execute("COMMIT")
         db.execute("SAVEPOINT a").execute("INSERT INTO t VALUES (4)").execute("SELECT run('SAVEPOINT a; RELEASE a')")
-        with pytest.raises(ours.OperationalError, match="cannot begin or end a transaction"):
+        with pytest.raises(quorate.DatabaseError, match="cannot begin or end a transaction"):
             db.execute("SELECT run('RELEASE a; INSERT INTO t VALUES (5)')")
         assert db.execute("SELECT keep(NULL)").fetchall() == [(23,)]  # SQLITE_AUTH
         db.execute("ROLLBACK")
@@ -344,17 +343,20 @@ def test_check_names_a_node_with_another_list(library: Path, tmp_path: Path) -> 
 
 def test_load_extension_compares_the_content(url: str, library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     copy, other = shutil.copy(library, tmp_path / "copy.so"), build(tmp_path / library.name, "calls++")
-    with closing(ours.connect(tmp_path / "without")) as db, pytest.raises(ours.NotSupportedError) as refusal:
+    with (
+        closing(quorate.connect(f"dqlite://{tmp_path}/without/main")) as db,
+        pytest.raises(quorate.NotSupportedError) as refusal,
+    ):
         db.load_extension(str(library))
     [advice] = re.findall(r"set QUORATE_EXTENSIONS=(.*) or the option", str(refusal.value))
     monkeypatch.setenv("QUORATE_EXTENSIONS", advice)
-    with closing(ours.connect(tmp_path / "with")) as db:
+    with closing(quorate.connect(f"dqlite://{tmp_path}/with/main")) as db:
         db.enable_load_extension(True)
         db.load_extension(str(copy).removesuffix(".so"))
         db.load_extension(str(library), entrypoint="sqlite3_ournd_init")
         assert db.execute("SELECT twice(2)").fetchall() == [(4,)] and not db.in_transaction
         for name, entry, cause in [(other, None, "--extension"), (copy, "other", "entry point"), ("/no", None, "no such file")]:
-            with pytest.raises(ours.NotSupportedError, match=cause):
+            with pytest.raises(quorate.NotSupportedError, match=cause):
                 db.load_extension(str(name), entrypoint=entry)
     with quorate.Pool(url, extensions="") as pool:
         assert pool.query_row("SELECT upper('a')") == ("A",)

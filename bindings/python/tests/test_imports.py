@@ -17,7 +17,6 @@ MODULES = {
 OWNERS = {
     ("quorate.connection", "quorate.pool"): "pool",
     ("quorate.cursor", "quorate.connection"): "connection",
-    ("quorate.sqlite3._cursor", "quorate.sqlite3._connection"): "connection",
 }
 
 

@@ -8,7 +8,6 @@ from itertools import product
 
 import pytest
 import quorate
-import quorate.sqlite3
 from quorate._many import take
 
 SCHEMA = "CREATE TABLE {t} (id INTEGER PRIMARY KEY, k UNIQUE {conflict}, v)"
@@ -19,15 +18,18 @@ def test_a_script_of_inserts_ends_where_sqlite3_ends_it(dqlite, table, conflict,
     lines = [f"INSERT INTO {table} (k, v) VALUES ({-1 if n == fails_at else n}, 'a;b');" for n in range(500)]
     script = "\n".join([f"BEGIN; INSERT INTO {table} VALUES (7, -1, 0); DELETE FROM {table} WHERE 0;", *lines])
     found = []
-    for connection in (sqlite3.connect(":memory:"), quorate.sqlite3.connect(dqlite)):
+    for connection in (sqlite3.connect(":memory:"), quorate.connect(dqlite, autocommit=True)):
         with closing(connection):
             connection.execute(SCHEMA.format(t=table, conflict=conflict))
             try:
                 connection.executescript(script)
                 ending = connection.execute("SELECT last_insert_rowid()").fetchone()
-            except sqlite3.IntegrityError as error:
+            except (sqlite3.IntegrityError, quorate.IntegrityError) as error:
                 ending = "UNIQUE constraint failed" in str(error)
+                if conflict:
+                    connection.rollback()
             found.append((ending, connection.in_transaction, connection.execute(f"SELECT * FROM {table}").fetchall()))
+            connection.rollback()
     assert found[0] == found[1]
 
 

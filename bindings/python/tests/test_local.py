@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 import quorate
-from quorate import sqlite3 as ours
 
 ROWS = "SELECT n, 'text' AS s FROM t WHERE n < ?"
+FILL = "CREATE TABLE t AS WITH s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s LIMIT 300) SELECT n FROM s"
 STEPS = [
     "(c := read(3)).fetchone(), c.description, c.rowcount, c.lastrowid, next(c), c.fetchall(), c.fetchone(), c.rowcount",
     "(c := read(1)).fetchone(), c.fetchone(), c.execute('SELECT 5').fetchone()",
@@ -21,31 +20,29 @@ STEPS = [
     "(c := read(3)).fetchone(), db.close(), c.fetchone()",
     "db.execute('DELETE FROM t').rowcount, read(3).fetchall(), db.rollback(), read(3).fetchall()",
     "db.execute('DROP TABLE t').rowcount, read(3)",
-    "setattr(db, 'text_factory', bytes), read(3).fetchone()",
-    "setattr(db, 'row_factory', m.Row), dict(read(3).fetchone())",
-    "db.set_trace_callback((log := []).append), read(3).fetchone(), len(log)",
-    "patch.setitem(quorate._adapters.adapters, (bool, ours.PrepareProtocol), lambda _: 2), list(read(m is ours or 2))",
+    "setattr(db, 'row_factory', quorate.Row), dict(read(3).fetchone())",
+    "patch.setitem(quorate._adapters.adapters, (bool, quorate.PrepareProtocol), lambda _: 2), list(read(True))",
 ]
 
 
 def warm(db):
-    db.execute("CREATE TABLE t AS WITH s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s LIMIT 300) SELECT n FROM s")
-    native = db._quorate._native if hasattr(db, "_quorate") else db
-    tries = (db.execute(ROWS, (1,)).fetchall() and ROWS in native._query.local for _ in range(10_000))
-    assert isinstance(db, sqlite3.Connection) or any(tries)
+    db.execute(FILL)
+    tries = (db.execute(ROWS, (1,)).fetchall() and ROWS in db._query.local for _ in range(10_000))
+    assert any(tries)
     return closing(db)
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_it_does_what_sqlite3_does(step, tmp_path, monkeypatch):
-    def outcome(module):
-        with warm(module.connect(tmp_path / module.__name__)) as db:
+def test_it_does_what_the_node_does(step, tmp_path, monkeypatch):
+    def outcome(name, options):
+        with closing(quorate.connect(f"dqlite://{tmp_path}/{name}", **options)) as db:
+            warm(db) if name == "local" else db.execute(FILL)
             try:
-                return eval(step, dict(globals(), db=db, m=module, patch=monkeypatch, read=lambda n: db.execute(ROWS, (n,))))
-            except (sqlite3.Error, OverflowError, UnicodeError) as error:
+                return eval(step, dict(globals(), db=db, patch=monkeypatch, read=lambda n: db.execute(ROWS, (n,))))
+            except (quorate.Error, OverflowError, UnicodeError) as error:
                 return type(error).__name__
 
-    assert outcome(ours) == outcome(sqlite3)
+    assert outcome("local", {}) == outcome("asked", {"consistency": "linearizable"})
 
 
 def test_arrow_gets_the_rows_of_its_own_query(tmp_path):

@@ -11,7 +11,7 @@ def test_no_answer_waits_for_an_acknowledgement(tmp_path):
     with socket.create_server((f"127.78.{os.getpid() >> 8 & 255}.{os.getpid() & 255}", 0)) as free:
         host, port = free.getsockname()
     options = []
-    node = f"dqlite://{tmp_path}/data/app?node_process=caller&address={host}:{port}"
+    node = f"dqlite://{tmp_path}/data/app?node_linger=0&node_process=caller&address={host}:{port}"
     with quorate.Pool(node) as own, quorate.Pool(f"dqlite://{host}:{port}/app") as client:
         own.exec("CREATE TABLE t (a)")
         client.exec("INSERT INTO t VALUES (1)")

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 import quorate
 import sqlalchemy
-from quorate import sqlite3 as ours
 
 ENDLESS = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
 ROWS = 300
@@ -41,7 +40,7 @@ def open_on_node(db: quorate.Connection) -> int:
 @pytest.mark.parametrize("place", ["embedded", "tcp"])
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_endless_results_take_turns(dqlite: str, place: str, in_transaction: bool) -> None:
-    with closing(ours.connect(":memory:" if place == "embedded" else dqlite, isolation_level=None)) as db:
+    with closing(quorate.connect(":memory:" if place == "embedded" else dqlite, isolation_level=None)) as db:
         db.execute("CREATE TABLE log (n)")
         if in_transaction:
             db.execute("BEGIN")
@@ -281,9 +280,8 @@ def test_the_first_write_of_a_transaction_waits_for_the_lock(db: quorate.Connect
     assert (numbers(db.execute("SELECT n FROM log")), numbers(cursor)) == ([0], list(range(1, ROWS + 1)))
 
 
-@pytest.mark.parametrize("module", [quorate, ours])
-def test_an_implicit_transaction_has_no_lock_while_a_result_is_finished(db: Any, dqlite: str, module: Any) -> None:
-    with closing(module.connect(dqlite, check_same_thread=False)) as own, ThreadPoolExecutor() as threads:
+def test_an_implicit_transaction_has_no_lock_while_a_result_is_finished(db: Any, dqlite: str) -> None:
+    with closing(quorate.connect(dqlite, check_same_thread=False)) as own, ThreadPoolExecutor() as threads:
         # It searches for ever behind its last row.
         cursor = own.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c CROSS JOIN large USING (n)")
         own.execute("SELECT 1")
@@ -297,10 +295,12 @@ def test_an_implicit_transaction_has_no_lock_while_a_result_is_finished(db: Any,
         assert (write.exception().kind, own.in_transaction, cursor.fetchone()[0]) == ("cancelled", False, 1)
 
 
-@pytest.mark.parametrize("module", [quorate, ours])
 @pytest.mark.parametrize("table", ["large", "log"])
-def test_an_implicit_transaction_beside_a_result_waits_for_the_lock(db: Any, dqlite: str, module: Any, table: str) -> None:
-    with closing(module.connect(f"{dqlite}?busy_timeout=25s", check_same_thread=False)) as own, ThreadPoolExecutor() as threads:
+def test_an_implicit_transaction_beside_a_result_waits_for_the_lock(db: Any, dqlite: str, table: str) -> None:
+    with (
+        closing(quorate.connect(f"{dqlite}?busy_timeout=25s", check_same_thread=False)) as own,
+        ThreadPoolExecutor() as threads,
+    ):
         cursor = own.execute(LARGE)
         run(db, "BEGIN; DELETE FROM large")
         write = threads.submit(own.execute, f"INSERT INTO {table} SELECT count(*) FROM large")
@@ -311,9 +311,8 @@ def test_an_implicit_transaction_beside_a_result_waits_for_the_lock(db: Any, dql
         assert (numbers(db.execute(f"SELECT n FROM {table}")), numbers(cursor)) == ([0], list(range(1, ROWS + 1)))
 
 
-@pytest.mark.parametrize("module", [quorate, ours])
-def test_a_write_beside_a_result_that_gets_no_lock_leaves_no_transaction(db: Any, dqlite: str, module: Any) -> None:
-    with closing(module.connect(f"{dqlite}?busy_timeout=10ms")) as own:
+def test_a_write_beside_a_result_that_gets_no_lock_leaves_no_transaction(db: Any, dqlite: str) -> None:
+    with closing(quorate.connect(f"{dqlite}?busy_timeout=10ms")) as own:
         cursor = own.execute(LARGE)
         db.begin()
         with pytest.raises(quorate.OperationalError, match="locked") as caught:
@@ -515,14 +514,6 @@ def test_rows_that_are_lost_with_their_session_end_with_an_error(dqlite: str) ->
         one.close()
 
 
-def test_a_function_is_replaced_beside_a_result() -> None:
-    with closing(ours.connect(":memory:")) as db:
-        db.create_function("one", 0, lambda: 1)
-        cursor = db.execute(f"{ENDLESS} SELECT n, zeroblob(100000) FROM c LIMIT {ROWS}")
-        db.create_function("one", 0, lambda: 2)
-        assert (db.execute("SELECT one()").fetchall(), numbers(cursor)) == ([(2,)], list(range(1, ROWS + 1)))
-
-
 @pytest.mark.parametrize("end", ["close", "drop", "return"])
 def test_no_rest_is_left_on_the_node(dqlite: str, end: str) -> None:
     with quorate.Pool(dqlite) as pool, pool.connection(autocommit=True) as db:
@@ -573,14 +564,14 @@ def test_a_scan_that_pauses_between_two_rows_outlives_its_pages(db: quorate.Conn
 
 @pytest.mark.parametrize("sql", ["INSERT INTO log VALUES (?)", "SELECT ? FROM log"])
 def test_a_statement_whose_table_is_gone_ends_its_transaction(db: quorate.Connection, dqlite: str, sql: str) -> None:
-    with closing(ours.connect(dqlite, isolation_level=None)) as one:
+    with closing(quorate.connect(dqlite, isolation_level=None)) as one:
         for _ in range(4):
-            one.execute(sql, [1]).fetchall()
+            one.execute(sql, [1]).close()
         rows = one.execute(f"{ENDLESS} SELECT zeroblob(4000) FROM c LIMIT 6000")
         rows.fetchone()
         one.execute("SELECT 1").fetchall()
         db.execute("DROP TABLE log")
-        with pytest.raises(ours.Error, match="no such table"):
+        with pytest.raises(quorate.Error, match="no such table"):
             one.execute(sql, [1])
         db.execute("INSERT INTO other VALUES (1)")
         assert numbers(one.execute("SELECT n FROM other")) == [1]
@@ -626,9 +617,10 @@ def test_a_write_that_fails_leaves_a_result_whole(db: quorate.Connection, key: s
 
 def test_a_rollback_of_a_full_text_write_keeps_no_snapshot(db: quorate.Connection, dqlite: str) -> None:
     db.executescript("CREATE VIRTUAL TABLE note USING fts5 (body); INSERT INTO note VALUES ('x')")
-    with closing(ours.connect(dqlite)) as own:
+    with closing(quorate.connect(dqlite)) as own:
         own.execute("INSERT INTO note VALUES ('y')")
-        with pytest.raises(ours.IntegrityError):
+        with pytest.raises(quorate.IntegrityError):
             own.execute("INSERT OR ROLLBACK INTO large VALUES (1)")
+        own.rollback()
         db.execute("INSERT INTO log VALUES (1)")
         assert numbers(own.execute("SELECT n FROM log")) == [1]

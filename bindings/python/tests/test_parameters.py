@@ -9,7 +9,6 @@ from contextlib import closing
 
 import pytest
 import quorate
-import quorate.sqlite3
 
 VALUES = (None, -(2**63), 1.5, "", "a", "é", "x" * 20_000, b"", b"\0b", True)
 
@@ -44,7 +43,7 @@ def test_a_statement_may_run_while_another_is_given_its_values() -> None:
         def __conform__(self, protocol: object) -> object:
             return db.execute("SELECT ? + ?", (20, 30)).fetchone()[0]
 
-    with closing(quorate.sqlite3.connect(":memory:")) as db:
+    with closing(quorate.connect(":memory:")) as db:
         for _ in range(2):
             assert db.execute("SELECT ?, ?", (1, Asking())).fetchall() == [(1, 50)]
 

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import csv
 import random
 import sqlite3
 import uuid
-from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, date, datetime, timedelta, timezone
 
 import pytest
 import quorate
-import quorate.sqlite3
 
 SCHEMA = "CREATE TABLE t (id INTEGER PRIMARY KEY, a DATETIME UNIQUE, b DATE, c TEXT, d); CREATE INDEX by_b ON t (b, id)"
 MOMENT = datetime(2024, 3, 1, tzinfo=UTC)
@@ -77,59 +74,10 @@ def test_a_plain_pool_reads_dates_and_remembers_nothing(dqlite: str) -> None:
         assert plain.query_row("SELECT ?, ?, ?", usual.query_row(query)) == (str(MOMENT.date()), str(MOMENT), str(MOMENT))
 
 
-def test_the_module_sqlite3_stores_what_its_original_does(dqlite: str) -> None:
-    def stored(db):
-        with closing(db):
-            db.execute("CREATE TABLE t (at DATETIME, amount NUMERIC)")
-            db.executemany("INSERT INTO t VALUES (?, ?)", [(VALUES[2][0], "1234567890.12345678")] * 2)
-            return db.execute("SELECT * FROM t WHERE at = ?", VALUES[2][:1]).fetchall()
-
-    assert stored(quorate.sqlite3.connect(dqlite)) == [("2024-03-01 02:00:00+02:00", 1234567890.12345678)] * 2
-
-
 @pytest.mark.parametrize("value", ["0.4", 0.4, "current"])
 def test_a_removed_keyword_is_refused_with_its_cure(dqlite: str, value: object) -> None:
     with pytest.raises(quorate.Error, match="compatibility was removed: leave it out"):
         quorate.connect(dqlite, compatibility=value)
-
-
-def reusing() -> Iterator[list[int]]:
-    row = [0, 0]
-    for row[0], row[1] in ((1, 2), (2, 3), (3, 1)):
-        yield row
-
-
-@pytest.mark.parametrize("option", ["", "read_ahead=on"])
-@pytest.mark.parametrize("rows", [reusing, lambda: csv.reader(["1,2", "2,3", "3,1"])])
-def test_rows_that_are_read_ahead_may_refer_to_later_ones(dqlite: str, option: str, rows) -> None:
-    with closing(quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}{option}", isolation_level=None)) as db:
-        db.execute("PRAGMA foreign_keys = ON")
-        db.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, next INT REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
-        if not option:
-            with pytest.raises(quorate.sqlite3.IntegrityError):
-                db.executemany("INSERT INTO t VALUES (?, ?)", rows())
-            return
-        assert db.executemany("INSERT INTO t VALUES (?, ?)", rows()).rowcount == 3
-        assert db.execute("SELECT * FROM t").fetchall() == [(1, 2), (2, 3), (3, 1)]
-
-
-@pytest.mark.parametrize("use", ["rollback()", "commit()", "execute('DELETE FROM t WHERE n = 1')"])
-def test_rows_that_are_read_ahead_come_before_a_call_of_their_iterator(dqlite: str, use: str) -> None:
-    def outcome(db):
-        def rows():
-            yield from [(1,), (2,)]
-            exec(f"db.{use}", {"db": db})
-            seen.append(db.execute("SELECT n FROM t").fetchall())
-
-        seen = []
-        with closing(db):
-            db.execute("CREATE TABLE t (n)")
-            count = db.executemany("INSERT INTO t VALUES (?)", rows()).rowcount
-            db.commit()
-            return seen, count, db.execute("SELECT n FROM t").fetchall()
-
-    ours = quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}read_ahead=on")
-    assert outcome(ours) == outcome(sqlite3.connect(":memory:"))
 
 
 def test_an_iterator_does_not_commit_behind_a_row_that_has_failed(dqlite: str) -> None:
@@ -145,5 +93,5 @@ def test_an_iterator_does_not_commit_behind_a_row_that_has_failed(dqlite: str) -
             db.rollback()
             return db.execute("SELECT n FROM t").fetchall()
 
-    ours = quorate.sqlite3.connect(f"{dqlite}{'&' if '?' in dqlite else '?'}read_ahead=on")
+    ours = quorate.connect(dqlite)
     assert outcome(ours) == outcome(sqlite3.connect(":memory:"))

@@ -21,7 +21,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 import pytest
-import quorate.sqlite3 as ours
+import quorate
 import sqlite_vec
 from cluster import loopback
 from dqlite_testing import DqliteNodes
@@ -117,13 +117,14 @@ def open_judge(extension: Extension) -> sqlite3.Connection:
 
 def result(db: Any, statement: Statement) -> Any:
     try:
-        return db.execute(*statement).fetchall()
-    except (sqlite3.Error, ours.Error) as error:
-        return type(error).__name__
+        cursor = db.execute(*statement)
+        return cursor.fetchall() if cursor.description else []
+    except (sqlite3.Error, quorate.Error) as error:
+        return f"error {(error.sqlite_errorcode or 0) & 0xFF}"
 
 
 def compare(url: str, judge: sqlite3.Connection, extension: Extension, random: Random, seen: Counter[str]) -> None:
-    with closing(ours.connect(url, isolation_level=None)) as db:
+    with closing(quorate.connect(url, autocommit=True, convert_types=False, rewrite=False)) as db:
         db.enable_load_extension(True)
         db.load_extension(extension.file.removesuffix(".so"))
 

@@ -4,27 +4,23 @@ from __future__ import annotations
 
 import os
 import pickle
-import sqlite3
 import subprocess
 import sys
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import pytest
 import quorate
-from quorate import sqlite3 as ours
 from quorate._decode import Buffer
+from quorate._library import library
 
 import programs
 
 STRIDE = 3 if os.environ.get("QUORATE_TEST_LONG") else 181
-with_both = pytest.mark.parametrize("module", [sqlite3, ours])
 
 
-@pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+@pytest.mark.parametrize(("module", "database"), [("quorate", ""), ("quorate", "picodata")])
 def test_a_guest_at_any_step_harms_nothing(module, database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
     command = [sys.executable, Path(__file__).with_name("reentry.py"), module, url, str(STRIDE)]
@@ -71,7 +67,7 @@ other.execute("DROP TABLE waits")
 """
 
 
-@pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+@pytest.mark.parametrize(("module", "database"), [("quorate", ""), ("quorate", "picodata")])
 @pytest.mark.timed
 def test_a_handler_can_close_during_an_endless_wait(module, database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
@@ -117,7 +113,7 @@ for call, rows in CALLS.items():
 """
 
 
-@pytest.mark.parametrize(("module", "database"), [("quorate.sqlite3", ""), ("quorate", ""), ("quorate", "picodata")])
+@pytest.mark.parametrize(("module", "database"), [("quorate", ""), ("quorate", "picodata")])
 def test_a_handler_writes_during_a_wait_for_a_lock(module, database, request, tmp_path, table):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app?busy_timeout=100s"
     programs.run(BLOCKED, module, url, table, timeout=300)
@@ -178,27 +174,10 @@ print(*other.execute("SELECT count(*) FROM outer_rows").fetchone())
 """
 
 
-@pytest.mark.parametrize("module", ["quorate.sqlite3", "quorate"])
+@pytest.mark.parametrize("module", ["quorate"])
 @pytest.mark.timed
 def test_a_handler_completes_the_statement_that_it_has_interrupted(module, tmp_path):
     assert programs.run(COMPLETES, module, f"dqlite://{tmp_path}/app", timeout=300) == "3\n"
-
-
-@pytest.mark.parametrize(("rows", "first"), [(0, "db.interrupt()"), (3000, "None")])
-@pytest.mark.timed
-def test_a_handler_commits_beside_an_endless_query(rows, first, tmp_path):
-    program = f"""
-        import sys
-        from quorate import sqlite3
-        db = sqlite3.connect(sys.argv[1])
-        db.execute("CREATE TABLE t (n)").execute("INSERT INTO t VALUES (1)")
-        signal.signal(signal.SIGALRM, lambda *_: ({first}, db.commit(), db.close(), sys.exit()))
-        signal.setitimer(signal.ITIMER_REAL, 1)
-        db.execute("WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n WHERE i < {rows}").fetchall()
-    """
-    programs.run(program, str(tmp_path / "db"), timeout=300)
-    with closing(ours.connect(tmp_path / "db")) as db:
-        assert db.execute("SELECT n FROM t").fetchall() == [(1,)]
 
 
 @pytest.mark.parametrize("database", ["dqlite", "picodata"])
@@ -254,66 +233,6 @@ def test_rows_that_a_guest_has_set_aside_keep_their_timeout():
     assert time.monotonic() - began < 90
 
 
-@with_both
-@pytest.mark.parametrize("level", ["", None])
-def test_an_adapter_finds_the_rows_before_written(module, level):
-    class Count:
-        def __conform__(self, _):
-            return db.execute("SELECT count(*) FROM t").fetchone()[0]
-
-    with closing(module.connect(":memory:", isolation_level=level)) as db, db:
-        db.execute("CREATE TABLE t (n UNIQUE, earlier)")
-        with pytest.raises(module.IntegrityError):
-            db.executemany("INSERT INTO t VALUES (?, ?)", [(n, Count()) for n in (1, 2, 3, 1, 4)])
-        assert db.execute("SELECT * FROM t").fetchall() == [(1, 0), (2, 1), (3, 2)]
-
-
-@pytest.mark.parametrize("level", ["", None])
-def test_a_list_in_autocommit_locks_no_handler_out(level, tmp_path, monkeypatch):
-    def is_locked():
-        with suppress(quorate.OperationalError):
-            probe.run_transaction(id, timeout=0.5)
-            return False
-        return True
-
-    def handle():
-        if not db._quorate._native._is_interrupted() or handled:
-            return
-        if not workers.submit(is_locked).result():
-            db._quorate._native._turn.ask_after(0)
-            return
-        handled.append(True)
-        with other:
-            other.execute("INSERT INTO t VALUES (0)")
-
-    url, handled = f"dqlite://{tmp_path}/app", []
-    db, other = ours.connect(url, autocommit=True), ours.connect(url, timeout=0, isolation_level=level)
-    with closing(db), closing(other), quorate.Pool(url) as probe, ThreadPoolExecutor(1) as workers:
-        db.execute("CREATE TABLE t (n)")
-        monkeypatch.setattr("quorate._interrupt._run_errands", handle)
-        db._quorate._native._turn.ask_after(0)
-        db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,)])
-        assert db.execute("SELECT n FROM t").fetchall() == [(1,), (2,), (0,)]
-
-
-@pytest.mark.parametrize("is_interrupted", [False, True])
-def test_a_handler_writes_after_the_statement_that_ends_their_transaction(is_interrupted, monkeypatch):
-    def handle():
-        monkeypatch.undo()
-        if is_interrupted:
-            db.interrupt()
-        db.execute("INSERT INTO t VALUES (7)")
-
-    slow = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?) INSERT OR ROLLBACK INTO t SELECT min(i) FROM n"
-    with closing(ours.connect(":memory:")) as db, db:
-        db.execute("CREATE TABLE t (n UNIQUE)").execute(slow, (1,))
-        monkeypatch.setattr("quorate._interrupt._run_errands", handle)
-        db._quorate._native._turn.ask_after(0.01)
-        with pytest.raises(ours.OperationalError if is_interrupted else ours.IntegrityError):
-            db.execute(slow, (-1 if is_interrupted else 1_000_000,))
-        assert db.execute("SELECT n FROM t").fetchall() == [(7,)]
-
-
 def failing_block(db):
     db.autocommit = True
     with suppress(ZeroDivisionError), db.transaction():
@@ -333,44 +252,6 @@ def script(db):
 def long_list(db):
     db.executemany("INSERT INTO t VALUES (?)", [(1,)] * 1030)
     assert db.in_transaction
-
-
-@pytest.mark.parametrize("end", ["commit", "rollback"])
-@pytest.mark.parametrize(
-    ("module", "call", "rows"),
-    [(quorate, failing_block, 0), (quorate, failing_load, 0)]
-    + [(module, *one) for module in (quorate, ours) for one in ((script, 2), (long_list, 1030))],
-)
-def test_a_handler_splits_no_call(module, call, rows, end, monkeypatch):
-    def handle():
-        # Only the end of a list is the caller's own transaction again.
-        if call is long_list:
-            monkeypatch.undo()
-        try:
-            getattr(db, end)()
-        except quorate.ProgrammingError:
-            native._state()
-        native._turn.ask_after(0)
-
-    with closing(module.connect(":memory:")) as db:
-        native = db._quorate._native if hasattr(db, "_quorate") else db
-        db.execute("CREATE TABLE t (n NOT NULL)")
-        monkeypatch.setattr("quorate._interrupt._run_errands", handle)
-        native._turn.ask_after(0)
-        call(db)
-        monkeypatch.undo()
-        db.commit()
-        assert db.execute("SELECT count(*) FROM t").fetchone() == (rows,)
-
-
-def test_the_commit_of_a_handler_includes_the_write_that_waits_for_the_lock(tmp_path, monkeypatch):
-    with closing(ours.connect(tmp_path / "db", timeout=100)) as db, closing(ours.connect(tmp_path / "db")) as other:
-        other.execute("CREATE TABLE t (n)").execute("BEGIN IMMEDIATE")
-        db.execute("SELECT 1")
-        monkeypatch.setattr("quorate._interrupt._run_errands", lambda: (monkeypatch.undo(), other.commit(), db.commit()))
-        db._quorate._native._turn.ask_after(0)
-        db.execute("INSERT INTO t VALUES (?)", (1,))
-        assert other.execute("SELECT n FROM t").fetchall() == [(1,)]
 
 
 def test_a_handler_runs_after_a_statement_within_the_grace_period(picodata):
@@ -393,111 +274,52 @@ def test_a_buffer_can_call_only_the_constructors_of_values(tmp_path):
     assert not (tmp_path / "made").exists()
 
 
-@with_both
-def test_an_iterator_is_asked_for_a_row_after_the_one_before_has_run(module):
-    def rows():
-        for number in (1, 2, 1, 3):
-            yield number, workers.submit(lambda: db.execute("SELECT count(*) FROM t").fetchone()[0]).result(100)
+@contextmanager
+def guest(db, handle):
+    """Call `handle` where the signal handlers run, in each wait of the next call, for as long as it returns true."""
 
-    with closing(module.connect(":memory:", check_same_thread=False)) as db, ThreadPoolExecutor(1) as workers, db:
-        db.execute("CREATE TABLE t (n UNIQUE, before)")
-        db.create_function("unused", 1, abs)
-        rest = rows()
-        with pytest.raises(module.IntegrityError):
-            db.executemany("INSERT INTO t VALUES (?, ?)", rest)
-        db.executemany("INSERT INTO t VALUES (?, ?)", rest)
-        assert db.execute("SELECT * FROM t").fetchall() == [(1, 0), (2, 1), (3, 2)]
+    def ask():
+        library.quorate_cancel_ask(db._turn.handle, 0, None)
 
+    def profile(frame, event, _):
+        if event == "call" and frame.f_code.co_name == "_check_signals":
+            calls.append(True)
+            ask() if handle() else sys.setprofile(None)
 
-@with_both
-@pytest.mark.parametrize("level", ["", None])
-def test_rows_after_an_error_are_not_counted(module, level):
-    with closing(module.connect(":memory:", isolation_level=level)) as db, db:
-        db.execute("CREATE TABLE t (n UNIQUE)")
-        with pytest.raises(module.IntegrityError):
-            db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (1,), (3,), (4,)])
-        assert db.total_changes == 2
-        if not os.environ.get("QUORATE_TEST_LIBDQLITE"):
-            assert db.execute("SELECT total_changes()").fetchone() == (2,)
+    calls = []
+    ask()
+    sys.setprofile(profile)
+    try:
+        yield
+    finally:
+        sys.setprofile(None)
+    assert calls
 
 
-@with_both
-@pytest.mark.parametrize("level", ["", None])
-def test_rows_after_an_error_leave_no_row_id(module, level):
-    with closing(module.connect(":memory:", isolation_level=level)) as db, db:
-        db.execute("CREATE TABLE t (n UNIQUE)").execute("INSERT INTO t VALUES (1)")
-        with pytest.raises(module.IntegrityError):
-            db.executemany("INSERT INTO t VALUES (?)", [(1,), (2,), (3,)])
-        assert db.execute("SELECT last_insert_rowid(), changes()").fetchone() == (1, 0)
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+@pytest.mark.parametrize(("call", "rows"), [(failing_block, 0), (failing_load, 0), (script, 2), (long_list, 1030)])
+def test_a_handler_splits_no_call(call, rows, end):
+    def handle():
+        try:
+            getattr(db, end)()
+        except quorate.ProgrammingError:
+            db._state()
+        # Only the end of a list is the caller's own transaction again.
+        return call is not long_list
+
+    with closing(quorate.connect(":memory:")) as db:
+        db.execute("CREATE TABLE t (n NOT NULL)")
+        with guest(db, handle):
+            call(db)
+        db.commit()
+        assert db.execute("SELECT count(*) FROM t").fetchone() == (rows,)
 
 
-@with_both
-@pytest.mark.parametrize("kind", [list, iter])
-def test_no_rows_need_no_lock(module, kind, tmp_path):
-    with closing(module.connect(tmp_path / "db")) as writer, closing(module.connect(tmp_path / "db", timeout=0)) as db, writer:
-        writer.execute("CREATE TABLE t (n)")
-        writer.execute("INSERT INTO t VALUES (1)")
-        assert (db.executemany("INSERT INTO t VALUES (?)", kind(())).rowcount, db.in_transaction) == (0, True)
-        assert db.execute("SELECT n FROM t").fetchall() == []
-        db.rollback()
-        with pytest.raises(module.OperationalError, match="locked"):
-            db.executemany("INSERT INTO t VALUES (?)", kind(())).execute("CREATE TABLE u (n)")
-        assert db.in_transaction
-
-
-@pytest.mark.parametrize("kind", [list, iter, lambda rows: map(tuple, rows)])
-def test_the_statement_after_no_rows_takes_the_lock(kind, tmp_path):
-    with closing(ours.connect(tmp_path / "db")) as db, closing(ours.connect(tmp_path / "db", timeout=0)) as other, db:
-        db.execute("CREATE TABLE t (n)").executemany("INSERT INTO t VALUES (?)", kind(()))
-        count = db.execute("SELECT count(*) FROM t").fetchone()
-        with pytest.raises(ours.OperationalError, match="locked"):
-            other.execute("INSERT INTO t VALUES (1)")
-        db.execute("INSERT INTO t VALUES (?)", count)
-
-
-@pytest.mark.parametrize("source", ["zip(held)", "((12 // (3 - n),) for n in held)", "((last := n,) for n in numbers)"])
-def test_a_failure_leaves_the_rest_of_an_iterator(source):
-    def outcome(module):
-        numbers = [1, 2, 3, 2, 4, 5]
-        names = {"numbers": numbers, "held": iter(numbers)}
-        with closing(module.connect(":memory:")) as db, db:
-            names["db"] = db.execute("CREATE TABLE t (n UNIQUE)")
-            with pytest.raises((module.IntegrityError, ZeroDivisionError)):
-                exec(f"db.executemany('INSERT INTO t VALUES (?)', {source})", names)
-            return list(db.execute("SELECT * FROM t")), db.total_changes, list(names["held"]), names.get("last")
-
-    assert outcome(ours) == outcome(sqlite3)
-
-
-@with_both
-def test_a_cursor_cannot_load_its_own_rows(module):
-    with closing(module.connect(":memory:")) as db, db:
-        cursor = db.execute("CREATE TABLE t (n)")
-        with pytest.raises(module.ProgrammingError, match="Recursive"):
-            cursor.executemany("INSERT INTO t VALUES (?)", cursor.execute("SELECT 1"))
-
-
-def test_a_failed_list_undoes_no_write_of_another_thread():
-    def load():
-        for _ in range(40):
-            with suppress(quorate.IntegrityError):
-                db.executemany("INSERT INTO t VALUES (?)", [(None,), (0,), (0,)])
-
-    with closing(ours.connect(":memory:", check_same_thread=False)) as db, ThreadPoolExecutor(1) as workers, db:
-        db.execute("CREATE TABLE t (n UNIQUE)")
-        loading = workers.submit(load)
-        for number in range(1, 301):
-            db.execute("INSERT INTO t VALUES (?)", (number,))
-        loading.result()
-        assert db.execute("SELECT count(*) FROM t WHERE n > 0").fetchone() == (300,)
-
-
-@pytest.mark.timed
-def test_an_interrupted_list_keeps_the_rows_before():
-    counted = "WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?) INSERT INTO t SELECT count(*) FROM n"
-    with closing(ours.connect(":memory:", isolation_level=None)) as db:
-        db.execute("CREATE TABLE t (n)")
-        threading.Timer(2, db.interrupt).start()
-        with pytest.raises(ours.OperationalError, match="interrupted"):
-            db.executemany(counted, [(1,), (2,), (-1,), (3,)])
-        assert (db.execute("SELECT n FROM t").fetchall(), db.in_transaction) == ([(1,), (2,)], False)
+def test_the_commit_of_a_handler_includes_the_write_that_waits_for_the_lock(tmp_path):
+    url = f"dqlite://{tmp_path}/app?busy_timeout=100s"
+    with closing(quorate.connect(url)) as db, closing(quorate.connect(url)) as other:
+        other.execute("CREATE TABLE t (n)").execute("BEGIN IMMEDIATE")
+        db.execute("SELECT 1")
+        with guest(db, lambda: other.commit() or db.commit()):
+            db.execute("INSERT INTO t VALUES (?)", (1,))
+        assert other.execute("SELECT n FROM t").fetchall() == [(1,)]

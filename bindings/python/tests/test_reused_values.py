@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import quorate
-from quorate import _adapters, sqlite3
+from quorate import _adapters
 
 NUMBERS = range(3)
 
@@ -105,20 +105,6 @@ def test_copy_stores_each_row_as_it_was(picodata: str, table: str, kind: str) ->
         assert len(set(map(repr, stored(connection, table)))) == len(NUMBERS)
 
 
-@pytest.mark.parametrize("kind", OF_SQLITE)
-@pytest.mark.parametrize("named", [False, True])
-def test_the_module_sqlite3_stores_what_the_standard_one_does(kind: str, named: bool) -> None:
-    make, fill, _ = OF_SQLITE[kind]
-    found = []
-    for connection in standard.connect(":memory:"), sqlite3.connect(":memory:"):
-        connection.execute("CREATE TABLE t (v)")
-        rows = refilled(make, fill, lambda one: {"v": one, "unused": object()} if named else [one])
-        connection.executemany(f"INSERT INTO t VALUES ({':v' if named else '?'})", rows)
-        found.append(stored(connection, "t"))
-        connection.close()
-    assert found[1] == found[0]
-
-
 @pytest.mark.parametrize("make", [list, collections.deque, collections.UserList])
 def test_a_row_of_any_type_may_be_refilled(dqlite: str, table: str, make: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     # With an adapter, each row is copied for that.
@@ -140,12 +126,13 @@ def test_a_mapping_may_be_refilled(dqlite: str, table: str, monkeypatch: pytest.
 
 def test_an_adapter_is_applied_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(_adapters.adapters, (float, quorate.PrepareProtocol), lambda value: value + 1)
-    connection = sqlite3.connect(":memory:")
+    connection = quorate.connect(":memory:")
     connection.execute("CREATE TABLE t (v UNIQUE)")
-    with pytest.raises(sqlite3.IntegrityError):
+    with pytest.raises(quorate.IntegrityError):
         connection.executemany("INSERT INTO t VALUES (?)", [(1.0,), (2.0,), (1.0,)])
     connection.executemany("INSERT INTO t VALUES (?)", [(5.0,), (6.0,)])
     assert stored(connection, "t") == [2, 3, 6, 7]
+    connection.rollback()
     connection.close()
 
 

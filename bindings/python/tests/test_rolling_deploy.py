@@ -20,7 +20,6 @@ from pathlib import Path
 
 import pytest
 import quorate
-import quorate.sqlite3
 
 import programs
 
@@ -115,7 +114,7 @@ def test_no_call_fails(old, url, options):
     log, url, insert = Log(), url + options, "INSERT INTO t VALUES (?)"
     with old_worker(old, url):
         pool, in_transactions, unused = quorate.Pool(url, log=log), quorate.connect(url), quorate.connect(url)
-        held, idle = quorate.connect(url, autocommit=True), quorate.sqlite3.connect(url, isolation_level=None)
+        held, idle = quorate.connect(url, autocommit=True), quorate.connect(url, autocommit=True)
         held.execute("PRAGMA cache_size = 77")
         idle.execute("CREATE TABLE other (n)")
         idle.executemany("INSERT INTO other VALUES (?)", [(1,), (2,), (3,)])

@@ -4,7 +4,6 @@ Random signals (test_signals.py) seldom meet a rare path. Here a trace function 
 call, and in a loop.
 """
 
-
 import pytest
 
 import programs
@@ -12,13 +11,12 @@ import programs
 PROGRAM = """
 import dis, inspect, os, sys, quorate
 from contextlib import suppress
-from quorate import _decode, sqlite3
+from quorate import _decode
 
 # Small results are to take the way of large ones.
 _decode.Buffer.LARGEST = _decode.Buffer.USUAL
-db = sqlite3.connect(":memory:", isolation_level=None)
+db = quorate.connect(":memory:", isolation_level=None)
 db.executescript("CREATE TABLE t AS WITH n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 200) SELECT i FROM n")
-{setup}
 
 def work():
     return {work}
@@ -67,21 +65,15 @@ while count != len(places):
         raise
 print(count)
 """
-FUNCTION = "db.create_function('same', 1, lambda value: value)"
-COLLATION = "db.create_collation('c', str.__gt__)"
 WORKS = {
-    "point": ("", "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone(), db.in_transaction, db.commit()"),
-    "loop": ("", "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))"),
-    "large": ("", "db.execute('SELECT zeroblob(300000)').fetchall()"),
-    "transaction": ("", "[db.execute(sql).fetchall() for sql in ('BEGIN', 'SELECT 1', 'UPDATE t SET i = i', 'COMMIT')]"),
-    "many": ("", "db.executemany('UPDATE t SET i = i WHERE i = ?', zip(range(5))).rowcount"),
-    "function": (FUNCTION, "db.execute('SELECT sum(same(i)) FROM t WHERE i < 6').fetchall()"),
-    "large function": (FUNCTION, "db.execute('SELECT length(same(zeroblob(i % 2 * 100000))) FROM t LIMIT 3').fetchall()"),
-    "collation": (COLLATION, "db.execute('SELECT max(hex(i) COLLATE c) FROM t WHERE i < 4').fetchall()"),
+    "point": "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone(), db.in_transaction, db.commit()",
+    "loop": "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))",
+    "large": "db.execute('SELECT zeroblob(300000)').fetchall()",
+    "transaction": "[db.execute(sql).rowcount for sql in ('BEGIN', 'SELECT 1', 'UPDATE t SET i = i', 'COMMIT')]",
+    "many": "db.executemany('UPDATE t SET i = i WHERE i = ?', zip(range(5))).rowcount",
 }
 
 
 @pytest.mark.parametrize("name", WORKS)
 def test_the_same_work_succeeds_afterwards(name):
-    setup, work = WORKS[name]
-    assert int(programs.run(PROGRAM.format(setup=setup, work=work), timeout=300)) > 50
+    assert int(programs.run(PROGRAM.format(work=WORKS[name]), timeout=300)) > 50

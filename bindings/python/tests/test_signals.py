@@ -35,7 +35,6 @@ CONNECTION = """
     db.commit()
 """
 INTERFACES = {
-    "sqlite3": "    db = sqlite3.connect(url, timeout=100, check_same_thread=False)" + CONNECTION,
     "connect": "    db = quorate.connect(url, timeout=100)" + CONNECTION,
     "pool": """
     pool = quorate.Pool(url, pool_max_conns=1, timeout=100)
@@ -52,7 +51,6 @@ PROGRAM = """
 import gc, random, sys, time, quorate
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from quorate import sqlite3
 url, count = sys.argv[1], int(sys.argv[2])
 MANY = "WITH RECURSIVE n (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 300) SELECT x FROM n"
 {}
@@ -88,7 +86,7 @@ for number in range(count):
     signal.setitimer(signal.ITIMER_REAL, 0)
     if "pool" in globals() and pool.stats()["in_use"]:
         gc.collect()
-    assert "db" not in globals() or not (db._quorate._native if hasattr(db, "_quorate") else db)._turn.busy.locked(), number
+    assert "db" not in globals() or not db._turn.busy.locked(), number
     try:
         check() if number % 4 < 2 else other.submit(check).result()
     except Stop:
@@ -103,7 +101,7 @@ print("usable")
 
 @pytest.mark.parametrize(
     ("interface", "database"),
-    [("sqlite3", ""), ("connect", "dqlite"), ("connect", "picodata"), ("pool", ""), ("pool", "picodata")],
+    [("connect", ""), ("connect", "dqlite"), ("connect", "picodata"), ("pool", ""), ("pool", "picodata")],
 )
 def test_no_lock_is_lost(interface: str, database: str, request: pytest.FixtureRequest) -> None:
     url = request.getfixturevalue(database) if database else ":memory:"
@@ -127,9 +125,7 @@ SESSION = """
 """
 
 
-@pytest.mark.parametrize(
-    ("connect", "database"), [("sqlite3.connect(url, check_same_thread=False)", ""), ("quorate.connect(url)", "dqlite")]
-)
+@pytest.mark.parametrize(("connect", "database"), [("quorate.connect(url)", ""), ("quorate.connect(url)", "dqlite")])
 def test_the_session_and_its_transaction_stay(connect: str, database: str, request: pytest.FixtureRequest) -> None:
     url = request.getfixturevalue(database) if database else ":memory:"
     program = PROGRAM.format(f"db = {connect}" + textwrap.dedent(SESSION)) + "db.commit()"
@@ -139,16 +135,18 @@ def test_the_session_and_its_transaction_stay(connect: str, database: str, reque
 def test_a_thread_that_a_handler_joins_does_not_wait_for_its_connection() -> None:
     code = """
         import signal, threading
-        from quorate import sqlite3
-        db = sqlite3.connect(":memory:", check_same_thread=False)
+        import quorate
+        db = quorate.connect(":memory:", timeout=0)
         threading.excepthook = lambda failed: print(failed.exc_value)
         def stop(*_):
             worker = threading.Thread(target=db.execute, args=["SELECT 1"])
             worker.start()
             worker.join()
         signal.signal(signal.SIGALRM, stop)
-        db.create_function("ring", 0, lambda: signal.raise_signal(signal.SIGALRM))
-
-        db.execute("SELECT ring()")
+        def rows():
+            yield from [(1,), (2,)]
+            signal.raise_signal(signal.SIGALRM)
+        db.autocommit = True
+        db.execute("CREATE TABLE t (n)").executemany("INSERT INTO t VALUES (?)", rows())
     """
     assert programs.run(code).startswith("deadlock")

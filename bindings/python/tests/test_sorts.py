@@ -6,7 +6,7 @@ import sqlite3
 from contextlib import closing
 
 import pytest
-import quorate.sqlite3
+import quorate
 
 FILL = """
     CREATE TABLE t AS WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {})
@@ -23,7 +23,7 @@ QUERIES = (
 
 @pytest.mark.parametrize("rows", [3, 200, 16_000])
 def test_records_of_any_size_are_sorted_as_by_sqlite(rows: int) -> None:
-    with closing(quorate.sqlite3.connect(":memory:")) as ours, closing(sqlite3.connect(":memory:")) as theirs:
+    with closing(quorate.connect(":memory:")) as ours, closing(sqlite3.connect(":memory:")) as theirs:
         for db in (ours, theirs):
             db.execute(FILL.format(rows))
             db.execute("CREATE INDEX of_part ON t (part)")

@@ -73,18 +73,6 @@ def test_a_refused_commit_keeps_the_transaction_without_autocommit(commit: Calla
         assert db.execute("SELECT * FROM child").fetchall() == [(1,)]
 
 
-@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
-def test_closing_after_a_refused_commit_warns(begin: str, dqlite: str) -> None:
-    db = ours.connect(dqlite)
-    db.executescript(SCHEMA)
-    db.execute(begin)
-    db.execute("INSERT INTO child VALUES (1)")
-    with pytest.raises(ours.IntegrityError):
-        db.commit()
-    with pytest.warns(quorate.UncommittedWarning):
-        db.close()
-
-
 def test_a_commit_that_has_lost_its_node_ends_the_transaction() -> None:
     node = Cluster("dqlite", 1)
     try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -135,7 +136,7 @@ def test_a_cluster_gets_its_options(dqlite, tmp_path):
             assert attempt(db, "SELECT 1") == [(1,)]
 
 
-def test_a_failover_invalidates_the_connections():
+def test_transactions_outlast_a_failover():
     cluster = Cluster("dqlite", 3)
     try:
         with engine_at(url_of(cluster.url)) as engine:
@@ -149,15 +150,11 @@ def test_a_failover_invalidates_the_connections():
                 assert attempt(snapshot, "SELECT * FROM book") == [(1,)]
                 writer.exec_driver_sql("DELETE FROM author")
                 cluster.tell(f"kill {cluster.tell('leader')}")
-                with pytest.raises(sa.exc.DBAPIError) as raised:
-                    writer.commit()
-                assert raised.value.connection_invalidated
-                assert attempt(snapshot, "SELECT * FROM book")[2]
-                if (found := attempt(reader, "PRAGMA foreign_keys")) != [(1,)]:
-                    assert found[2]
+                writer.commit()
+                assert (attempt(snapshot, "SELECT * FROM book"), attempt(reader, "SELECT * FROM book")) == ([(1,)], [])
             for _ in range(3):
                 with engine.begin() as db:
-                    assert (attempt(db, "PRAGMA foreign_keys"), attempt(db, "UPDATE book SET author = 1")) == ([(1,)], 1)
+                    assert (attempt(db, "PRAGMA foreign_keys"), attempt(db, "INSERT INTO author VALUES (NULL)")) == ([(1,)], 1)
     finally:
         cluster.end()
 
@@ -168,10 +165,10 @@ def test_a_path_takes_the_options_of_the_driver(tmp_path, name):
     path = name if name == ":memory:" else str(tmp_path / name)
     url = sa.URL.create("sqlite+quorate", database=path, query={"storage": "disk", "early_answers": "on", "timeout": "7"})
     with engine_at(url) as engine, engine.connect() as db:
-        assert attempt(db, "PRAGMA cache_spill") != [(0,)] and attempt(db, "PRAGMA busy_timeout") == [(7000,)]
+        assert attempt(db, "PRAGMA quorate_error") == [("",)] and attempt(db, "PRAGMA busy_timeout") == [(7000,)]
         db.connection.dbapi_connection.create_function("one", 0, lambda: 1)
         assert attempt(db, "SELECT one()") == [(1,)]
-    assert os.listdir(tmp_path) == [name] * (name != ":memory:")
+    assert os.path.isfile(tmp_path / name) == (name != ":memory:")
 
 
 @pytest.mark.filterwarnings("error::sqlalchemy.exc.SAWarning")
@@ -179,4 +176,14 @@ def test_the_folder_of_a_path_with_options_may_come_after_the_engine(tmp_path):
     with engine_at(f"sqlite+quorate:///{tmp_path}/later/db?storage=memory&uri=false") as engine:
         (tmp_path / "later").mkdir()
         with engine.connect() as db:
-            assert attempt(db, "PRAGMA cache_spill") == [(0,)]
+            assert attempt(db, "PRAGMA quorate_error") == [("",)]
+
+
+def test_flask_sqlalchemy_gets_no_database_of_the_working_directory(tmp_path, monkeypatch):
+    monkeypatch.setitem(sys.modules, "flask_sqlalchemy", sa)
+    for path in ("shop.db", "file:shop.db?uri=true"):
+        with pytest.raises(sa.exc.ArgumentError, match="absolute path"):
+            sa.create_engine(f"sqlite+quorate:///{path}")
+    for path in (tmp_path / "shop.db", ":memory:"):
+        with engine_at(f"sqlite+quorate:///{path}") as engine, engine.connect() as db:
+            assert attempt(db, "SELECT 1") == [(1,)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import re
 import sqlite3
 import time
 from collections.abc import Callable
@@ -15,6 +16,9 @@ from typing import Any
 
 import pytest
 from quorate import sqlite3 as ours
+from quorate.sqlite3 import _vfs
+
+import programs
 
 
 def program(module: Any, path: Path) -> list[Any]:
@@ -24,9 +28,7 @@ def program(module: Any, path: Path) -> list[Any]:
         try:
             seen.append(call())
         except module.Error as error:
-            text = str(error).rpartition("script: ")[2]
-            is_of_sqlite = any(word in text for word in ("UNIQUE", "syntax", "no such", "locked"))
-            seen.append((type(error).__name__, isinstance(error, sqlite3.Error), is_of_sqlite and text))
+            seen.append((type(error), re.sub(r"\d{6,}", "a thread", str(error))))
         except Exception as error:
             seen.append(type(error).__name__)
 
@@ -97,7 +99,7 @@ def test_autocommit_false_keeps_a_transaction_open(dqlite: str) -> None:
         with pytest.raises(ours.OperationalError, match="no such table") as caught:
             connection.execute("SELECT * FROM t")
         connection.autocommit = True
-    assert traced == ["CREATE TABLE t (n)", "ROLLBACK", "BEGIN", "SELECT * FROM t", "COMMIT"]
+    assert traced == ["CREATE TABLE t (n);", "ROLLBACK", "BEGIN", "COMMIT"]
     assert caught.value.sqlite_errorname == "SQLITE_ERROR"
 
 
@@ -133,20 +135,6 @@ def test_lastrowid_after_returning(dqlite: str, options: str, level: str | None,
         assert cursor.lastrowid == 1 + rows == max(cursor.fetchall())[0]
 
 
-def test_a_write_after_a_failed_begin_is_not_committed_by_itself(dqlite: str) -> None:
-    def interrupt(*_: object) -> None:
-        raise KeyboardInterrupt
-
-    with closing(ours.connect(dqlite, autocommit=False)) as connection:
-        connection.execute("CREATE TABLE t (n)")
-        with pytest.MonkeyPatch.context() as patch, pytest.raises(KeyboardInterrupt):
-            patch.setattr(connection._quorate, "_begin", interrupt)
-            connection.commit()
-        connection.execute("INSERT INTO t VALUES (1)")
-        connection.rollback()
-        assert connection.execute("SELECT n FROM t").fetchall() == []
-
-
 def test_a_file_is_left_alone(tmp_path: Path) -> None:
     (tmp_path / "db").write_bytes(b"mine")
     with pytest.raises(ours.OperationalError, match="quorate restore"):
@@ -172,12 +160,6 @@ def test_a_factory_gets_the_arguments_that_were_given(dqlite: str) -> None:
         assert connection.isolation_level is None
 
 
-def test_the_journal_mode_is_reported_as_one_that_cannot_be_changed(dqlite: str) -> None:
-    with closing(ours.connect(dqlite)) as connection:
-        for sql in ("pragma journal_mode=off", "PRAGMA main.journal_mode = 'DELETE';"):
-            assert connection.executescript(sql).execute(sql).fetchall() == [("wal",)]
-
-
 @pytest.mark.parametrize("module", [sqlite3, ours])
 def test_an_immutable_database_is_only_read(module: Any, tmp_path: Path) -> None:
     with closing(module.connect(tmp_path / "db")) as writer:
@@ -201,3 +183,45 @@ def test_any_integer_is_a_number_of_cached_statements(count):
     for module in (sqlite3, ours):
         with closing(module.connect(":memory:", cached_statements=count)) as db:
             assert db.execute("SELECT ?", [7]).fetchall() == [(7,)]
+
+
+def test_it_is_sqlite3(tmp_path):
+    class Standard(sqlite3.Connection):
+        pass
+
+    assert {name for name in dir(sqlite3) if name[0] != "_" and getattr(ours, name, None) != getattr(sqlite3, name)} <= {
+        *("Connection", "connect", "dbapi2", "dump")
+    }
+    ways = [ours.connect, ours.Connection, partial(ours.connect, factory=Standard)]
+    ways += [lambda path: ours.connect(path, 1, 0, None, True, lambda *given, **more: ours.Connection(*given, **more))]
+    for way in ways:
+        with closing(way(tmp_path / "db")) as db:
+            assert isinstance(db, sqlite3.Connection) and db.execute("PRAGMA quorate_error").fetchall() == [("",)]
+
+
+def test_a_factory_that_opens_another_database_is_refused(tmp_path):
+    with pytest.raises(ours.NotSupportedError, match="factory"):
+        ours.connect(tmp_path / "db", factory=lambda *_, **__: sqlite3.connect(":memory:"))
+
+
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_a_connection_string_has_its_settings(dqlite, autocommit):
+    url = f"{dqlite.partition('?')[0]}?on_connect=PRAGMA foreign_keys=ON&busy_timeout=7s&pool_max_conns=3"
+    with closing(ours.connect(url, autocommit=autocommit)) as db:
+        assert db.execute("SELECT * FROM pragma_foreign_keys, pragma_busy_timeout").fetchall() == [(1, 7000)]
+        assert db.in_transaction != autocommit
+
+
+def test_a_python_without_extensions_registers_the_vfs_by_its_symbols(tmp_path):
+    program = """
+        import sqlite3, sys
+        from quorate.sqlite3 import _vfs
+        _vfs.register_by_symbols()
+        print(sqlite3.connect(f"file:{sys.argv[1]}?vfs=quorate", uri=True).execute("CREATE TABLE t (n)").connection.close())
+    """
+    try:
+        _vfs.register_by_symbols()
+    except ours.NotSupportedError as error:
+        assert "hides its SQLite" in str(error) and hasattr(sqlite3.Connection, "load_extension")
+    else:
+        assert programs.run(program, tmp_path / "db") == "None\n"

@@ -212,9 +212,9 @@ def test_a_view_that_needs_a_function_of_the_program_can_be_watched(tmp_path):
 
 def test_the_next_read_of_a_follower_sees_the_change(tmp_path):
     first = programs.address()
-    with quorate.Pool(f"dqlite://{tmp_path}/leader/main", address=first) as leader:
+    with quorate.Pool(f"dqlite://{tmp_path}/leader/main", address=first, node_linger=0) as leader:
         leader.exec("CREATE TABLE counter AS SELECT 0 AS n")
-        joins = {"address": programs.address(), "join": first, "max_staleness": "1h"}
+        joins = {"address": programs.address(), "join": first, "max_staleness": "1h", "node_linger": 0}
         with quorate.Pool(f"dqlite://{tmp_path}/follower/main", **joins) as follower:
             wait_for(lambda: follower.query_row("SELECT n FROM counter") and follower.stats()["local_reads"], 60)
             with follower.watch(["counter"]) as watch:

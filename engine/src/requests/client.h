@@ -4,7 +4,6 @@
 
 #include "common.h"
 #include "pages/pages.h"
-#include "requests/mailbox.h"
 #include "requests/parked.h"
 #include "requests/repeats.h"
 #include "requests/request.h"
@@ -13,22 +12,6 @@
 
 /* The name under which a connection of SQLite has its client. */
 #define CLIENT_DATA "quorate"
-
-/* How a node calls the functions of a client's program. */
-struct callbacks {
-	int socket;
-	bool has_socket;
-	/* It may be NULL. */
-	struct mailbox *mailbox;
-	/* The runs of aggregates so far. */
-	uint64_t runs;
-	/* What is defined at the end of the statement, if it has a name. */
-	struct definition {
-		char *name;
-		int kind, arguments, flags;
-		uintptr_t number;
-	} next;
-};
 
 /* What memory.c needs for the limits of a connection. */
 struct memory {
@@ -118,7 +101,6 @@ struct client {
 	uint64_t schema_stamp;
 	struct parking parking;
 	struct memory memory;
-	struct callbacks callbacks;
 	struct repeats repeats;
 };
 

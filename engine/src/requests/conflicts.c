@@ -3,7 +3,6 @@
  * SQLite tells the kind of a statement only to the authorizer, and a program that was kept may be outdated. So its text is prepared once
  * more. */
 #include "node.h"
-#include "requests/blobs.h"
 #include "requests/requests.h"
 
 #include <limits.h>
@@ -214,7 +213,7 @@ int quorate_survey(struct survey *survey, int action, const char *first, const c
 		survey->savepoint = quorate_savepoint_depth(survey->db, second);
 	}
 	survey->is_recursive |= action == SQLITE_RECURSIVE;
-	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types quorate_blob_read rtreecheck", second);
+	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_lists("declared_types rtreecheck", second);
 	/* An extension may have replaced any function by one that runs queries. */
 	survey->is_opaque |= action == SQLITE_FUNCTION && quorate_running->patches->loadables.count > 0;
 	/* A pragma takes effect when it is prepared. */
@@ -382,7 +381,7 @@ void quorate_restart_without_snapshot(struct client *client)
 static bool may_use_snapshot(const char *sql)
 {
 	sql = quorate_skip_blanks(sql);
-	return *sql != '\0' && strcmp(sql, READ_OPEN_BLOB) != 0 && !quorate_begins_with(sql, "COMMIT END RELEASE ROLLBACK SAVEPOINT");
+	return *sql != '\0' && !quorate_begins_with(sql, "COMMIT END RELEASE ROLLBACK SAVEPOINT");
 }
 
 bool quorate_renew_snapshot(struct client *client, const char *sql)

@@ -55,11 +55,7 @@ static void run(struct client *client)
 	quorate_running = client;
 	job->result = job->run(&client->gateway->work);
 	job->write = !client->has_lock ? HAD_NO_LOCK : may_seal(client) ? MAY_SEAL : HAD_LOCK;
-	quorate_mailbox_dismiss(client->callbacks.mailbox);
 	quorate_review_deletion(client);
-	if (client->callbacks.next.name != NULL) {
-		quorate_callbacks_define(client, db);
-	}
 	quorate_running = NULL;
 	quorate_memory_give_back(client);
 	if (job->write == HAD_LOCK) {

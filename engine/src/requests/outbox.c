@@ -25,7 +25,6 @@ void quorate_settle(struct outbox *outbox)
 	bool flows = outbox->output_size == 0 || quorate_may_answer_early(outbox->client) || quorate_may_answer(outbox->client);
 	outbox->flow = flows ? FLOWS : IS_WITHHELD;
 	if (outbox->output_size > 0 && outbox->flow == FLOWS) {
-		quorate_mailbox_dismiss(outbox->client->callbacks.mailbox);
 		ssize_t sent = quorate_repeats_answer(repeats, outbox->output, outbox->output_size)
 				       ? (ssize_t)outbox->output_size
 				       : send(outbox->socket, outbox->output, outbox->output_size, MSG_NOSIGNAL | MSG_DONTWAIT);

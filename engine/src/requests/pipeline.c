@@ -104,8 +104,8 @@ static bool conclude(struct run *run, int code)
 	bool has_more_rows = quorate_is_query(type) && code == SQLITE_ROW;
 	bool is_done = exec->status == RAFT_OK && (!quorate_is_query(type) || code == SQLITE_DONE);
 	bool keeps_lock = !sqlite3_get_autocommit(client->db) && sqlite3_txn_state(client->db, NULL) == SQLITE_TXN_WRITE;
-	if (!(has_more_rows || (is_done && (keeps_lock || !client->has_lock))) || client->callbacks.next.name != NULL ||
-	    run->connection->write.offset > LONGEST_ANSWER || !may_go_on(run)) {
+	if (!(has_more_rows || (is_done && (keeps_lock || !client->has_lock))) || run->connection->write.offset > LONGEST_ANSWER ||
+	    !may_go_on(run)) {
 		return false;
 	}
 	if (has_more_rows) {

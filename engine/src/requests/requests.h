@@ -129,11 +129,6 @@ int quorate_run_pipeline(struct raft_io_async_work *work);
 /* engine/changes/pipeline.change adds this to dqlite. A request that is running goes on as one of this type. */
 void quorate_turn_into(struct exec *exec, int type);
 
-/* callbacks.c */
-void quorate_callbacks_begin(struct client *client, sqlite3 *db);
-void quorate_callbacks_define(struct client *client, sqlite3 *db);
-void quorate_callbacks_end(struct client *client);
-
 /* authorizer.c. Returns a code of SQLite. */
 int quorate_restrict(struct client *client, sqlite3 *db);
 

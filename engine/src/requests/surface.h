@@ -30,19 +30,15 @@ RULE(FUNCTION, ALLOWED, "bm25 changes fts5 fts5_get_locale fts5_insttoken fts5_l
 RULE(FUNCTION, ALLOWED, "last_insert_rowid match matchinfo offsets optimize rtreecheck snippet", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sqlite_compileoption_get sqlite_compileoption_used sqlite_log sqlite_source_id", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sqlite_version total_changes", NULL, NULL)
-/* Ours, in src/embedded/node/functions. Only a node without a network address has those of callbacks.c. */
+/* Ours, in src/embedded/node/functions. */
 RULE(FUNCTION, ALLOWED, "any_value bit_and bit_or bit_xor bitxor cot declared_types django_date_extract", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "django_date_trunc django_datetime_cast_date django_datetime_cast_time", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "django_datetime_extract django_datetime_trunc django_format_dtdelta django_time_diff", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "django_time_extract django_time_trunc django_timestamp_diff dqlite_version lpad md5", NULL, NULL)
-RULE(FUNCTION, ALLOWED, "quorate_callback quorate_callback_socket rand regexp repeat reverse rpad sha1 sha224 sha256", NULL, NULL)
+RULE(FUNCTION, ALLOWED, "rand regexp repeat reverse rpad sha1 sha224 sha256", NULL, NULL)
 RULE(FUNCTION, ALLOWED, "sha384 sha512 stddev_pop stddev_samp uuidv4 uuidv7 var_pop var_samp", NULL, NULL)
-/* Ours, in blobs.c. They read and write values of the own database, the second only within a write. */
-RULE(FUNCTION, ALLOWED, "quorate_blob_read quorate_blob_write", NULL, NULL)
-/* Ours, in blob_rows.c. They follow rows that the own connection changes. */
-RULE(FUNCTION, ALLOWED, "quorate_blob_follow quorate_blob_keep quorate_blob_state", NULL, NULL)
-/* Ours, in blobs.c and node.c. Each sets a counter of the own connection. */
-RULE(FUNCTION, ALLOWED, "quorate_set_changes quorate_set_rowid quorate_trees", NULL, NULL)
+/* Ours, in node.c and trees.c. They concern only the own connection. */
+RULE(FUNCTION, ALLOWED, "quorate_set_rowid quorate_trees", NULL, NULL)
 /* Ours, in node.c. It does a part of what PRAGMA foreign_keys does. */
 RULE(FUNCTION, ALLOWED, "quorate_keep_referring_rows", NULL, NULL)
 /* Ours, in loadable.c, on a node with loadable extensions. Its owner has decided on the functions and modules of those. */

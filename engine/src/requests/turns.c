@@ -16,8 +16,7 @@ bool quorate_turn_admits(struct client *client, uint16_t extra)
 	if (is_in_turn || sqlite3_last_insert_rowid(client->db) == NO_ROW_ID) {
 		sqlite3_set_last_insert_rowid(client->db, is_in_turn ? NO_ROW_ID : 0);
 	}
-	/* A callback that is stopped takes all others of its connection along. */
-	client->request.is_timed = is_in_turn && !client->callbacks.has_socket;
+	client->request.is_timed = is_in_turn;
 	bool is_over = client->request.is_timed && now - client->turn_began >= TURN_TIME;
 	if (is_over) {
 		quorate_fail(client, FAILURE, SQLITE_BUSY, "the turn is over");

@@ -1,5 +1,4 @@
 /* Keeps SQLite from writing what dqlite would not replicate. Either case would keep the lock for ever, or abort the node. */
-#include "requests/blobs.h"
 #include "requests/requests.h"
 #include "watches/watches.h"
 
@@ -72,7 +71,6 @@ int quorate_on_commit(void *connection)
 		return 1;
 	}
 	client->request.has_committed = true;
-	quorate_blob_rows_commit(connection);
 	if (!client->transaction.deletes_database) {
 		return 0;
 	}
@@ -92,7 +90,6 @@ void quorate_on_rollback(void *connection)
 		return;
 	}
 	client->transaction.refuses_commit = false;
-	quorate_blob_rows_roll_back(connection);
 	for (struct parked *result = client->parking.first; result != NULL; result = result->next) {
 		result->is_undone |= result->sources.is_uncommitted;
 	}

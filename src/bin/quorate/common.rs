@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate::dqlite::{ClusterClient, node};
 use quorate::node_store::NodeStore;
 use quorate::{Config, Error, ErrorKind, Instance, LogLevel, Pool};
@@ -111,7 +112,12 @@ pub(crate) fn is_connection_string(text: &str) -> bool {
     end != Some(0) && (rest.starts_with("://") || rest.trim_start().starts_with('='))
 }
 
-/// Parses the given connection string, or else the one in `QUORATE_URL`.
+/// Reports whether a path is a data directory, or stands for one.
+pub(crate) fn is_database(path: &Path) -> bool {
+    node::is_stand_in(path) || node::check_directory(path).is_ok()
+}
+
+/// Parses the given connection string or path, or else the one in `QUORATE_URL`.
 pub(crate) fn config(given: Option<String>) -> Result<Config, Stop> {
     let url = given.or_else(|| {
         std::env::var("QUORATE_URL")
@@ -124,7 +130,31 @@ pub(crate) fn config(given: Option<String>) -> Result<Config, Stop> {
              dqlite://:memory:, or set QUORATE_URL; see --help".into(),
         )
     })?;
-    Config::parse(&url).map_err(|error| Stop::Usage(error.to_string()))
+    let path = Path::new(&url);
+    match is_database(path) {
+        true => parse(&url_of(path, "main")?),
+        false => parse(&url),
+    }
+}
+
+/// Parses a connection string. Its directory is the true one, and its node ends before the command does.
+pub(crate) fn parse(url: &str) -> Result<Config, Stop> {
+    let mut config = Config::parse(url).map_err(|error| Stop::Usage(error.to_string()))?;
+    if let Some(path) = config.directory() {
+        config = config.with_directory(&node::directory_of(path)?);
+        config.set("node_linger", "0")?;
+    }
+    Ok(config)
+}
+
+/// Returns the connection string of a database in a data directory.
+pub(crate) fn url_of(path: &Path, name: &str) -> Result<String, Stop> {
+    const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
+    let cannot = Stop::cannot(ErrorKind::Store, format!("open {}", path.display()));
+    let path = std::path::absolute(path).map_err(cannot)?;
+    let text = (path.to_str()).ok_or_else(|| Stop::Usage("the path is not UTF-8".into()))?;
+    let encoded = utf8_percent_encode(text.trim_end_matches('/'), IN_PATH);
+    Ok(format!("dqlite://{encoded}/{name}"))
 }
 
 /// Returns a copy of the configuration in which each call has the time limit `time_limit`.

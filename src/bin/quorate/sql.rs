@@ -20,11 +20,14 @@ mod watch;
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
+use std::path::Path;
 
 use clap::{ArgMatches, Args, ValueHint};
 
 use crate::arguments::bad_value;
-use crate::common::{Stop, config, is_connection_string, tell, warning_of_similar_name};
+use crate::common::{
+    Stop, config, is_connection_string, is_database, tell, warning_of_similar_name,
+};
 use output::Format;
 use script::Source;
 use shell::Shell;
@@ -114,7 +117,7 @@ pub(crate) fn run(options: Options, matches: &ArgMatches) -> Result<(), Stop> {
     let mut words: Vec<_> = positions("words").zip(options.words).collect();
     let url = words
         .iter()
-        .position(|(_, word)| is_connection_string(word));
+        .position(|(_, word)| is_connection_string(word) || is_database(Path::new(word)));
     let mut config = config(url.map(|index| words.remove(index).1))?;
     let texts = words
         .into_iter()

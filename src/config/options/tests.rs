@@ -250,7 +250,6 @@ const SAMPLES: &[(&str, &str)] = &[
     ("max_staleness", "2s"),
     ("rewrite", "off"),
     ("sqlite_values", "on"),
-    ("read_ahead", "on"),
     ("convert_types", "off"),
     ("early_answers", "on"),
     ("max_message", "8192"),

@@ -131,7 +131,6 @@ from_header! {
     HAS_SNAPSHOT: u16,
     TYPE_SIZED_TEXT: u8,
     HAS_DECLARED_TYPES: u64,
-    MAILBOX_SIZE: usize,
     REPEATS_SIZE: usize,
     REPEATS_ANSWER_SIZE: usize,
     REPEAT_NONE: u32,

@@ -5,10 +5,10 @@ use std::path::Path;
 use crate::config::Config;
 use crate::embedded::app::files::has_node;
 use crate::embedded::node::directory::tls_record;
-use crate::embedded::node::is_sqlite_file;
+use crate::embedded::node::{is_sqlite_file, is_stand_in};
 use crate::error::{Error, ErrorKind, Result};
 
-/// Fails if the name of the database is that of a data directory, or of a link to one. Opening it would show an empty
+/// Fails if the name of the database is that of a data directory, or of what stands for one. Opening it would show an empty
 /// database, and make a second data directory around the first. If that has happened, the database may be in use, and only a
 /// warning is logged.
 #[inline(never)]
@@ -18,7 +18,7 @@ pub(super) fn check_not_data_directory(config: &Config) -> Result<()> {
     };
     let whole = directory.join(&config.name);
     // The node does not use that directory, so one that cannot be read is no error.
-    if !whole.is_dir() || !has_node(&whole).unwrap_or(false) {
+    if !is_stand_in(&whole) && (!whole.is_dir() || !has_node(&whole).unwrap_or(false)) {
         return Ok(());
     }
     let message = format!(
@@ -67,7 +67,7 @@ pub(super) fn check_address(config: &Config, address: &str) -> Result<()> {
             ErrorKind::Config,
             format!(
                 "the node of the directory already runs at {address}, not at {wanted}: omit the option address, or \
-                 first close the pools and clients that use the directory"
+                 first end the programs that use the directory"
             ),
         )),
         _ => Ok(()),
@@ -83,7 +83,7 @@ pub(super) fn warn_of_unapplied_options(config: &Config, directory: &Path) {
     };
     let message = format!(
         "the node of {} already runs, with another connection string: options of the node, such as {option}, take effect \
-         only when it starts. Give all its users the same ones, and close them all once",
+         only when it starts. Give all its users the same ones, and end them all once",
         directory.display()
     );
     match of_memory {

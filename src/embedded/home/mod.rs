@@ -29,6 +29,7 @@ use crate::embedded::home::extensions::Claim;
 use crate::embedded::home::members::Members;
 use crate::embedded::home::shared::Home;
 use crate::embedded::node::directory::marks::{Mark, Marks};
+use crate::embedded::node::directory::stand_in::{directory_of, make_stand_in, outdate_copies};
 use crate::embedded::node::directory::tls_record;
 use crate::embedded::node::reader::SharedPages;
 use crate::embedded::node::{Directory, PRIVATE};
@@ -52,17 +53,40 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The directories that this process has used, by their paths.
 static HOMES: PerProcess<Mutex<HashMap<PathBuf, Arc<Home>>>> = PerProcess::new();
 
-/// One user of the node, a pool or a client. The node ends with its last user.
+/// One user of the node, a pool or a client. A node without an address ends with its last user.
 struct DirectoryUser {
     home: Own<Option<Arc<Home>>>,
     address: Arc<str>,
     anchor: Arc<Anchor>,
     linger: Duration,
     throwaway: Own<Option<Arc<Throwaway>>>,
+    /// Whether it outdates the copies of the file that stands for the directory when it leaves.
+    may_write: bool,
 }
 
 /// Returns the backend for a configuration. If that names a directory, its node runs for as long as the backend lives.
 pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
+    open(config, cluster, true)
+}
+
+/// The same for the VFS, which knows when it writes.
+pub(crate) fn backend_of_pages(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBackend> {
+    open(config, cluster, false)
+}
+
+/// Returns the configuration with the directory for which its path stands, if that is a file.
+#[inline(never)]
+fn of_stand_in(config: &Config) -> Result<Option<Box<Config>>> {
+    let Some(file) = config.directory().filter(|path| path.is_file()) else {
+        return Ok(None);
+    };
+    make_stand_in(file)?;
+    Ok(Some(Box::new(config.with_directory(&directory_of(file)?))))
+}
+
+fn open(config: &Config, cluster: Arc<Cluster>, may_write: bool) -> Result<DqliteBackend> {
+    let located = of_stand_in(config)?;
+    let config = located.as_deref().unwrap_or(config);
     check_not_data_directory(config)?;
     check_tls_is_on(config)?;
     config.check_staleness()?;
@@ -78,7 +102,17 @@ pub(crate) fn backend(config: &Config, cluster: Arc<Cluster>) -> Result<DqliteBa
             with_user(&client, cluster, user)
         }
         (None, Some(directory)) => {
-            let (user, client) = enter_with_extensions(config, Path::new(directory))?;
+            let (mut user, client) = enter_with_extensions(config, Path::new(directory))?;
+            if let Some(home) = user.home.as_ref() {
+                if may_write {
+                    outdate_copies(&home.path)?;
+                }
+                // Its cluster needs a member also between the connections of its program.
+                if !is_private(&user.address) && !config.dqlite.linger.is_zero() {
+                    home.state.lock().keep();
+                }
+            }
+            user.may_write = may_write;
             with_user(&client, cluster, user)
         }
         (None, None) => DqliteBackend::new(config, cluster),
@@ -207,6 +241,7 @@ impl DirectoryUser {
             anchor,
             linger,
             throwaway: Own::new(None),
+            may_write: false,
         };
         check_address(config, &user.address)?;
         if checks_port {
@@ -269,6 +304,11 @@ impl LocalNode for DirectoryUser {
         let Some(home) = self.home.take() else {
             return Ok(());
         };
+        if self.may_write
+            && let Err(error) = outdate_copies(&home.path)
+        {
+            log::warn!(target: "quorate", "{error}");
+        }
         // Dropped last: the last user removes the directory after the node has ended.
         let throwaway = self.throwaway.take();
         if throwaway

@@ -48,6 +48,8 @@ pub(super) struct Home {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) users: usize,
+    /// Whether the process itself counts as one of them.
+    is_kept: bool,
     /// `None` without users, and while the node is gone.
     pub(super) runner: Option<Runner>,
     /// The address of the node, and its files, while there are users.
@@ -68,10 +70,16 @@ pub(super) struct State {
 }
 
 impl State {
+    /// Keeps the node running until this process ends.
+    pub(super) fn keep(&mut self) {
+        self.users += usize::from(!std::mem::replace(&mut self.is_kept, true));
+    }
+
     /// Ends this process's use of the node.
     pub(super) fn release(&mut self, linger: Duration) -> Result<()> {
         (self.node, self.failure, self.upgrade.config) = (None, None, None);
         self.claim = None;
+        self.users -= usize::from(std::mem::take(&mut self.is_kept));
         match self.runner.take() {
             Some(Runner::Here(app)) => stop(&app),
             Some(Runner::Host(link)) => link.leave(linger),

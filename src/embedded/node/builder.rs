@@ -378,6 +378,7 @@ impl NodeBuilder {
     /// Fails if the node of `address` would be open to other machines by omission. A start reports the rest: an address that is
     /// none, and a port that has been protected.
     pub(crate) fn check_port(&self, directory: &Path, address: &str) -> Result<()> {
+        let directory = &super::directory_of(directory)?;
         match self.port(address) {
             Ok(port) if !directory.join(tls_record::NAME).exists() => port.check(directory),
             _ => Ok(()),

@@ -57,7 +57,6 @@ pub(crate) mod engine;
 mod functions;
 pub(crate) mod lifecycle;
 pub(crate) mod loadable;
-pub(crate) mod mailbox;
 mod monitor;
 mod options;
 pub(crate) mod reader;
@@ -76,6 +75,9 @@ pub use crate::embedded::node::directory::identity::{
 };
 pub use crate::embedded::node::directory::recovery::{last_entry, reconfigure, recover};
 pub use crate::embedded::node::directory::salvage::{Inspection, LastEntry, inspect, salvage};
+pub use crate::embedded::node::directory::stand_in::directory_of;
+#[doc(hidden)]
+pub use crate::embedded::node::directory::stand_in::{is_stand_in, make_stand_in};
 #[doc(hidden)]
 pub use crate::embedded::node::directory::{copy, has_older_node};
 #[doc(hidden)]

@@ -46,12 +46,8 @@ pub enum quorate_step {
     Prepare = 2,
     /// Commits the transaction, if there is one.
     Commit = 3,
-    /// The same, but keeps the transaction if SQLite refuses and keeps it, as for a deferred foreign key.
-    CommitOrKeep = 4,
     /// Rolls back the transaction, if there is one.
     RollBack = 5,
-    /// Rolls back a transaction that a call has begun, or answers false if it may have written.
-    RollBackUnwritten = 6,
     /// Rolls back, and answers as `quorate_connection_can_roll_back` would have.
     RollBackAttempt = 7,
     /// Has the BEGIN of later transactions name `sql`, such as `ISOLATION LEVEL SERIALIZABLE`.
@@ -78,10 +74,6 @@ pub enum quorate_step {
     EndCancelledRows = 18,
     /// Returns the error of unread rows that has aborted the transaction, as its next statement would.
     ReportRows = 19,
-    /// Rolls back a transaction that SQLite has undone after an error, or answers false.
-    RollBackUndone = 20,
-    /// The same after an interrupted write, for any transaction in which a call has failed.
-    RollBackInterrupted = 21,
 }
 
 impl quorate_step {
@@ -92,9 +84,7 @@ impl quorate_step {
             BeginUnlessOpen,
             Prepare,
             Commit,
-            CommitOrKeep,
             RollBack,
-            RollBackUnwritten,
             RollBackAttempt,
             Characterize,
             Exec,
@@ -108,8 +98,6 @@ impl quorate_step {
             AbandonRows,
             EndCancelledRows,
             ReportRows,
-            RollBackUndone,
-            RollBackInterrupted,
         ];
         all.into_iter().find(|step| *step as i32 == number)
     }
@@ -121,8 +109,6 @@ impl quorate_step {
 pub struct quorate_session_state {
     /// The number of the open transaction, or 0 if there is none or a BEGIN of the program has begun it.
     pub transaction: u64,
-    /// The part of `total_changes()` that is of writes which were tried and undone.
-    pub undone_changes: i64,
     /// As `quorate_connection_in_transaction`.
     pub in_transaction: bool,
     /// Whether the transaction was begun for a statement.

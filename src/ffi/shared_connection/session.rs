@@ -40,7 +40,6 @@ pub(super) struct Session {
     parked: Vec<(Weak<Unread>, String)>,
     /// The last query that was dropped among its first rows.
     dropped: String,
-    undone_changes: i64,
     /// An attempt that has failed may have left its savepoint, to which no other must return.
     unfinished_attempts: u64,
     has_set_foreign_keys: bool,
@@ -91,7 +90,6 @@ impl<'a> Inside<'a> {
             began: bounds.deadline.is_none().then(Moment::now),
         };
         let result = run(&mut turn);
-        turn.session.transaction.has_failed |= result.is_err();
         turn.forget_ended();
         self.session = Some(session);
         result
@@ -124,7 +122,6 @@ impl State {
         let transaction = &session.transaction;
         Ok(quorate_session_state {
             transaction: transaction.number,
-            undone_changes: session.undone_changes,
             in_transaction,
             is_implicit: transaction.is_implicit,
             is_deferred: transaction.is_deferred,
@@ -180,21 +177,14 @@ impl<'t> Turn<'t, '_> {
             quorate_step::BeginUnlessOpen => return self.begin_unless_open(begin),
             quorate_step::Prepare => return self.prepare_ahead(sql, begin),
             quorate_step::Commit => self.end(true)?,
-            quorate_step::CommitOrKeep => self.commit_or_keep()?,
             quorate_step::RollBack => self.end(false)?,
-            quorate_step::RollBackUnwritten => {
-                self.make_room()?;
-                return Ok(self.roll_back_unwritten());
-            }
             quorate_step::RollBackAttempt => return Ok(self.roll_back_attempt()),
-            quorate_step::RollBackInterrupted => return Ok(self.follow_sqlite(true)),
-            quorate_step::RollBackUndone => return Ok(self.follow_sqlite(false)),
             quorate_step::Characterize => sql.clone_into(&mut self.session.characteristics),
             quorate_step::Exec => self.exec(sql)?,
             quorate_step::TryExec => {
                 let write = |connection: &mut Connection| connection.exec(sql, ()).map(drop);
                 self.make_room()?;
-                return Ok(self.connection().in_transaction() && self.attempt("0", write)?);
+                return Ok(self.connection().in_transaction() && self.attempt(write)?);
             }
             quorate_step::NoteWrite => self.session.transaction.may_write = true,
             quorate_step::SetRowsAside => self.make_room()?,

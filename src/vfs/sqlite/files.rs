@@ -1,12 +1,11 @@
 //! The functions of an open database, and of its journal.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::{ptr, slice};
-
-use rustix::fs::{Access, access};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock::RwLock;
@@ -33,6 +32,11 @@ const JOURNAL_MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
 /// The addresses at which SQLite has the names of the journal and the WAL of each open database.
 static BESIDE: PerProcess<RwLock<BTreeSet<usize>>> = PerProcess::new();
 
+thread_local! {
+    /// Why this thread could not open a database. There is no connection that could tell.
+    pub(crate) static LAST_REFUSAL: Cell<Option<Error>> = const { Cell::new(None) };
+}
+
 #[repr(C)]
 struct Handle {
     raw: RawFile,
@@ -49,7 +53,7 @@ struct Opened {
 }
 
 enum Content {
-    /// A path that is no directory, and is not marked as ours. It is an ordinary file if it is attached, which SQLite tells only later.
+    /// A path that stands for no directory, and is not marked as ours. It is an ordinary file if it is attached, which SQLite tells only later.
     Undecided {
         place: Place,
         flags: c_int,
@@ -160,26 +164,21 @@ pub(super) unsafe fn open_database(
     mut flags: c_int,
     granted: *mut c_int,
 ) -> c_int {
+    let refuse = |error: &Error| LAST_REFUSAL.set(Some(Error::new(error.kind(), error.message())));
     let opened = guarded(|| {
-        let place = host.place(name)?;
+        let place = host.place(name).inspect_err(refuse)?;
+        let path = Path::new(&place.name);
+        if place.is_read_only() {
+            flags = flags & !(OPEN_READ_WRITE | OPEN_CREATE) | OPEN_READ_ONLY;
+        }
         let content = match place.is_surely_ours() {
-            true => Content::Database(Box::new(File::open(
-                &place,
-                flags & OPEN_CREATE != 0,
-                &host.temporary,
-            )?)),
-            false => {
-                if !Path::new(&place.name).exists() {
-                    place.check(flags & OPEN_CREATE != 0)?;
-                }
-                if Path::new(&place.name).is_file()
-                    && access(&place.name, Access::WRITE_OK).is_err()
-                {
-                    flags = flags & !(OPEN_READ_WRITE | OPEN_CREATE) | OPEN_READ_ONLY;
-                }
-                Content::Undecided { place, flags }
-            }
+            true => File::open(&place, flags & OPEN_CREATE != 0, &host.temporary)
+                .map(|file| Content::Database(Box::new(file))),
+            false if path.exists() => Ok(Content::Undecided { place, flags }),
+            false => (place.check(flags & OPEN_CREATE != 0))
+                .map(|()| Content::Undecided { place, flags }),
         };
+        let content = content.inspect_err(refuse)?;
         Opened {
             host,
             name,
@@ -302,9 +301,12 @@ unsafe extern "C" fn truncate(file: *mut RawFile, size: i64) -> c_int {
     })
 }
 
-/// With `synchronous=OFF`, SQLite does not call this. It always sends `FCNTL_SYNC`.
-extern "C" fn sync(_: *mut RawFile, _: c_int) -> c_int {
-    OK
+/// `FCNTL_SYNC` has usually committed, which also comes with `synchronous=OFF`. But a shim may hold the writes back until now.
+unsafe extern "C" fn sync(file: *mut RawFile, _: c_int) -> c_int {
+    with(file, |opened| match &mut opened.content {
+        Content::Database(file) => file.sync().map(|()| OK),
+        _ => Ok(OK),
+    })
 }
 
 unsafe extern "C" fn size(file: *mut RawFile, size: *mut i64) -> c_int {

@@ -22,6 +22,7 @@ use crate::lock::Mutex;
 use crate::vfs::codes::{CANNOT_OPEN, OK, keeps_lock};
 use crate::vfs::file::skips_sleep;
 use crate::vfs::sqlite::abi::{Api, OPEN_MAIN_DB, OPEN_MAIN_JOURNAL, RawFile, RawVfs};
+pub(crate) use crate::vfs::sqlite::files::LAST_REFUSAL;
 use crate::vfs::sqlite::files::{is_beside_database, open_database, open_journal, report};
 use crate::vfs::sqlite::system::{Host, TemporaryFile};
 

@@ -33,10 +33,11 @@ impl Host {
     /// SQLite shares a cache between equal paths, and puts a super-journal beside the main database. After a crash, the recovery of an
     /// attached file looks for that, so it needs a place that outlasts a reboot.
     pub(super) unsafe fn affixes(&self, name: *const c_char) -> (&'static str, String) {
-        let [hosts, database] = [c"host", c"database"].map(|key| {
+        let [hosts, url, database] = [c"host", c"url", c"database"].map(|key| {
             let value = (self.api.uri_parameter)(name, key.as_ptr());
             value.as_ref().map(|_| CStr::from_ptr(value))
         });
+        let hosts = url.or(hosts);
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((hosts, database));
         let behind = hosts.or(database).map(|_| format!("#{hash:016x}"));
         (

@@ -22,7 +22,7 @@ ROOT = Path(__file__).resolve().parents[3]
 os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"))
 sys.path.append(str(ROOT / "bindings/python/src"))
 
-import quorate.sqlite3  # noqa: E402
+import quorate  # noqa: E402
 
 CONNECTIONS, TURNS = 3, 150
 # In seconds.
@@ -35,8 +35,6 @@ LEAST_LOCAL = {
     "outside of a transaction": 0.1,
     "in a transaction, before a write": 0.1,
     "in a transaction, after a write": 0,
-    "with a function": 0,
-    "with a function, beside a commit": 0,
     "large, one row": 0.1,
     "large, several rows": 0,
 }
@@ -50,33 +48,30 @@ def kinds(step: Step, seen: Seen, actor: Actor) -> Iterator[str]:
         yield f"in a transaction, {'after' if actor.has_written else 'before'} a write"
     else:
         yield "outside of a transaction"
-    if seen.calls:
-        yield "with a function"
-    if step.surprise and step.surprise.action == "commit" and step.surprise.call <= len(seen.calls):
-        yield "with a function, beside a commit"
-    if seen.size > LARGE and not seen.calls and not actor.has_written:
+    if seen.size > LARGE and not actor.has_written:
         yield f"large, {'one row' if len(seen.result[0]) == 1 else 'several rows'}"
 
 
 def cast(module: Any, path: Path, stack: ExitStack) -> list[Actor]:
     # For a cached statement that no longer compiles, sqlite3 would report a lock before the error in its SQL.
-    options = {"cached_statements": 0} if module is sqlite3 else {}
+    place, options = str(path), {"cached_statements": 0, "timeout": 0}
+    if module is quorate:
+        place, options = f"dqlite://{path}/main", {"busy_timeout": 0, "convert_types": False}
 
     def connect() -> Any:
-        connection = stack.enter_context(closing(module.connect(path, isolation_level=None, timeout=0, **options)))
+        connection = stack.enter_context(closing(module.connect(place, isolation_level=None, **options)))
         stack.callback(connection.rollback)
         if module is sqlite3:
             # A spill can restart the WAL. Readers then fail to write (SQLITE_BUSY_SNAPSHOT), even if it is rolled back.
             connection.execute("PRAGMA cache_spill = off")
         return connection
 
-    other = connect()
-    other.executescript(SCHEMA)
-    return [Actor(module, connect(), other) for _ in range(CONNECTIONS)]
+    connect().executescript(SCHEMA)
+    return [Actor(module, connect()) for _ in range(CONNECTIONS)]
 
 
 def local_reads(actor: Actor) -> int:
-    return int(actor.connection._quorate._native.pool.stats()["local_reads"])
+    return int(actor.connection.pool.stats()["local_reads"])
 
 
 def show_difference(wanted: Seen, found: Seen) -> None:
@@ -89,14 +84,17 @@ def show_difference(wanted: Seen, found: Seen) -> None:
 def judge(seed: int, shown: int, reads: Counter[str], local: Counter[str]) -> bool:
     """Run the program of a seed on both modules, step by step. Return whether they agree."""
     with tempfile.TemporaryDirectory(prefix="quorate-interleaved-") as folder, ExitStack() as stack:
-        theirs, ours = (cast(module, Path(folder, module.__name__), stack) for module in (sqlite3, quorate.sqlite3))
+        theirs, ours = (cast(module, Path(folder, module.__name__), stack) for module in (sqlite3, quorate))
         trace = []
         for step in Script(seed, theirs).steps(TURNS):
             before = local_reads(ours[step.actor])
             wanted, found = theirs[step.actor].play(step), ours[step.actor].play(step)
             is_local = local_reads(ours[step.actor]) > before
-            remarks = filter(None, [f"key {step.key}", is_local and "local", step.surprise, wanted.error])
+            remarks = filter(None, [f"key {step.key}", is_local and "local", wanted.error])
             trace.append(f"    {step.actor}: {step.kind} {step.sql} -- {', '.join(map(str, remarks))}")
+            # The driver adds the kind and the node to SQLite's message.
+            if wanted.error and found.error and wanted.error[1] in found.error[1]:
+                found = found._replace(error=(found.error[0], wanted.error[1]))
             # Unlike ==, this tells 1 from 1.0.
             if repr(wanted) != repr(found):
                 print(f"seed {seed}: step {len(trace)} differs", *trace[-shown:], sep="\n")

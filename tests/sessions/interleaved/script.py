@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator, Sequence
 
 import statements as sql
-from actors import Actor, Step, Surprise
+from actors import Actor, Step
 
 
 class Script:
@@ -19,7 +19,7 @@ class Script:
 
     def steps(self, turns: int) -> Iterator[Step]:
         weights = {
-            self.reads: 24, self.large: 7, self.calls: 16, self.cursor: 5, self.write: 22, self.transaction: 14,
+            self.reads: 24, self.large: 7, self.cursor: 5, self.write: 22, self.transaction: 14,
             self.savepoint: 7, self.schema: 3, self.reads_of_schema: 4, self.checkpoint: 0.7, self.private_state: 0.5,
         }  # fmt: skip
         # SQLite 3.40 finds no table after a ROLLBACK TO if a connection has written before its first read.
@@ -77,20 +77,6 @@ class Script:
         query = self.random.choice(self.random.choice([self.queries, sql.LARGE_READS]))
         # The node sends an error in place of the rows of its message, which sqlite3 would return first.
         yield Step(who, "read" if sql.OVERFLOW in query else "open", query)
-
-    def calls(self, who: int) -> Iterator[Step]:
-        # The first connection stays without functions.
-        who = who or 1
-        # After a write, FTS5 may have a statement running, and sqlite3 then replaces no function.
-        if not self.actors[who].has_functions or (self.happens(0.05) and not self.actors[who].has_written):
-            yield Step(who, "define")
-        query, call = self.random.choice(sql.CALLS), self.random.choice([1, 1, 2, 5, 16])
-        surprises = [None, Surprise(call, "raise"), Surprise(call, "delay")]
-        if not any(actor.has_lock for actor in self.actors):
-            more = self.random.choice([*sql.SCHEMA_CHANGES, (sql.CHECKPOINT,), *((write,) for write in sql.WRITES)])
-            surprises += [Surprise(call, "commit", (sql.UPDATE_ALL, *more))] * 3
-        for surprise in self.random.sample([None, self.random.choice(surprises)], 2):
-            yield Step(who, "read", query, surprise=surprise)
 
     def write(self, who: int) -> Iterator[Step]:
         who = self.writer(who)

@@ -13,7 +13,6 @@ CREATE TABLE file (id INTEGER PRIMARY KEY, content);
 CREATE TABLE churn (id INTEGER PRIMARY KEY, content);
 CREATE TABLE extra (a);
 CREATE VIRTUAL TABLE note USING fts5 (body);
-CREATE VIEW watched AS SELECT id, plain(balance) AS balance FROM account;
 CREATE VIEW chosen AS SELECT id FROM account WHERE id < 3;
 CREATE TRIGGER audits AFTER UPDATE ON account BEGIN INSERT INTO audit VALUES (NULL, new.id, new.balance); END;
 CREATE TRIGGER notes AFTER INSERT ON tag BEGIN INSERT INTO note VALUES ('word' || (new.n % 3) || ' tagged'); END;
@@ -56,31 +55,6 @@ LARGE_READS = (
     "SELECT id, balance, pad, pad, pad, pad, pad FROM account ORDER BY id",
     "SELECT id, balance, zeroblob(:key * 100) FROM account ORDER BY id",
     f"SELECT balance, zeroblob(4000), CASE id WHEN :key * 2 THEN {OVERFLOW} END FROM account ORDER BY id",
-)
-
-# A query of a few accounts from all over the table.
-SOME = "FROM account WHERE id % 16 = :key % 16"
-CALLS = (
-    "SELECT plain(balance) FROM account WHERE id = :key",
-    "SELECT plain(:key), plain(NULL), plain(0.5, 'é', x'00ff', '', x'')",
-    f"SELECT plain(id), pure(balance) {SOME} ORDER BY id",
-    f"SELECT id, pure(7) {SOME} AND plain(balance) > 102 ORDER BY id LIMIT 5",
-    "SELECT * FROM watched WHERE id % 16 = :key % 16 ORDER BY id",
-    f"SELECT summed(balance), max(pad) {SOME}",
-    f"SELECT id % 3, summed(plain(balance)), max(pad) {SOME} GROUP BY 1 ORDER BY 1",
-    f"SELECT id, moving(balance) OVER (ORDER BY id ROWS 2 PRECEDING) {SOME} ORDER BY id",
-    "SELECT plain(rowid), body FROM note WHERE note MATCH 'word1' ORDER BY rowid",
-    f"SELECT plain(id), (SELECT max(audit.id) FROM audit WHERE account = account.id) {SOME} ORDER BY id",
-    f"SELECT plain(id), CASE WHEN id > 224 THEN (SELECT content FROM file WHERE id = 0) END {SOME} ORDER BY id",
-    f"SELECT plain(balance), zeroblob(:key * 3000) {SOME} ORDER BY id",
-    "SELECT plain(content) FROM file WHERE id = :key % 2",
-    # Arguments and answers of each size around that of the mailbox.
-    "SELECT plain(padding(16310 + id * 37 % 80)) FROM account WHERE id <= 80 ORDER BY id",
-    # A local reader would give these up after some calls, which the node must not repeat.
-    *(
-        f"SELECT plain(balance), CASE WHEN id > 224 THEN {obstacle} END {SOME} ORDER BY id"
-        for obstacle in (OVERFLOW, "typeof(random())", "time(id, 'unixepoch', 'localtime')", "length(hex(zeroblob(id * 9000)))")
-    ),
 )
 
 UPDATE_ALL = "UPDATE account SET balance = balance + 1 WHERE id % 5 = :key % 5"

@@ -114,8 +114,13 @@ def configured(
 
 
 def set_option(config: c_void_p, name: str, value: object, setter: Any = library.quorate_config_set) -> None:
-    """Set an option of a configuration. Booleans, durations and lists are written in the library's form. A float is a
-    duration in seconds."""
+    """Set an option of a configuration."""
+    option, text = name.encode(), _encode(text_of_option(name, value))
+    invoke(setter, config, option, len(option), text, len(text))
+
+
+def text_of_option(name: str, value: object) -> str:
+    """Write booleans, durations and lists in the library's form. A float is a duration in seconds."""
     if isinstance(value, timedelta):
         value = value.total_seconds()
     if isinstance(value, bool):
@@ -128,8 +133,7 @@ def set_option(config: c_void_p, name: str, value: object, setter: Any = library
         value = os.fspath(value)
     elif isinstance(value, (list, tuple)):
         value = ",".join(map(str, value))
-    option, text = name.encode(), _encode(str(value))
-    invoke(setter, config, option, len(option), text, len(text))
+    return str(value)
 
 
 def extensions_text(value: object) -> str:

@@ -10,7 +10,6 @@ from typing import Any
 VERSION_MAJOR = 0
 VERSION_MINOR = 7
 VERSION_PATCH = 0
-MAILBOX_SIZE = 16376
 TIMEOUT_DEFAULT = -1
 TIMEOUT_NONE = 2**63 - 1
 NUL_TERMINATED = 2 ** (8 * ctypes.sizeof(c_size_t)) - 1
@@ -118,9 +117,7 @@ STEP_BEGIN = 0
 STEP_BEGIN_UNLESS_OPEN = 1
 STEP_PREPARE = 2
 STEP_COMMIT = 3
-STEP_COMMIT_OR_KEEP = 4
 STEP_ROLL_BACK = 5
-STEP_ROLL_BACK_UNWRITTEN = 6
 STEP_ROLL_BACK_ATTEMPT = 7
 STEP_CHARACTERIZE = 8
 STEP_EXEC = 9
@@ -134,8 +131,6 @@ STEP_FINISH_STREAM = 16
 STEP_ABANDON_ROWS = 17
 STEP_END_CANCELLED_ROWS = 18
 STEP_REPORT_ROWS = 19
-STEP_ROLL_BACK_UNDONE = 20
-STEP_ROLL_BACK_INTERRUPTED = 21
 
 TYPE_NULL = 0
 TYPE_BOOL = 1
@@ -288,7 +283,6 @@ class CommandTag(ctypes.Structure):
 class SessionState(ctypes.Structure):
     _fields_ = [
         ("transaction", c_uint64),
-        ("undone_changes", c_int64),
         ("in_transaction", c_bool),
         ("is_implicit", c_bool),
         ("is_deferred", c_bool),
@@ -407,6 +401,9 @@ HookFn = CFUNCTYPE(None, c_void_p, POINTER(Report))
 RolesFn = CFUNCTYPE(None, c_void_p, c_uint64, c_void_p)
 
 
+SqliteFunction = CFUNCTYPE(None)
+
+
 # The result type and the argument types of each function.
 FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_error_for_python": (c_void_p, [c_void_p]),
@@ -456,7 +453,6 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_sharding_key_acquire": (c_int32, [c_void_p, POINTER(Value), c_size_t, c_int64, c_void_p, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_sharding_key_free": (None, [c_void_p]),
     "quorate_sql_read": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Sql), POINTER(c_void_p)]),
-    "quorate_sql_changes_session": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(c_bool), POINTER(c_void_p)]),
     "quorate_sql_parameters": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Span), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_sql_pyformat_parameters": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Span), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_sql_statements": (c_int32, [c_char_p, c_size_t, c_int32, POINTER(Span), c_size_t, POINTER(c_size_t), POINTER(c_void_p)]),
@@ -476,7 +472,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_session_query": (c_int32, [c_void_p, POINTER(PickledQuery), c_int32, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_session_stream": (c_int32, [c_void_p, POINTER(PickledQuery), c_int32, POINTER(c_void_p), POINTER(c_void_p)]),
     "quorate_session_query_local": (c_int32, [c_void_p, POINTER(PickledQuery), POINTER(c_void_p), POINTER(c_void_p)]),
-    "quorate_session_write": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_void_p, POINTER(Many), c_int32, c_bool, c_int64, c_void_p, POINTER(c_bool), POINTER(c_void_p)]),
+    "quorate_session_write": (c_int32, [c_void_p, c_char_p, c_size_t, c_void_p, c_size_t, c_void_p, POINTER(Many), c_int32, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_cursor_fetch": (c_int32, [c_void_p, c_void_p, c_size_t, c_void_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_cursor_close": (c_int32, [c_void_p, c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_cursor_outcome": (c_int32, [c_void_p]),
@@ -496,11 +492,6 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_retry_pause": (c_uint64, [c_uint32]),
     "quorate_status_is_transient": (c_bool, [c_int32]),
     "quorate_many_stays": (c_bool, [POINTER(Many)]),
-    "quorate_mailbox_open": (c_void_p, [c_int32]),
-    "quorate_mailbox_bytes": (c_void_p, [c_void_p]),
-    "quorate_mailbox_listen": (None, [c_void_p, c_void_p]),
-    "quorate_mailbox_next": (c_int32, [c_void_p]),
-    "quorate_mailbox_free": (None, [c_void_p]),
     "quorate_connection_copy": (c_int32, [c_void_p, c_char_p, c_size_t, c_int32, c_int64, c_void_p, POINTER(c_bool), POINTER(c_bool), POINTER(c_size_t), POINTER(c_void_p)]),
     "quorate_connection_copy_column_type": (c_uint32, [c_void_p, c_size_t]),
     "quorate_connection_copy_write": (c_int32, [c_void_p, c_char_p, c_size_t, c_int64, c_void_p, POINTER(c_void_p)]),
@@ -585,5 +576,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "quorate_app_leave": (c_int32, [c_void_p, c_int64, c_void_p, POINTER(c_void_p)]),
     "quorate_app_close": (c_int32, [c_void_p, POINTER(c_void_p)]),
     "quorate_app_free": (None, [c_void_p]),
+    "quorate_vfs_register": (c_int32, [SqliteFunction, SqliteFunction, SqliteFunction, SqliteFunction, SqliteFunction, SqliteFunction, SqliteFunction, SqliteFunction, c_bool, POINTER(c_void_p)]),
+    "quorate_vfs_last_error": (c_int32, [POINTER(c_void_p)]),
     "quorate_version": (c_uint32, []),
 }

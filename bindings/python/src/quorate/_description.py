@@ -5,7 +5,6 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from itertools import repeat
 from typing import Any, NamedTuple
 
@@ -32,12 +31,6 @@ class Description(NamedTuple):
 
 # Pickles name it.
 Description.__module__ = "quorate.cursor"
-
-
-@lru_cache(maxsize=256)
-def described(names: tuple[str, ...]) -> tuple[tuple[Any, ...], ...]:
-    """Return a description without types, as sqlite3 has it."""
-    return tuple((name, None, None, None, None, None, None) for name in names)
 
 
 class CursorBase:

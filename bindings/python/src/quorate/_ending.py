@@ -11,7 +11,6 @@ A program may use its connections in exit handlers and in finalizers, so nothing
 from __future__ import annotations
 
 import atexit
-import ctypes
 import itertools
 import sys
 import threading
@@ -57,8 +56,6 @@ class End:
         """Functions of the program that the library may still call, by the number that it receives as user data."""
         self.destroy = DestroyFn(self._release)
         """The function with which the library releases each of them."""
-        self.destroy_nothing = ctypes.cast(library.quorate_cancel_free, DestroyFn)
-        """Marks the package's own callbacks that have to be revoked. Their user data is NULL, for which it does nothing."""
         self.end_calls: Callable[[], None] = lambda: None
         """Ends the calls that other threads are making on connections."""
         self._numbers = itertools.count()
@@ -101,7 +98,6 @@ class End:
                 self._prepare(one)
         finally:
             self._trigger = _finalizers.run_before_modules_are_emptied()
-            library.quorate_callbacks_revoke(self.destroy_nothing, _RETURN_TIMEOUT, None)
             self.revoke()
 
 

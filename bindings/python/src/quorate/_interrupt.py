@@ -9,8 +9,6 @@ does not ask within its grace period, so that a handler finds the connection fre
 The alternative is a helper thread that makes the call while the main thread waits on a lock. It costs a point query
 38 % more CPU, this one 3 %. `signal.set_wakeup_fd` belongs to the program.
 
-The same callback runs the errands of a connection: code that has to run on the thread which waits, such as an SQL function.
-
 Under gevent, greenlets take the place of threads here, and none of them asks; see `_gevent`.
 """
 
@@ -21,7 +19,6 @@ import sys
 import threading
 import time
 import weakref
-from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from ctypes import PYFUNCTYPE, byref, c_bool, c_void_p
 from sys import _getframe
@@ -61,7 +58,6 @@ def _check_signals() -> Generator[bool, object]:
             while True:
                 yield answer or bool(_raised)
                 answer = False
-                _run_errands()
         except GeneratorExit:
             return
         except BaseException as error:  # a handler may raise anything
@@ -86,41 +82,17 @@ class _SignalCheck:
         return self.handle
 
 
-def _new_handle(ask: object = None, destroy: object = None) -> CancelHandle:
+def _new_handle(ask: object = None) -> CancelHandle:
     handle = CancelHandle()
     if ask is None:
         invoke(library.quorate_cancel_new, byref(handle))
     else:
-        invoke(library.quorate_cancel_new_interrupt, ask, None, destroy or c.DestroyFn(), byref(handle))
+        invoke(library.quorate_cancel_new_interrupt, ask, None, c.DestroyFn(), byref(handle))
     return handle
-
-
-class _Inside(threading.local):
-    def __init__(self) -> None:
-        self.locks: list[weakref.ref[ConnectionLock]] = []
-        """The locks that accept errands, and that this thread holds or has held."""
-
-
-_inside = _Inside()
 
 
 def _held(references: Iterable[weakref.ref[ConnectionLock]]) -> list[ConnectionLock]:
     return [lock for reference in references if (lock := reference()) is not None and get_ident() in lock.owners]
-
-
-def _run_errands(_: object = None) -> bool:
-    # An errand may wait for another connection, and must not be entered again meanwhile.
-    own = _inside.locks
-    try:
-        _inside.locks = []
-        for lock in _held(own):
-            lock.run_errands()
-    finally:
-        _inside.locks = own
-    return False
-
-
-_ask_for_errands = c.InterruptFn(_run_errands)
 
 
 class _Main:
@@ -222,8 +194,8 @@ class Host(Protocol):
     def _repair(self) -> None:
         """Runs first in the call after one that was cut short."""
 
-    def _admit_guest(self) -> Callable[[], object] | None:
-        """Complete the call of the library that a guest has interrupted, or raise. Return what the guest has to do first."""
+    def _admit_guest(self) -> None:
+        """Complete the call of the library that a guest has interrupted, or raise."""
 
     def _explain(self, error: Error) -> None:
         """Raise a better error for a call that has lacked a handle, if there is one."""
@@ -267,40 +239,11 @@ class ConnectionLock:
         self._handles: dict[_SignalCheck | None, CancelHandle] = {}
         self.handle: CancelHandle | None = None
         """The cancel handle for calls of the thread inside."""
-        self._errands: deque[Callable[[], None]] | None = None
-        self.watch: Callable[[], None] | None = None
-        """Is run after the errands, each time that the library asks."""
 
     def _new_user(self, thread: int) -> tuple[int, Callable[[], object], Callable[[], object]]:
         """Return a thread, and the functions with which it takes and releases the lock. They are kept for its next call."""
         self._user = user = thread, _hold.taker(self.owners, thread, self.busy), _hold.releaser(self.owners, thread)
         return user
-
-    def accept_errands(self) -> None:
-        """Allow `post` and `ask_after`, from the next call on."""
-        if self._errands is None and not _gevent.gevent:
-            with self:
-                self.ready, self._errands, self._handles = None, deque(), {}
-
-    def post(self, errand: Callable[[], None]) -> None:
-        """Have a function run by the thread that waits for the connection, now or next. Any thread may call this."""
-        assert self._errands is not None
-        self._errands.append(errand)
-        self.ask_after(0)
-
-    def ask_after(self, seconds: float) -> None:
-        """Have the library ask the thread that waits then."""
-        # This fails for a handle from before `accept_errands`, whose call has none.
-        library.quorate_cancel_ask(self.handle, milliseconds(seconds), None)
-
-    def run_errands(self) -> None:
-        # The library checks the deadline between two.
-        if self._errands:
-            self._errands.popleft()()
-        if self._errands:
-            self.ask_after(0)
-        if self.watch is not None:
-            self.watch()
 
     @property
     def is_mine(self) -> bool:
@@ -380,14 +323,7 @@ class ConnectionLock:
         self.began, self._holder = began, id(_getframe(1))
         if ready is None or not was_whole or ready[0] != thread or ready[3].gi_running:
             self._make_ready(thread)
-        if self._errands is not None:
-            known = _inside.locks
-            if len(known) != 1 or known[0]() is not self:
-                _inside.locks = [weakref.ref(one) for one in {*_held(known), self}]
-            if self._errands:
-                self.ask_after(0)
         if not was_whole and thread in owners:
-            self.watch = None
             self._visits.clear()
             if (host := self._host()) is not None:
                 host._repair()
@@ -395,7 +331,7 @@ class ConnectionLock:
     def _make_ready(self, thread: int) -> None:
         self.ready, asker = None, _main.asker() if thread == _main.thread else None
         # Handlers run only where a function begins, a call ends or a loop repeats: not on the way into `finally`.
-        if self._errands is None and not end.has_begun and asker in (None, _main.askers[0]):
+        if not end.has_begun and asker in (None, _main.askers[0]):
             # Both have the same object for the thread. Comparing two would take a level of recursion.
             take_lock = _hold.taker(self.owners, thread, self.busy)
             release = _hold.quick_releaser(self.owners, thread, self.busy)
@@ -412,18 +348,15 @@ class ConnectionLock:
                 handle = _new_handle(asker.ask)
                 invoke(library.quorate_cancel_set_grace, handle, self._grace)
             else:
-                has_errands = self._errands is not None and end.last_thread in (None, threading.get_ident())
-                handle = _new_handle(_ask_for_errands if has_errands else None, end.destroy_nothing)
+                handle = _new_handle()
             self._handles[asker] = handle
         return handle
 
     def complete(self, patience_ms: int = 0) -> bool:
         """Run the call of the library that this thread has interrupted to its end. As in sqlite3, further signal handlers wait
-        for that. Return false if it is waiting for code of the program, such as an errand, or outlasts a `patience_ms`."""
-        if get_ident() != _main.thread or (self._errands is not None and self not in _held(_inside.locks)):
+        for that. Return false if it is waiting for code of the program, or outlasts a `patience_ms`."""
+        if get_ident() != _main.thread:
             return False
-        if self._errands or self.watch:
-            self.ask_after(0)
         status = library.quorate_cancel_complete(self.handle, _main.asker().handle, patience_ms, None)
         raise_pending()
         return not status
@@ -431,10 +364,9 @@ class ConnectionLock:
     def _enter_again(self, thread: int) -> None:
         if _is_called_by(_getframe(2), self._holder) or (host := self._host()) is None:
             return
-        first, state, guest = host._admit_guest(), (self.handle, self.began, self._holder), id(_getframe(2))
+        host._admit_guest()
+        state, guest = (self.handle, self.began, self._holder), id(_getframe(2))
         self.handle, self.began, self._holder, self._visits[guest] = self._handle_of(thread), monotonic(), guest, state
-        if first is not None:
-            first()
 
     def _leave_inner(self, kind: object, error: object, trace: object) -> None:
         if self._visits and (state := self._visits.pop(id(_getframe(1)), None)):

@@ -1,4 +1,4 @@
-"""A query that the local pages answer is one call of the library, for both modules.
+"""A query that the local pages answer is one call of the library.
 
 It waits for nothing, calls no code of the program and changes nothing. So it needs no lock and no cancel handle, and after
 any failure the statement takes the usual way. The library says which texts are worth trying, and keeps other threads out.
@@ -34,7 +34,7 @@ def read_locally(connection: Session, operation: object, parameters: object) -> 
         call = calls.pop()
         memory, rest, asked, out_rows, _ = call.places
         memory.raw = head + dumps(parameters, 2)
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return None
     # In this order, the statement of another thread is either seen here, or gets a later number.
     query.count = number = query.count + 1

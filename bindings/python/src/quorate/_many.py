@@ -6,7 +6,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from ctypes import byref, c_bool
+from ctypes import byref
 from functools import partial
 from io import BytesIO
 from itertools import chain, islice, repeat
@@ -92,7 +92,6 @@ class Many:
                 connection._written = connection._written or self.rows > 0
             if current is None:
                 return
-        connection._clear_way()
         with connection._turn:
             outer, is_written = connection._would_tear, False
             try:
@@ -140,37 +139,20 @@ class Many:
         # Asking for the state completes the round trip.
         return self._all.rolls_back and (has_more or (self.connection._state().in_transaction and self._all.failed))
 
-    def _write_early(self, sets: list[Parameters]) -> bool:
+    def _write_early(self, sets: list[Parameters]) -> None:
         self._prepare(True)
-        return self._write_given(*self._packed(sets))
+        self._write_given(*self._packed(sets))
 
-    def _write_given(self, sets: list[Parameters], part: BatchHandle | bytes) -> bool:
+    def _write_given(self, sets: list[Parameters], part: BatchHandle | bytes) -> None:
         """Like `_write`, for an iterator, which may have ended the transaction of its earlier rows."""
         if self._all.pending and self._written_in != self._transaction():
             self._is_split = self._all.applied = True
-        is_applied = self._write(sets, part)
+        self._write(sets, part)
         self._written_in = self._transaction()
-        return is_applied
 
     def _transaction(self) -> tuple[bool, int]:
         state = self.connection._state()
         return state.in_transaction, state.transaction
-
-    def attempt(self, sets: list[Parameters], are_plain: bool, begin: int) -> bool:
-        """Run all statements in one round trip, or return false and leave none of them."""
-        self._begin = begin
-        try:
-            part = _dumps(sets) if are_plain and not self._answers_rows else self._packed(sets)[1]
-            return self._send(part, is_attempt=True)
-        except Error as error:
-            if self._is_sending and error.kind != "conversion":
-                raise
-            return False
-
-    @property
-    def succeeded(self) -> int:
-        """How many statements have run before the one that has failed."""
-        return max(0, int(self._all.failed) - 1)
 
     def _failed(self, error: BaseException, own: bool) -> None:
         """End the transaction if it is that of this call, and give an error the outcome of the whole call."""
@@ -215,7 +197,7 @@ class Many:
             turn.began = time.monotonic() - (used if found is None else 0)
         return found
 
-    def _write(self, sets: list[Parameters], part: BatchHandle | bytes) -> bool:
+    def _write(self, sets: list[Parameters], part: BatchHandle | bytes) -> None:
         try:
             return self._send(part)
         except Error as error:
@@ -235,7 +217,7 @@ class Many:
         while True:
             part: list[Parameters] = []
             fill = partial(take, sets, size, part)
-            if not (read_ahead(self.connection, part, fill, self._write_early, True) if runs_program else fill()):
+            if not (read_ahead(self.connection, part, fill, self._write_early) if runs_program else fill()):
                 return
             yield self._packed(part)
 
@@ -254,22 +236,20 @@ class Many:
     def _queued(self, sets: list[Parameters]) -> BatchHandle:
         return batch_of(zip(repeat(self.operation), sets), self.connection.pool._table, self._all.statements)
 
-    def _send(self, part: BatchHandle | bytes, is_attempt: bool = False) -> bool:
-        connection, is_applied, write = self.connection, c_bool(), library.quorate_session_write
+    def _send(self, part: BatchHandle | bytes) -> None:
+        connection, write = self.connection, library.quorate_session_write
         sets = (None, 0, part) if isinstance(part, BatchHandle) else (part, len(part), None)
-        rest = byref(self._all), self._begin, is_attempt, connection._time_left(), connection._turn.handle, byref(is_applied)
+        rest = byref(self._all), self._begin, connection._time_left(), connection._turn.handle
         self._is_sending = True
         invoke_interruptible(write, connection._handle, self._text, len(self._text), *sets, *rest)
         self._is_sending = False
-        return is_applied.value
 
 
 def read_ahead(
-    connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], bool], is_strict: bool
+    connection: Session, part: list[Parameters], fill: Callable[[], object], write: Callable[[list[Any]], None]
 ) -> bool:
     """Have `fill` add sets to `part`, and return whether there are any. If the program uses the connection meanwhile, `write`
-    first gets those so far, which leave `part` unless it declines. A commit fails with them, and with `is_strict`
-    any statement does."""
+    first gets those so far, which leave `part`. A commit or a statement fails with them."""
     unsent, thread, sent, is_sending = connection._unsent, _interrupt.get_ident(), 0, False
     failures: list[BaseException] = []
     filling: Any = (fill() for _ in range(1))
@@ -284,7 +264,8 @@ def read_ahead(
             if not failures and not is_sending:
                 try:
                     is_sending = True
-                    if len(part) > sent and write(part[sent:]):
+                    if len(part) > sent:
+                        write(part[sent:])
                         sent = len(part)
                 except BaseException as error:
                     failures.append(error)
@@ -292,7 +273,7 @@ def read_ahead(
                     is_sending = False
         if failures and not isinstance(failures[0], Error):
             raise failures[0]
-        if failures and (is_commit or (is_statement and is_strict)):
+        if failures and (is_commit or is_statement):
             raise ProgrammingError("a row of the running executemany has failed, so this call was not made") from failures[0]
 
     outer = unsent.get(thread)
@@ -323,11 +304,6 @@ def take(sets: Iterator[Parameters], most: int, part: list[Parameters]) -> list[
         size += each * (len(part) - before)
         step = min(2 * step, 64, 1 + (_PART_SIZE - size) // (each + 1))
     return part
-
-
-def are_plain(sets: list[Any]) -> bool:
-    """Return whether all are tuples of values that neither change nor need a conversion."""
-    return set(map(type, sets)) == {tuple} and PLAIN.issuperset(map(type, chain.from_iterable(sets)))
 
 
 def _pickled(sets: list[Any]) -> bytes | None:

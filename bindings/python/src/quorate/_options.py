@@ -81,7 +81,6 @@ class Options(TypedDict, total=False):
     probe_delay: Duration
     probe_limit: int | str
     quota: Value
-    read_ahead: bool | str
     refresh: bool | str
     refresh_interval: Duration
     report_values: bool | str

@@ -6,12 +6,10 @@ knows of such a server asks before the query.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from itertools import repeat
-from time import monotonic
 
 from quorate._adapters import converters
 from quorate._decode import Row, first_word
@@ -22,33 +20,6 @@ Ask = Callable[[str, Row], list[Row]]
 """Runs a query on the connection, and returns its rows."""
 
 _MOST_KEPT = 512
-# The seconds for which an answer of `declared_types` is kept. Another process may change the type of a column.
-_KEPT_FOR = 1.0
-
-
-def ask_types(query: str, ask: Ask) -> list[str]:
-    """Return the types of a query from a node that has the SQL function `declared_types`."""
-    [(answer,)] = ask("SELECT declared_types(?)", (query,))
-    return [first_word(kind or "") for kind in json.loads(answer)]
-
-
-class AskedTypes:
-    """What `ask_types` has returned for recent queries."""
-
-    def __init__(self) -> None:
-        self._kept: dict[tuple[str, Sequence[str]], tuple[float, list[str]]] = {}
-
-    def of(self, query: str, names: Sequence[str], ask: Ask) -> list[str]:
-        """Return those of a query that has just given columns of these names."""
-        now, kept = monotonic(), self._kept.get((query, names))
-        if kept is None or kept[0] < now:
-            if len(self._kept) >= _MOST_KEPT:
-                self._kept = {}
-            kept = self._kept[query, names] = now + _KEPT_FOR, ask_types(query, ask)
-        return kept[1]
-
-    def clear(self) -> None:
-        self._kept = {}
 
 
 class DerivedTypes:

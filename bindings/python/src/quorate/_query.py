@@ -7,7 +7,6 @@ finalizer or a signal handler may run another statement at any step of it.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from ctypes import addressof, byref, c_void_p, sizeof
 from marshal import dumps, loads
 from typing import Any
@@ -15,7 +14,6 @@ from typing import Any
 from quorate import _declarations as c
 from quorate._decode import MAKERS, MARSHALLED, UNFIT, Buffer, Makers, Row, adapt
 from quorate._documents import Unparsed
-from quorate._errors import Outcome, take
 from quorate._interrupt import check_call
 from quorate._library import library
 from quorate._owner import CursorHandle
@@ -108,11 +106,7 @@ class Query:
 
     def keep_documents(self) -> None:
         """Leave the JSON of later results unparsed."""
-        self.replace_maker("json", "loads", Unparsed)
-
-    def replace_maker(self, module: str, name: str, make: Callable[[Any], Any]) -> None:
-        """Have later results call another function for a kind of values."""
-        self._makers, self.calls, self._spare = {**self._makers, (module, name): make}, [], []
+        self._makers, self.calls, self._spare = {**self._makers, ("json", "loads"): Unparsed}, [], []
 
     def run(self, session: Any, operation: str, values: Any, begin: int, streams: bool) -> tuple[Reader, list[Row], int, int]:
         """Run a statement. `values` is the result of `marshalled` or of `encode`. Return the reader, the first rows, the number
@@ -168,27 +162,3 @@ class Query:
         call.renew(Buffer.USUAL)
         calls.append(call)
         return reader, reader.first, reader.rows_affected, reader.last_insert_id
-
-    def write(self, session: Any, exchange: list[Any]) -> None:
-        """Like `run`, for a marshalled statement without a result, which begins no transaction. `exchange` has it, and then
-        ends with the number of affected rows and the last row id. It stays as it is if `run` has to do the work."""
-        calls, values = self.calls, exchange[0]
-        try:
-            call = calls.pop()
-        except IndexError:
-            return
-        memory, rest, query, out_rest, out_error = call.places
-        timeout = c.TIMEOUT_DEFAULT if session.timeout is None else session._timeout()
-        is_ready = call.cancel is session._turn.handle and call.timeout == timeout and session._until is None
-        if is_ready and session._handle is not None and len(values) <= len(memory):
-            self.count, self.is_cancelled, memory.raw = self.count + 1, False, values
-            if status := library.quorate_session_query(session._handle, query, c.BEGIN_NEVER, out_rest, out_error):
-                if status != c.STATUS_MISUSE:
-                    check_call(status, call.error)
-                if (failure := take(call.error, status)).outcome != Outcome.NOT_SENT:
-                    raise failure
-                # The usual way says what is wrong with a value.
-                return
-            exchange += loads(memory)
-        if not rest:
-            calls.append(call)

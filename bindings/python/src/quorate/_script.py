@@ -30,12 +30,12 @@ def encode(script: str) -> bytes:
     return script.encode()
 
 
-def run(cursor: Any, script: bytes, execute: Callable[[str], object], may_repeat: bool) -> None:
+def run(cursor: Any, script: bytes, execute: Callable[[str], object]) -> None:
     """Have `execute` run the statements on a cursor one by one, each to its last row, until one fails. None of them begins
-    a transaction unless it says so. With `may_repeat`, INSERTs in a transaction of dqlite are first tried many at a time."""
+    a transaction unless it says so. INSERTs in a transaction of dqlite are first tried many at a time."""
     connection: Session = cursor._session
     has_written, is_dqlite = False, connection.pool._is_dqlite
-    may_repeat = may_repeat and is_dqlite and not connection.pool._reports
+    may_repeat = is_dqlite and not connection.pool._reports
     with connection._turn:
         autocommit, connection._autocommit = connection._autocommit, True
         outer, own = connection._would_tear, (0, connection._state().transaction)

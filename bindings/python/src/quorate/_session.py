@@ -11,7 +11,6 @@ from contextlib import contextmanager, suppress
 from ctypes import byref, c_bool
 from time import monotonic
 from typing import Any
-from weakref import WeakMethod
 
 import quorate._errors as errors
 from quorate import _declarations as c
@@ -35,8 +34,6 @@ _PATIENCE_MS = 5000
 _NO_MEMORY = (7, 13)  # SQLITE_NOMEM, SQLITE_FULL
 # PostgreSQL's code for statements after an error in their transaction.
 _FAILED_TRANSACTION = "25P02"
-attempting: set[Session] = set()
-"""The connections that may hold the write lock without the program's knowledge, for the rows of one round trip."""
 
 
 def number_of(mode: str) -> int:
@@ -65,16 +62,12 @@ class Session(Owner):
         # does so.
         # Whether something was applied since the last commit; see `take_written`.
         self._written = False
-        # Whether a statement may call a function of the program, which must not happen twice.
-        self._calls_back = False
         # For each thread whose `executemany` is reading ahead, what sends those rows.
         self._unsent: dict[int, Callable[[bool, bool], None]] = {}
         # During a call of several round trips, tells whether a commit (true) or a rollback would tear it apart.
         self._would_tear: Callable[[bool], object] | None = None
         # Whether a call waits for a notification, and was cancelled only to admit a guest.
         self._is_waiting = self._goes_on = False
-        # What the module sqlite3 does after a call that a guest has completed.
-        self._follow_up: WeakMethod[Callable[[], object]] | None = None
         # How many blocks of `transaction` are open.
         self._blocks = 0
         self._mode_name = pool._transaction_mode if transaction_mode is None else transaction_mode
@@ -129,7 +122,6 @@ class Session(Owner):
         if not self.pool.has_transactions:
             raise NotSupportedError("Picodata has no transactions")
         self._send_unsent(is_statement=True)
-        self._clear_way()
         before = begun = 0
         # A signal handler may raise any error once BEGIN has run, also while the turn is given up.
         try:
@@ -163,9 +155,6 @@ class Session(Owner):
         """
         self._written = False
         self._end(c.STEP_COMMIT)
-
-    def _commit_as_sqlite(self) -> None:
-        self._end(c.STEP_COMMIT_OR_KEEP)
 
     def rollback(self) -> None:
         """Roll back the transaction. Do nothing if none is open. Raise NotSupportedError on Picodata, which has no
@@ -333,9 +322,9 @@ class Session(Owner):
         inspect = library.quorate_session_inspect
         return self._turn.is_mine and inspect(self._handle, byref(c.SessionState()), None) == c.STATUS_MISUSE
 
-    def _admit_guest(self) -> Callable[[], object] | None:
+    def _admit_guest(self) -> None:
         if not self._is_interrupted():
-            return None
+            return
         # No notification would arrive in the transaction that a guest begins.
         if self._is_waiting and self._autocommit and not self._turn.is_cancelled:
             self._goes_on = self._turn.cancel()
@@ -345,13 +334,6 @@ class Session(Owner):
                 "the connection is in the middle of a call that cannot end before this one, and nothing was done; "
                 "use another connection, or set a flag and act when that call has returned"
             )
-        return self._follow_up and self._follow_up()
-
-    def _clear_way(self) -> None:
-        """Before a write, complete the round trips that this thread has interrupted on other connections to the database."""
-        for other in attempting - {self}:
-            if other.pool._url.partition("?")[0] == self.pool._url.partition("?")[0] and other._is_interrupted():
-                other._turn.complete()
 
     def _explain(self, error: errors.Error) -> None:
         if self._handle is None:

@@ -40,7 +40,6 @@ class Source(Owner):
     _table: Table
     """How the database gets parameters."""
     _is_postgres: bool
-    _reads_ahead = False
     _has_early_answers = False
     _ends_early: bool
     """Whether the pool and its connections have to be closed when the interpreter ends."""

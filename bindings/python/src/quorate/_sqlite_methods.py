@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 # The largest value of the option `max_message`. A copy of a database is one message.
 _LARGEST_MESSAGE = 2**32 - 1
-_IN_MODULE = "open an embedded database with the module quorate.sqlite3"
+_IN_MODULE = "use the module quorate.sqlite3"
 
 
 def _refused(name: str, instead: str) -> Callable[..., NoReturn]:
@@ -43,7 +43,7 @@ class SqliteMethods(Settings):
     set_authorizer = _refused("set_authorizer", "run PRAGMA query_only = 1 to refuse writes")
     set_progress_handler = _refused("set_progress_handler", "set `timeout`, or call `interrupt` from another thread")
     blobopen = _refused("blobopen", "use the module quorate.sqlite3, or read a part with substr(column, start, length)")
-    getlimit = _refused("getlimit", "read PRAGMA compile_options")
+    getlimit = _refused("getlimit", f"{_IN_MODULE}, or read PRAGMA compile_options")
     setlimit = _refused("setlimit", "check the sizes in your application")
     getconfig = _refused("getconfig", "read the corresponding pragma, such as PRAGMA foreign_keys")
     setconfig = _refused("setconfig", "set the corresponding pragma, such as PRAGMA foreign_keys")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from ctypes import byref, c_bool, c_size_t
+from ctypes import byref, c_size_t
 from functools import lru_cache
 from operator import itemgetter
 from typing import Any
@@ -35,19 +35,11 @@ class Statement:
         """Whether it writes nothing, as far as its text tells: a function that it calls may write."""
         self.rules_transaction = self.command in ("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "RELEASE")
         """Whether it begins or ends a transaction itself."""
-        self.may_end_transaction: bool = found.may_end_transaction
         self.wants_transaction = self.writes or self.command == "SAVEPOINT"
         """Whether Python's sqlite3 begins a transaction before it. Without that, a savepoint would begin one that
         only its release ends."""
-        self.inserts = self.command in ("INSERT", "REPLACE")
         self.may_select = self.command in ("SELECT", "CREATE TABLE", "CREATE MATERIALIZED VIEW")
         """Whether PostgreSQL may report a number of selected rows, although it returns none."""
-        self.may_change = not self.only_reads or self.command == "ROLLBACK"
-        self.sql, changes = operation, c_bool()
-        if is_dqlite:
-            invoke(library.quorate_sql_changes_session, text, len(text), c.DIALECT_SQLITE, byref(changes))
-        self.changes_session = changes.value
-        """Whether it leaves something in a session of dqlite, such as a setting or a temporary table."""
 
 
 @lru_cache(maxsize=256)

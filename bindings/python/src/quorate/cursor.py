@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
 from ctypes import byref
 from time import monotonic
@@ -23,7 +23,6 @@ from quorate._many import Many
 from quorate._owner import Owner, RowsHandle
 from quorate._query import FIRST_ROWS, by_position, marshalled
 from quorate._rows import MAX_ROWS, CursorReader, Reader, Whole, is_of_row
-from quorate._session import attempting
 from quorate._settings import Refused
 from quorate._statements import read
 from quorate._values import Parameters, adapted, encode
@@ -77,10 +76,6 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         self._reader: Reader | None = None
         self._rows: list[tuple[Any, ...]] = []
         self._next = 0
-        self._trace: Callable[[Parameters], None] | None = None
-        """Is told the parameters of a statement that is about to be sent, after the adapters."""
-        self._mode = c.BEGIN_NEVER
-        """How the statement begins a transaction in autocommit, for the module sqlite3."""
 
     @property
     def row_factory(self) -> RowFactory:
@@ -147,7 +142,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
 
     def _names(self) -> tuple[str, ...]:
         names, converters = () if self._reader is None else self._reader.names, self._session._converters
-        return names if converters is None or not converters.detect_types else converters.names(names)
+        return names if converters is None else converters.names(names)
 
     def _type_names(self) -> Sequence[str] | None:
         return self._reader.layout.type_names if self._reader else None
@@ -172,31 +167,23 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         given = parameters
         if type(parameters) is dict and type(operation) is str and connection.pool._is_dqlite:
             parameters = by_position(operation, parameters)
-        is_simple: object = self._trace is None and connection._query.local
+        is_simple: object = connection._query.local
         if (converters := connection._converters) is not None or connection._parse_json is not None:
-            self._make, is_simple = None, is_simple and not (converters and converters.detect_types)
+            self._make, is_simple = None, is_simple and converters is None
         if is_simple and (found := read_locally(connection, operation, parameters)):
             self._reader, self._rows, self._number = found
             self._operation = operation
             return self
         if connection._notify_handlers:
             connection._raise_missed()
-        if attempting and isinstance(operation, str) and read(operation, True).command != "SELECT":
-            connection._clear_way()
         # Only an adapter of the program can apply to a value that marshal takes.
         values = None if adapters else marshalled(operation, parameters)
         if values is None:
             # An error names the parameter as it was given.
             parameters = given
             if not self._is_plain:
-                transaction = adapters and self._mode != c.BEGIN_NEVER and connection._state().transaction
                 parameters = self._adapted(parameters, operation)
-                if transaction and transaction != connection._state().transaction:
-                    # As in sqlite3, an adapter may end the transaction of its statement.
-                    self._mode = c.BEGIN_NEVER
             values = marshalled(operation, parameters) or encode(parameters, operation, connection.pool._table)
-        if self._trace is not None:
-            self._trace(parameters)
         try:
             if not connection._turn.run(self._run, operation, values):
                 with connection._turn:
@@ -242,11 +229,11 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
 
     def _run(self, operation: str, values: Any) -> None:
         connection, converters, found = self._session, self._session._converters, None
-        if converters is None or not converters.detect_types or self._is_plain:
+        if converters is None or self._is_plain:
             converters = None
         elif converters.derived is not None:
             found = converters.derived.of(operation, connection._plain_list)
-        query, begin = connection._query, self._mode if connection._autocommit else connection._mode
+        query, begin = connection._query, c.BEGIN_NEVER if connection._autocommit else connection._mode
         self._number = query.count + 1
         reader, rows, affected, self._returned_id = query.run(connection, operation, values, begin, self._streams)
         if converters is not None and reader.columns:
@@ -320,7 +307,7 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
             state = self._session._state()
             if (not state.transaction or state.is_implicit) and not self._session._blocks:
                 self._session.commit()
-            _script.run(self, text, self.execute, not self._session._calls_back)
+            _script.run(self, text, self.execute)
         return self
 
     def _fetch_more(self, rows: int) -> bool:
@@ -350,8 +337,6 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
                 found = reader.fetch(rows)
                 self._check_reader(reader)
                 self._rows = found
-                if (converters := self._session._converters) is not None and converters.has_raw_texts:
-                    self._make = None
         except Error:
             self._check_reader(reader)
             raise
@@ -368,11 +353,9 @@ class Cursor(Owner, CursorBase, ArrowRows, Copying, Closing):
         """Choose the function that makes the rows of this result, at the first of them."""
         converters = self._session._converters
         make = tuple if self._row_factory is tuple_row else maker_of(self.row_factory, self._names(), self)
-        if converters is not None and (converters.detect_types or converters.text_factory is not str) and not self._is_plain:
+        if converters is not None and not self._is_plain:
             assert self._reader is not None
             make = converters.before(make, self._reader.names, self._declared)
-        elif converters is not None:
-            make = converters.plain(make)
         if self._session._parse_json is not None and self._reader is not None:
             make = parsing(make, self._reader.layout.numbers, self._session._parse_json)
         self._make = make

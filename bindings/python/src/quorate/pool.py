@@ -146,7 +146,6 @@ class Pool(Source, Closing):
                     raise ProgrammingError(f"{text}; remove parameter_types, and pass a str to have the server infer a type")
                 if self._is_dqlite:
                     self._has_early_answers = option_of(config, "early_answers") == "on"
-                    self._reads_ahead = option_of(config, "read_ahead") == "on"
                 # Only dqlite has modes.
                 self._transaction_mode = option_of(config, "transaction_mode") if self._is_dqlite else "immediate"
                 invoke(library.quorate_pool_open_config, config, byref(pool))

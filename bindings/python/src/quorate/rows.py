@@ -76,9 +76,9 @@ def _sqlite() -> Any:
 atexit.register(_sqlite)
 
 
-def maker_of(factory: Any, columns: Sequence[str], cursor: object, takes_cursor: bool = False) -> RowMaker:
-    """Return the function that creates rows for any kind of factory. With `takes_cursor`, one of the program is sqlite3's
-    kind whatever its signature."""
+def maker_of(factory: Any, columns: Sequence[str], cursor: object) -> RowMaker:
+    """Return the function that creates rows for any kind of factory."""
+    takes_cursor = False
     if factory is None:
         return tuple
     if isinstance(factory, type) and _sqlite() and issubclass(factory, _sqlite().Row):

@@ -13,11 +13,7 @@ CAUSES = {
         "rows are streamed, so a SELECT has no rowcount": r"test_select_rowcount$",
         "it expects an error for a text that is declared Numeric": r"test_numeric_raise$",
     },
-    "sqlite+quorate": {
-        "READ UNCOMMITTED has no effect, and the driver drops the pragma that ends it": (
-            r"IsolationLevelTest::test_(all_levels|non_default_isolation_level)$"
-        ),
-    },
+    "sqlite+quorate": {},
     "quorate+dqlite": {
         "ATTACH of another database": r"AttachedDBTest",
         "a wrong statement is a ProgrammingError": r"test_on_conflict_do_update_exotic_targets_five$",

@@ -4,7 +4,7 @@
 
 A DIALECT is postgresql+quorate, sqlite+quorate or quorate+dqlite. Without a choice, all run. It fails if a
 test that passes on the peer fails here without a cause in causes.py. The sources, the logs and the results of the peers stay in
-target/suites.
+target/suites. With SUITE_PLACE=follower, the database of sqlite+quorate is a follower.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import re
 import subprocess
 import sys
 import tarfile
+import tempfile
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -23,6 +24,7 @@ from xml.etree import ElementTree
 import psycopg
 from causes import CAUSES
 from clusters import ROOT, Cluster
+from followers import place_options
 
 HERE = Path(__file__).resolve().parent
 VERSIONS = {"sqlalchemy": "2.1.10", "alembic": "1.20.1"}
@@ -59,8 +61,12 @@ def source_of(project: str) -> Path:
 @contextmanager
 def server(scheme: str) -> Iterator[str]:
     """Yield the URL of a new database, with what the tests expect in it."""
-    if scheme.startswith("sqlite"):
+    if scheme == "sqlite+dqlite":
         yield f"{scheme}:///:memory:"
+        return
+    if scheme.startswith("sqlite"):
+        with tempfile.TemporaryDirectory() as folder, place_options(scheme.endswith("quorate")) as options:
+            yield f"{scheme}:///{folder}/test.db?{options}"
         return
     cluster = Cluster("picodata", 1)
     try:

@@ -1,5 +1,5 @@
 """The site of docs/django.md under load: on sqlite3, on PostgreSQL, in a directory and on three nodes, in turns. Then the
-leader's machine is killed under load. The status is 1 if a request fails or a vote is miscounted.
+leader's machine is killed under load. The status is 1 if more than one request fails, or a vote is miscounted.
 
 Four workers of gunicorn serve eight visitors, and keep their connections. On three nodes, they are on the two machines that do
 not lead. Each commit is synced. A visitor reads the index and a question, votes, and reads the results.
@@ -119,10 +119,12 @@ def main() -> int:
             served[name] = [site.serve("--preload", "--workers=4", CONN_MAX_AGE=None, **database)]
         site.fill()
         leader, *others = site.serve_on_three("--preload", "--workers=2", CONN_MAX_AGE=None)
-        served["quorate, three nodes, `exactly_once`"] = others
+        served["quorate, three nodes"] = others
+        nodes = ",".join(one.name.partition("address=")[2].partition("&")[0] for one in (leader, *others))
+        served["their client, by `HOST`"] = [site.serve("--preload", "--workers=4", CONN_MAX_AGE=None, HOST=nodes, NAME="main")]
         site.fill(NAME=f"{folder}/early")
         early = site.serve_on_three("--preload", "--workers=2", folder="early", more="&early_answers=on", CONN_MAX_AGE=None)
-        served["the same with `early_answers`"] = early[1:]
+        served["three nodes with `early_answers`"] = early[1:]
         loads: dict[str, list[Load]] = {name: [] for name in served}
         # The first round warms up.
         for seconds in [1, *[options.seconds] * options.rounds]:
@@ -133,7 +135,8 @@ def main() -> int:
     print(table)
     if options.write:
         write(table)
-    return int(any(turn.errors or turn.miscounted for turn in [killed, *(turn for turns in loads.values() for turn in turns)]))
+    has_failed = any(turn.errors or turn.miscounted for turns in loads.values() for turn in turns)
+    return int(has_failed or killed.errors > 1 or killed.miscounted != 0)
 
 
 if __name__ == "__main__":

@@ -1,20 +1,28 @@
 """Runs Django's own suite on quorate.django, and what does not pass there on sqlite3.
 
-Only the tests that may use a database run. The status is 1 if one fails that passes on sqlite3.
+Only the tests that may use a database run. The status is 1 if one fails that passes on sqlite3. With SUITE_PLACE=follower,
+the databases are those of a follower.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import os
 import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
 from collections import Counter
 
-from environments import CHOICES, Release
+from environments import CHOICES, ROOT, Release
+
+os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"))
+sys.path += [str(ROOT / "bindings/python" / name) for name in ("src", "tests")]
+
+from followers import place_options
 
 ENGINES = {"quorate": "quorate.django", "sqlite3": "django.db.backends.sqlite3"}
 QUICK = ["basic", "db_functions", "introspection", "timezones", "transaction_hooks", "transactions"]
@@ -44,7 +52,8 @@ def run(release: Release, backend: str, apps: list[str], only: list[str] | None 
         names.write_text(json.dumps(only))
         variables["SUITE_ONLY"] = str(names)
     command = [release.python, "runtests.py", "--settings=suite_settings", "--parallel=1", "--noinput", *apps]
-    with log.open("w") as output:
+    with log.open("w") as output, tempfile.TemporaryDirectory() as folder, place_options(backend == "quorate") as options:
+        variables["SUITE_MEMBER"] = options and f"dqlite://{folder}/NAME?{options}"
         environment = release.environment(**variables)
         ended = subprocess.run(command, cwd=release.source / "tests", env=environment, stdout=output, stderr=output)
     if ended.returncode != 0 or not results.exists():

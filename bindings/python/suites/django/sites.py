@@ -79,7 +79,7 @@ class Site(ExitStack):
         addresses = [programs.address() for _ in range(3)]
         machines, joins = {}, ""
         for address, directory in zip(addresses, (folder, f"{folder}2", f"{folder}3")):
-            name = f"dqlite://{self.folder}/{directory}/main?address={address}{joins}&exactly_once=on{more}"
+            name = f"dqlite://{self.folder}/{directory}/main?address={address}{joins}{more}"
             machines[address], joins = self.serve(*options, NAME=name, **database), f"&join={addresses[0]}"
         for address, machine in machines.items():
             machine.wait_for_node(address)
@@ -147,8 +147,9 @@ class Machine:
         directory = self.name.removeprefix("dqlite://").partition("/main?")[0]
         nodes = []
         for command in Path("/proc").glob("[0-9]*/cmdline"):
-            with suppress(OSError):
-                if {b"host", os.fsencode(directory)} <= set(command.read_bytes().split(b"\0")):
+            with suppress(OSError, UnicodeError):
+                words = command.read_text().split("\0")
+                if "host" in words and directory in (word.partition("-dqlite-")[0] for word in words):
                     nodes.append(int(command.parent.name))
         (node,) = nodes
         self.lead()

@@ -4,6 +4,9 @@ import os
 import warnings
 
 DATABASES = {alias: {"ENGINE": os.environ["SUITE_ENGINE"], "NAME": ":memory:"} for alias in ("default", "other")}
+if member := os.environ.get("SUITE_MEMBER"):
+    for alias, database in DATABASES.items():
+        database["TEST"] = {"NAME": member.replace("NAME", alias)}
 SECRET_KEY = "not a secret"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 USE_TZ = False

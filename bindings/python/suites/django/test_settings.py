@@ -9,12 +9,14 @@ from pathlib import Path
 
 import programs
 import pytest
-from django.db import connections, transaction
+from django.core.exceptions import ImproperlyConfigured
+from django.db import OperationalError, connections, transaction
 from django.db.backends.signals import connection_created
 
 import quorate
 
 _names = itertools.count()
+URL_OF_MEMBER = "dqlite://./db/main?address=a:1&join=b:1,c:1"
 
 
 @pytest.fixture(autouse=True)
@@ -35,7 +37,7 @@ def backend(**settings):
         ({"HOST": "a", "PORT": 9001}, "dqlite://a:9001/main"),
         ({"HOST": "a, ::1", "PORT": "9001"}, "dqlite://a:9001,[::1]:9001/main"),
         ({"HOST": "a:1,b:2", "OPTIONS": {"sslmode": "require"}}, "dqlite://a:1,b:2/main?sslmode=require"),
-        ({"HOST": ".", "NAME": "db/main", "OPTIONS": {"join": ["b:1", "c:1"]}}, "dqlite://./db/main?join=b:1,c:1"),
+        ({"HOST": ".", "NAME": "db/main", "OPTIONS": {"address": "a:1", "join": ["b:1", "c:1"]}}, URL_OF_MEMBER),
     ],
 )
 def test_the_parts_of_a_connection_string_are_joined(settings, url):
@@ -44,23 +46,29 @@ def test_the_parts_of_a_connection_string_are_joined(settings, url):
     assert url in database.client.settings_to_cmd_args_env(database.settings_dict, [])[0]
 
 
-UNUSED = [{"USER": "secret"}, {"PASSWORD": "secret"}, {"PORT": 5432}, {"HOST": "secret"}, {"HOST": "/run/secret", "PORT": 5432}]
-UNUSED += [{"OPTIONS": {"database": "secret"}}, {"OPTIONS": {"detect_types": 0}}]
+UNUSED = [{"USER": "secret"}, {"PASSWORD": "secret"}, {"PORT": 5432}]
+UNUSED += [{"OPTIONS": {"database": "secret"}}]
 UNUSED += [{"TEST": {"NAME": "trial", key: "secret"}} for key in ("CHARSET", "COLLATION", "TEMPLATE")]
 
 
 @pytest.mark.parametrize("unused", UNUSED, ids=str)
-@pytest.mark.parametrize("name", ["/srv/db", Path("/srv/db"), "./db", "existing", ":memory:", "dqlite://b/main"], ids=repr)
+@pytest.mark.parametrize("name", ["/srv/db", Path("/srv/db"), "./db", "existing", ":memory:", "dqlite://b:1/main"], ids=repr)
 def test_a_setting_without_an_effect_only_warns(name, unused):
     def places(**more):
         database = backend(**{"NAME": name, "TEST": {"NAME": "trial"}, **more})
-        return str(database.get_connection_params()).replace(database.alias, ""), database.creation._get_test_db_name()
+        return database.get_connection_params()["database"].replace(database.alias, ""), database.creation._get_test_db_name()
 
     Path("existing").mkdir()
     Path("existing/quorate-node.yaml").touch()
     with pytest.warns(RuntimeWarning, match=f"ignores .*{next(iter(unused))}") as caught:
         assert places(**unused) == places()
     assert not any("secret" in str(one.message) for one in caught)
+
+
+@pytest.mark.parametrize("name", ["/srv/db", "./db", ":memory:", "dqlite://b:1/main"])
+def test_a_host_is_never_ignored(name):
+    with pytest.raises(ImproperlyConfigured, match="remove HOST"):
+        backend(NAME=name, HOST="other").ensure_connection()
 
 
 def test_a_port_in_host_comes_before_port():
@@ -72,7 +80,7 @@ def test_a_port_in_host_comes_before_port():
 def test_a_site_writes_to_its_host_and_its_tests_do_not(test_name):
     address = programs.address()
     host, port = address.split(":")
-    with quorate.Pool(f"dqlite://./node/main?address={address}") as node:
+    with quorate.Pool(f"dqlite://./node/main?node_linger=0&address={address}") as node:
         database = backend(HOST=host, PORT=port, NAME="main", TEST={"NAME": test_name})
         database.cursor().execute("CREATE TABLE of_site (n)")
         database.close()
@@ -82,8 +90,7 @@ def test_a_site_writes_to_its_host_and_its_tests_do_not(test_name):
         database.close()
         database.creation._destroy_test_db(name, 0)
         assert (list(node.query("SELECT name FROM sqlite_master")), os.listdir()) == ([("of_site",)], ["node"])
-    with pytest.warns(RuntimeWarning, match="ignores HOST and PORT"):
-        assert backend(HOST=host, PORT=port, NAME="node").introspection.table_names() == ["of_site"]
+        assert backend(HOST=host, PORT=port, NAME="node").introspection.table_names() == []
 
 
 @pytest.mark.parametrize(
@@ -148,11 +155,12 @@ def test_the_settings_of_the_manual_open_a_database(tmp_path, monkeypatch):
     database = backend(**settings["DATABASES"]["default"])
     database.cursor().execute("CREATE TABLE of_site (n)")
     database.close()
-    assert (tmp_path / "db/info.yaml").exists()
+    assert (tmp_path / "db").read_text().startswith("quorate")
 
 
 def test_the_node_of_a_site_and_of_its_shell_gets_the_extensions():
     database = backend(NAME="db", OPTIONS={"extensions": [Path("/no,such.so")]})
-    with pytest.raises(Exception, match=r"/no,such\.so"):
+    with pytest.raises(OperationalError) as refusal:
         database.ensure_connection()
+    assert "/no,such.so" in refusal.value.__cause__.__notes__[0]
     assert database.client.settings_to_cmd_args_env(database.settings_dict, [])[0][2].endswith("?extensions=/no%5C%2Csuch.so")

@@ -5,16 +5,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate::dqlite::node::check_directory;
 use quorate::{Config, Database, Error, ErrorKind};
 
-use crate::common::{Stop, tell};
+use crate::common::{Stop, parse, tell, url_of};
 
 /// The database of a connection string that names none. A client opens one to find the leader, and writes nothing to it.
 pub(crate) const UNNAMED: &str = "~backup";
-/// What is encoded of a path in a connection string.
-const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 
 /// A cluster or a data directory.
 pub(crate) struct Place {
@@ -30,8 +27,7 @@ impl Place {
     /// fails with the message `otherwise`.
     pub(crate) fn parse(argument: &OsStr, otherwise: &str) -> Result<Place, Stop> {
         let text = utf8(argument)?;
-        // An address without its scheme must not become a directory, and no message may repeat a password.
-        if Path::new(text).is_dir() || !text.is_empty() && !text.contains([':', '=', '@']) {
+        if is_path(text) {
             return Place::of_directory(Path::new(text), "");
         }
         let (place, options) = text.split_at(text.find('?').unwrap_or(text.len()));
@@ -53,10 +49,8 @@ impl Place {
     }
 
     fn of_directory(path: &Path, options: &str) -> Result<Place, Stop> {
-        let path = std::path::absolute(path).map_err(cannot("open", path))?;
-        let path = utf8_percent_encode(utf8(path.as_os_str())?.trim_end_matches('/'), IN_PATH);
         Ok(Place {
-            config: dqlite_config(format!("dqlite://{path}/{UNNAMED}{options}").as_ref(), "")?,
+            config: dqlite_config((url_of(path, UNNAMED)? + options).as_ref(), "")?,
             has_name: false,
             options: options.to_owned(),
         })
@@ -100,6 +94,11 @@ impl Place {
     }
 }
 
+/// An address without its scheme must not become a directory, and no message may repeat a password.
+pub(crate) fn is_path(text: &str) -> bool {
+    Path::new(text).exists() || !text.is_empty() && !text.contains([':', '=', '@'])
+}
+
 fn utf8(argument: &OsStr) -> Result<&str, Stop> {
     let text = argument.to_str();
     text.ok_or_else(|| Stop::Usage("the connection string is not UTF-8".into()))
@@ -112,8 +111,7 @@ pub(crate) fn two_arguments(places: Vec<OsString>) -> Result<[OsString; 2], Stop
 
 /// Returns the configuration of a client of a dqlite database. For another database, fails with the message `otherwise`.
 pub(crate) fn dqlite_config(url: &OsStr, otherwise: &str) -> Result<Config, Stop> {
-    let usage = |error: Error| Stop::Usage(error.to_string());
-    let config = Config::parse(utf8(url)?).map_err(usage)?;
+    let config = parse(utf8(url)?)?;
     if config.database() != Database::Dqlite {
         return Err(Stop::Usage(otherwise.into()));
     }

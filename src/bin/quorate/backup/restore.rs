@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 use quorate::dqlite::ClusterClient;
 use quorate::dqlite::copies::Restoring;
-use quorate::dqlite::node::check_directory;
 use quorate::dqlite::node::copy::network_address;
+use quorate::dqlite::node::{check_directory, directory_of, make_stand_in};
 use quorate::{Config, Deadline, ErrorKind};
 
 use super::manifest::{self, Entry, Manifest, file_name};
@@ -21,6 +21,8 @@ use crate::archive::rebuild::rebuild;
 use crate::archive::store::Store;
 use crate::archive::time::{self, Time, Typed};
 use crate::archive::{follow, listing};
+use crate::backup::place::is_path;
+use crate::common::url_of;
 use crate::common::{CHECK_DATABASE, Stop, Warnings, is_own_database, say, tell};
 
 const DESCRIPTION: &str = "\
@@ -120,6 +122,7 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     };
     let [from, url] = two_arguments(options.places)?;
     let from = Path::new(&from);
+    let (url, mut made) = for_program(from, url)?;
     let target = Place::parse(&url, ONLY_DQLITE)?;
     if let Some(directory) = target
         .config
@@ -170,7 +173,48 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let target = Target::open(config, if_exists, is_backup)?;
     match if_exists == IfExists::Skip && !target.client.can_restore(&name)? {
         true => say(&format!("{name}: skipped")),
-        false => target.load(&path, &name).and_then(|()| note.strike(&name)),
+        false => {
+            target.load(&path, &name)?;
+            made.0 = None;
+            note.strike(&name)
+        }
+    }
+}
+
+/// Gives a path the meaning that it has to a program for SQLite: one file is its database `main`, and a new one is a file.
+fn for_program(from: &Path, url: OsString) -> Result<(OsString, Made), Stop> {
+    let Some(path) = url.to_str().filter(|text| is_path(text)).map(Path::new) else {
+        return Ok((url, Made(None)));
+    };
+    let is_one_file = from.is_file() && from.file_name() != Some(manifest::NAME.as_ref());
+    let is_named_so = (path.extension())
+        .is_some_and(|end| ["db", "sqlite", "sqlite3"].iter().any(|one| end == *one));
+    let is_new = !path.exists() && !url.as_encoded_bytes().ends_with(b"/");
+    if (is_new || path.is_file()) && (is_one_file || is_named_so && from.exists()) {
+        make_stand_in(path)?;
+    }
+    let made = Made((is_new && is_one_file).then(|| path.to_owned()));
+    Ok(match is_one_file {
+        true => (url_of(path, "main")?.into(), made),
+        false => (url, made),
+    })
+}
+
+/// A new database that is removed unless its import succeeds. A program would take it for one that has its tables.
+struct Made(Option<PathBuf>);
+
+impl Drop for Made {
+    fn drop(&mut self) {
+        if let Some(path) = &self.0
+            && let Ok(directory) = directory_of(path)
+            && let Err(error) =
+                std::fs::remove_file(path).and_then(|()| std::fs::remove_dir_all(directory))
+        {
+            crate::common::tell(&format!(
+                "quorate: cannot remove {}: {error}",
+                path.display()
+            ));
+        }
     }
 }
 

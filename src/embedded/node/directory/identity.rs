@@ -11,6 +11,7 @@ use std::path::Path;
 
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::files::{has_log, is_empty_file, refuse};
+use crate::embedded::node::directory::stand_in;
 use crate::embedded::node::storage::format::DIRECTORY_FORMAT;
 use crate::embedded::node::storage::survey::Damage;
 use crate::embedded::node::storage::{listing, repair};
@@ -216,7 +217,7 @@ pub(crate) fn is_first(id: u64) -> bool {
 ///
 /// [`ErrorKind::Node`] if the directory is missing, cannot be read, or has no files of a node.
 pub fn check_directory(directory: impl AsRef<Path>) -> Result<()> {
-    let directory = directory.as_ref();
+    let directory = &stand_in::directory_of(directory)?;
     let has_record =
         || directory.join(OWN).exists() || matches!(read_record(directory, GO_DQLITE), Ok(Some(_)));
     let why = match directory.is_dir() {

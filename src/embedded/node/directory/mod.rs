@@ -16,6 +16,7 @@ pub(crate) mod plain_port;
 pub(crate) mod promise;
 pub(crate) mod recovery;
 pub(crate) mod salvage;
+pub(crate) mod stand_in;
 pub(crate) mod tls_record;
 pub(crate) mod unjoined;
 
@@ -117,6 +118,7 @@ impl Directory {
             );
             return Err(Error::new(ErrorKind::Config, text));
         }
+        let path = &stand_in::directory_of(path)?;
         check_not_nested(path)?;
         if path.exists() && !path.is_dir() {
             return Err(failed(
@@ -158,6 +160,7 @@ impl Directory {
 
     /// Locks a directory that exists, to work on its files, whatever their state.
     pub(super) fn take_over(path: &Path) -> Result<Directory> {
+        let path = &stand_in::directory_of(path)?;
         let path = fs::canonicalize(path).map_err(|error| failed("cannot open", path, error))?;
         let directory =
             Directory::lock_from_host(&path)?.ok_or_else(|| Directory::in_use(&path))?;

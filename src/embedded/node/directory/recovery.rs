@@ -176,7 +176,7 @@ pub fn last_entry(directory: impl AsRef<Path>) -> Result<LastEntry> {
 
 /// Locks a directory that exists.
 fn existing(directory: &Path) -> Result<Directory> {
-    if !directory.is_dir() {
+    if !super::stand_in::directory_of(directory)?.is_dir() {
         return Err(Error::new(
             ErrorKind::Node,
             format!("there is no data directory {}", directory.display()),

@@ -83,7 +83,7 @@ impl Inspection {
 ///
 /// [`ErrorKind::Node`] if no node has been set up in the directory, or a file cannot be read.
 pub fn inspect(directory: impl AsRef<Path>) -> Result<Inspection> {
-    let directory = directory.as_ref();
+    let directory = &super::stand_in::directory_of(directory)?;
     identity::check_directory(directory)?;
     Inspection::new(directory, &Survey::of(directory)?)
 }

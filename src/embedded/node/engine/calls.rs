@@ -144,10 +144,4 @@ linked! {
     viewer_keep(viewer: Pointer, entry: u64);
     viewer_look(viewer: Pointer, keeps: bool, version: Pointer) -> c_int;
     viewer_read(viewer: Pointer, version: *const c_void, number: u32, page: *mut u8) -> c_int;
-
-    // engine/src/requests/mailbox.h
-    mailbox_open(file: c_int, bytes: *mut *mut u8) -> Pointer;
-    mailbox_close(mailbox: Pointer);
-    mailbox_listen(mailbox: Pointer);
-    mailbox_next(mailbox: Pointer) -> bool;
 }

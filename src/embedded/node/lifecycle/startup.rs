@@ -8,7 +8,7 @@ use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
 use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
 use crate::embedded::node::consensus::outdated::Peers;
-use crate::embedded::node::directory::{files, identity, salvage};
+use crate::embedded::node::directory::{files, identity, salvage, stand_in};
 use crate::embedded::node::engine::failure::Failure;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::storage::listing::{Closed, END, METADATA, record_end};
@@ -45,6 +45,7 @@ impl Startup {
         peers: Option<&Peers>,
         storage: Storage,
     ) -> Result<Startup> {
+        stand_in::check_not_mixed(directory)?;
         history::check(directory)?;
         let seal = (storage == Storage::Disk).then_some(Seal::take(directory)?);
         let seal = seal.unwrap_or_default();

@@ -6,9 +6,6 @@ use crate::ffi::session::types::quorate_begin;
 use crate::ffi::shared_connection::session::Turn;
 use crate::sql::TransactionMode;
 
-/// SQLite's code for a COMMIT outside of a transaction.
-const NO_TRANSACTION: i32 = 1;
-
 /// What is known of the open transaction.
 #[derive(Default)]
 pub(super) struct Transaction {
@@ -20,8 +17,6 @@ pub(super) struct Transaction {
     pub(super) may_write: bool,
     /// Whether it has run a statement without rows, such as SET, LOCK or SAVEPOINT.
     pub(super) has_commands: bool,
-    /// Whether a call has failed in it.
-    pub(super) has_failed: bool,
 }
 
 impl Transaction {
@@ -155,37 +150,6 @@ impl Turn<'_, '_> {
         ended.map_err(|error| unseen.unwrap_or(error))
     }
 
-    pub(super) fn commit_or_keep(&mut self) -> Result<()> {
-        if !self.reach_end()? {
-            return Ok(());
-        }
-        let Err(mut error) = self.exec("COMMIT") else {
-            return Ok(());
-        };
-        if error.code() == Some(NO_TRANSACTION) {
-            // It has ended before, and the statements since then were applied.
-            error = error.with_outcome(Outcome::Unknown).without_token();
-        }
-        // The server is asked for the transaction before the next statement.
-        let is_refused = error.code().is_some() && error.outcome() == Outcome::Rejected;
-        if !is_refused || self.exec("SELECT 1 WHERE 0").is_err() {
-            self.drop_transaction();
-        }
-        Err(error)
-    }
-
-    /// Ends the transaction that a failed statement has begun. Returns false if something was written in it.
-    pub(super) fn roll_back_unwritten(&mut self) -> bool {
-        if !self.session.transaction.is_own() {
-            return true;
-        }
-        if self.session.transaction.may_write {
-            return false;
-        }
-        self.abandon_transaction();
-        true
-    }
-
     /// Rolls back the transaction that a call has begun, also after the end of this call.
     pub(super) fn abandon_transaction(&mut self) {
         let bounds = (self.deadline, self.cancel, self.began);
@@ -194,22 +158,6 @@ impl Turn<'_, '_> {
         drop(self.exec("ROLLBACK"));
         self.drop_transaction();
         (self.deadline, self.cancel, self.began) = bounds;
-    }
-
-    /// Ends the transaction of a failed statement where SQLite does, and reports whether it has. A signal handler may have
-    /// begun the next one.
-    pub(super) fn follow_sqlite(&mut self, is_interrupted: bool) -> bool {
-        if !self.session.transaction.has_failed {
-            return false;
-        }
-        // The node keeps the transaction of a write that it has not begun, which the program cannot know.
-        let ends = is_interrupted
-            || self.exec("SELECT 1 WHERE 0").is_err() && self.connection().is_undone_by_server();
-        if ends {
-            // If this fails, the transaction ends with its connection.
-            drop(self.end(false));
-        }
-        ends
     }
 
     /// Rolls back after an error that the caller reports in the place of any other. Returns whether nothing stays applied.

@@ -2,6 +2,6 @@
 
     DATABASES = {"default": {"ENGINE": "quorate.django", "NAME": BASE_DIR / "db"}}
 
-`NAME` is a data directory or a connection string. The backend extends Django's SQLite backend; docs/django.md has the
-differences.
+`NAME` is a path or a connection string. It is Django's SQLite backend with the connections of `quorate.sqlite3`;
+docs/django.md has the differences.
 """

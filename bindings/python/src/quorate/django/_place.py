@@ -17,7 +17,7 @@ from django.core.exceptions import ImproperlyConfigured
 from quorate._config import sets_option
 
 THROWAWAY = "dqlite://:memory:"
-OF_THE_PLACE = ("address", "bind_address", "join", "store", "ssl")
+OF_THE_PLACE = ("address", "bind_address", "join", "initial_cluster", "store", "ssl")
 """How the options begin with which a test database would be a part of the site's cluster."""
 
 
@@ -47,9 +47,16 @@ def url_of_settings(settings: Mapping[str, Any], alias: str) -> str:
 def names_nodes(settings: Mapping[str, Any]) -> bool:
     """Return whether the database is on the nodes in HOST. That of `dqlite://./directory/database` is a dot."""
     name = os.fspath(settings["NAME"] or "")
-    # Settings that serve several backends have a HOST in any case, and the first release of 0.3.0 went by NAME alone.
-    is_complete = ":" in name or "/" in name or os.path.exists(os.path.join(name, "quorate-node.yaml"))
-    return (settings.get("HOST") or ".") not in (".", "..") and not is_complete
+    return (settings.get("HOST") or ".") not in (".", "..") and ":" not in name and "/" not in name
+
+
+def make_file(settings: Mapping[str, Any]) -> None:
+    """Leave an empty file at a new path in NAME, as SQLite does. The library gives that a data directory."""
+    name = os.fspath(settings["NAME"])
+    is_own = isinstance(settings["NAME"], NameOfTest) or not settings.get("HOST")
+    if is_own and not re.match(r"\s*(\w+://|file:|:memory:$)", name) and not os.path.lexists(name):
+        os.makedirs(os.path.dirname(os.path.abspath(name)), exist_ok=True)
+        os.close(os.open(name, os.O_CREAT, 0o644))
 
 
 def _located(settings: Mapping[str, Any], alias: str) -> str:
@@ -58,9 +65,13 @@ def _located(settings: Mapping[str, Any], alias: str) -> str:
         return f"dqlite://{','.join(_address(host.strip(), port, alias) for host in str(hosts).split(','))}/{quote(name)}"
     if hosts in (".", "..") and not port and ":" not in name:
         return f"dqlite://{hosts}/{quote(name)}"
-    if unused := " and ".join(key for key in ("HOST", "PORT") if settings.get(key)):
-        reason = "NAME is a directory or a connection string. To use other nodes, set it to dqlite://HOST:PORT/DATABASE"
-        warn_ignored(alias, unused, reason)
+    if hosts:
+        raise ImproperlyConfigured(
+            f"the database {alias!r} has a HOST, although its NAME is a path or a connection string. For other nodes, NAME "
+            "is the name of a database there; otherwise remove HOST"
+        )
+    if port:
+        warn_ignored(alias, "PORT", "there is no HOST")
     return url_of(name, alias)
 
 
@@ -83,16 +94,11 @@ def warn_ignored(alias: str, setting: str, reason: str) -> None:
 def url_of(name: str | os.PathLike[str], alias: str) -> str:
     """Return the connection string for NAME alone."""
     text = os.fspath(name)
-    if text in (":memory:", THROWAWAY) or (text.startswith("file:") and "memory" in text):
+    if text in (":memory:", THROWAWAY) or re.match(r"file:(:memory:|.*[?&]mode=memory)", text):
         return f"{THROWAWAY}/{quote(alias, safe='')}"
     scheme, is_url, _ = text.partition("://")
     if is_url and scheme.strip().lower() == "dqlite":
         return text.strip()
     if is_url or text.startswith("file:"):
-        raise ImproperlyConfigured(f"NAME of the database {alias!r} must be a directory, or begin with dqlite://")
-    if os.path.isfile(text):
-        raise ImproperlyConfigured(
-            f"{text} is a file, and dqlite keeps a database in a directory: give NAME a path that does not exist yet. To copy "
-            f"the data there, run `quorate restore {text} dqlite:///THAT/PATH/main`"
-        )
+        raise ImproperlyConfigured(f"NAME of the database {alias!r} must be a path, or begin with dqlite://")
     return f"dqlite://{quote(os.fsencode(os.path.abspath(text)))}/main"

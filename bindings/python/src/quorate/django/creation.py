@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import os
 import shutil
+import sqlite3
 import sys
 import tempfile
 import zlib
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from pathlib import Path
 from typing import IO, Any
 from urllib.parse import quote
 
 from django.db.backends.base.creation import BaseDatabaseCreation
 
-import quorate
 from quorate._statements import quoted
-from quorate.django._database import release
+from quorate.django._kept import release
 from quorate.django._place import THROWAWAY, NameOfTest, names_nodes, url_of, url_of_settings, warn_ignored
+from quorate.sqlite3._place import uri_of
 
 # The key in TEST for the file from which the workers of a parallel run fill their databases. Spawned ones get the settings.
 _COPY = "QUORATE_COPY"
@@ -56,9 +56,10 @@ class DatabaseCreation(BaseDatabaseCreation):
         return *nodes, settings["NAME"], self._get_test_db_name()
 
     @contextmanager
-    def _connected(self, name: Any) -> Iterator[quorate.Connection]:
+    def _connected(self, name: Any) -> Iterator[sqlite3.Connection]:
         other = type(self.connection)({**self.connection.settings_dict, "NAME": name}, self.connection.alias)
-        with self.connection.wrap_database_errors, closing(other.database().connect()) as connection:
+        params = other.get_connection_params()
+        with self.connection.wrap_database_errors, closing(other.get_new_connection(params)) as connection:
             yield connection
 
     def _is_throwaway(self, name: Any) -> bool:
@@ -67,7 +68,9 @@ class DatabaseCreation(BaseDatabaseCreation):
     def _create_test_db(self, verbosity: int, autoclobber: bool, keepdb: bool = False) -> Any:
         name = self._get_test_db_name()
         if "://" not in os.fspath(name) and not self._is_throwaway(name) and not os.path.lexists(name):
+            # A directory, unlike the file that would stand for one, is removed as a whole.
             self._made_directory = os.path.abspath(name)
+            os.makedirs(name, 0o700)
         with self._connected(name) as connection:
             if keepdb or not connection.execute(_OBJECTS).fetchall():
                 return name
@@ -89,7 +92,7 @@ class DatabaseCreation(BaseDatabaseCreation):
             # A cluster and a directory that was there before may hold other things.
             with self._connected(test_database_name) as connection:
                 _drop_all(connection)
-        release(url_of(test_database_name, self.connection.alias))
+        release(url_of(test_database_name, self.connection.alias).partition("?")[0])
         if is_made_here:
             shutil.rmtree(test_database_name)
 
@@ -110,16 +113,20 @@ class DatabaseCreation(BaseDatabaseCreation):
         if self._copy is None:
             # It is closed, and so removed, with the test database or at the end of the process.
             self._copy = tempfile.NamedTemporaryFile(prefix="quorate-django-")  # noqa: SIM115
-            with self._connected(self.connection.settings_dict["NAME"]) as connection:
-                Path(self._copy.name).write_bytes(connection.serialize())
+            with self._connected(self.connection.settings_dict["NAME"]) as source, _file(self._copy.name) as target:
+                source.backup(target)
             self.connection.settings_dict["TEST"][_COPY] = self._copy.name
 
     def setup_worker_connection(self, _worker_id: int) -> None:
         super().setup_worker_connection(_worker_id)
         # A mirror has none.
         if copy := self.connection.settings_dict["TEST"].get(_COPY):
-            with self._connected(self.connection.settings_dict["NAME"]) as connection:
-                connection.deserialize(Path(copy).read_bytes())
+            with self._connected(self.connection.settings_dict["NAME"]) as target, _file(copy) as source:
+                source.backup(target)
+
+
+def _file(path: str) -> closing[sqlite3.Connection]:
+    return closing(sqlite3.connect(f"{uri_of(path)}?vfs=unix", uri=True))
 
 
 def _without_worker(name: str) -> tuple[str, str]:
@@ -130,9 +137,10 @@ def _without_worker(name: str) -> tuple[str, str]:
     return bare, name[len(bare) :]
 
 
-def _drop_all(connection: quorate.Connection) -> None:
+def _drop_all(connection: sqlite3.Connection) -> None:
     connection.execute("PRAGMA foreign_keys = OFF")
-    with connection.transaction():
+    with connection:
+        connection.execute("BEGIN IMMEDIATE")
         # Views and virtual tables have no pages. They come first, because the latter drop tables of their own.
         for kind, name in connection.execute(f"{_OBJECTS} ORDER BY rootpage").fetchall():
             connection.execute(f"DROP {kind} IF EXISTS {quoted(name)}")

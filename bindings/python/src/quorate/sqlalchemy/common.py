@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import uuid
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -12,10 +13,17 @@ from sqlalchemy.engine import URL, Dialect, Engine
 from sqlalchemy.pool import Pool, QueuePool
 from sqlalchemy.types import TypeDecorator
 
+import quorate
 from quorate._errors import Error
 from quorate._statements import RECEIPTS_TABLE
 from quorate.connection import Connection
 from quorate.cursor import Cursor
+
+_OF_CONNECTIONS = ("autocommit", "row_factory", "detect_types", "isolation_level", "check_same_thread")
+
+
+class _Started(Exception):
+    """Ends an attempt to connect that has only had to start a node."""
 
 
 class _StreamsOnlyRows:
@@ -48,8 +56,6 @@ class OverQuorate:
 
     @classmethod
     def import_dbapi(cls) -> Any:
-        import quorate
-
         return quorate
 
     @classmethod
@@ -60,6 +66,7 @@ class OverQuorate:
     def engine_created(cls, engine: Engine) -> None:
         event.listen(engine, "checkout", leave_to_parent)
         event.listen(engine, "checkin", change_user)
+        start_member(engine)
 
     @staticmethod
     def own(dbapi_connection: Any) -> Any:
@@ -92,6 +99,27 @@ def underlying(kind: Any, dialect: Dialect | None) -> Any:
     while isinstance(kind, TypeDecorator):
         kind = kind.impl_instance
     return kind
+
+
+def start_member(engine: Engine) -> None:
+    """Start the node of a member, which then runs as long as the program. Its cluster needs it before the first request."""
+    if "address" not in engine.url.query:
+        return
+
+    def open_only(dialect: Any, record: Any, arguments: Any, options: dict[str, Any]) -> None:
+        """These include `connect_args`. A connection of the driver would wait for a leader."""
+        if isinstance(dialect, OverQuorate):
+            quorate.Pool(*arguments, **{name: one for name, one in options.items() if name not in _OF_CONNECTIONS}).close()
+        else:
+            dialect.loaded_dbapi.connect(*arguments, **options).close()
+        raise _Started
+
+    event.listen(engine, "do_connect", open_only)
+    try:
+        with suppress(_Started):
+            engine.raw_connection().close()
+    finally:
+        event.remove(engine, "do_connect", open_only)
 
 
 def without_receipts(tables: list[str]) -> list[str]:

@@ -1,32 +1,36 @@
-"""`sqlite+quorate`: SQLAlchemy's dialect for Python's sqlite3, on `quorate.sqlite3`."""
+"""`sqlite+quorate`: SQLAlchemy's dialect for Python's sqlite3, with the `connect` of `quorate.sqlite3`."""
 
 from __future__ import annotations
 
+import os
+import sys
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from sqlalchemy import event
+from sqlalchemy import event, exc
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 from sqlalchemy.engine import URL, Engine
 from sqlalchemy.util import asbool
 
 from quorate._options import Options
-from quorate.sqlalchemy.common import change_user, connection_string, leave_to_parent, without_receipts
-from quorate.sqlalchemy.dqlite import has_returning
-from quorate.sqlite3._place import place_of
+from quorate.sqlalchemy.common import connection_string, start_member, without_receipts
+from quorate.sqlite3._place import uri_of
 
 # The options of a URL that are arguments of `sqlite3.connect`.
 _ARGUMENTS = ("uri", "timeout", "isolation_level", "detect_types", "check_same_thread", "cached_statements")
-# The argument that carries the driver's options beside a path.
-_OPTIONS = "quorate_options"
 
 
 def _is_cluster(url: URL) -> bool:
-    return bool(url.host) or "host" in url.query or "store" in url.query
+    return bool(url.host) or (not (url.database or "").startswith("file:") and ("host" in url.query or "store" in url.query))
 
 
-def _own(dbapi_connection: Any) -> Any:
-    return dbapi_connection and dbapi_connection._quorate._native
+def _note_process(dbapi_connection: Any, record: Any) -> None:
+    record.info["quorate_process"] = os.getpid()
+
+
+def _leave_to_parent(dbapi_connection: Any, record: Any, proxy: Any) -> None:
+    if record.info.get("quorate_process", os.getpid()) != os.getpid():
+        raise exc.DisconnectionError("the connection belongs to the parent of this process")
 
 
 class SqliteDialect(SQLiteDialect_pysqlite):
@@ -35,16 +39,11 @@ class SqliteDialect(SQLiteDialect_pysqlite):
     driver = "quorate"
     supports_statement_cache = True
 
-    def __init__(self, dbapi: Any = None, **kwargs: Any) -> None:
-        # The parent would ask the module for its version of SQLite, which starts a node.
-        super().__init__(**kwargs)
-        self.dbapi = dbapi
-
     @classmethod
     def import_dbapi(cls) -> Any:
-        from quorate import sqlite3
+        from quorate.sqlite3 import dbapi2
 
-        return sqlite3
+        return dbapi2
 
     @classmethod
     def get_pool_class(cls, url: URL) -> Any:
@@ -52,8 +51,11 @@ class SqliteDialect(SQLiteDialect_pysqlite):
 
     @classmethod
     def engine_created(cls, engine: Engine) -> None:
-        event.listen(engine, "checkout", lambda connection, *rest: leave_to_parent(_own(connection), *rest))
-        event.listen(engine, "checkin", lambda connection, record: change_user(_own(connection), record))
+        # A database in memory is inherited with its connection.
+        if _is_cluster(engine.url) or cls._is_url_file_db(engine.url):
+            event.listen(engine, "connect", _note_process)
+            event.listen(engine, "checkout", _leave_to_parent)
+        start_member(engine)
 
     def create_connect_args(self, url: URL) -> Any:
         if not _is_cluster(url):
@@ -63,34 +65,24 @@ class SqliteDialect(SQLiteDialect_pysqlite):
         return [connection_string(url.difference_update_query(_ARGUMENTS), "dqlite")], arguments
 
     def _arguments_of_path(self, url: URL) -> Any:
-        own = {name: value for name, value in url.query.items() if name in Options.__annotations__ and name not in _ARGUMENTS}
-        if not own or asbool(url.query.get("uri", False)):
+        is_uri = asbool(url.query.get("uri", False))
+        path = (url.database or "").removeprefix("file:" * is_uri)
+        is_relative = self._is_url_file_db(url) and not os.path.isabs(path) and "host" not in url.query
+        # It moves the relative paths of the URLs that it knows, and nothing tells whether it has made this engine.
+        if is_relative and "flask_sqlalchemy" in sys.modules:
+            raise exc.ArgumentError(
+                "Flask-SQLAlchemy would not put this database into the instance folder, so it would depend on the working "
+                f"directory: give an absolute path, such as os.path.join(app.instance_path, {path!r})"
+            )
+        known = Options.__annotations__.keys() - set(_ARGUMENTS) | {"database"}
+        own = {name: value for name, value in url.query.items() if name in known}
+        if not own or is_uri:
             return super().create_connect_args(url)
-        path, arguments = super().create_connect_args(url.difference_update_query(own))
-        return path, {**arguments, _OPTIONS: urlencode(own, doseq=True, quote_via=quote)}
-
-    def connect(self, *given: Any, **arguments: Any) -> Any:
-        if options := arguments.pop(_OPTIONS, None):
-            # Only now does the folder have to exist.
-            place = "dqlite://:memory:" if given[0] == ":memory:" else place_of(given[0], uri=False).url
-            given = (f"{place}?{options}", *given[1:])
-        return super().connect(*given, **arguments)
-
-    def on_connect(self) -> Any:
-        # The parent defines `regexp` and `floor` in Python. The node has both, and a cluster could not call back.
-        return None
-
-    def initialize(self, connection: Any) -> None:
-        super().initialize(connection)
-        if not has_returning(_own(connection.connection.dbapi_connection)):
-            self.insert_returning = self.update_returning = self.delete_returning = self.use_insertmanyvalues = False
-
-    def _get_server_version_info(self, connection: Any) -> tuple[int, ...]:
-        return tuple(map(int, connection.exec_driver_sql("SELECT sqlite_version()").scalar().split(".")))
+        (name,), arguments = super().create_connect_args(url.difference_update_query(own))
+        query = urlencode(own, doseq=True, quote_via=quote)
+        if name == ":memory:":
+            return [f"dqlite://:memory:?{query}"], arguments
+        return [f"{uri_of(name)}?{query}"], {**arguments, "uri": True}
 
     def get_table_names(self, *arguments: Any, **options: Any) -> Any:
         return without_receipts(super().get_table_names(*arguments, **options))  # type: ignore[no-untyped-call]
-
-    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
-        is_lost = getattr(e, "kind", "") in ("disconnected", "closed", "not_leader", "no_leader", "forked", "protocol")
-        return is_lost or super().is_disconnect(e, connection, cursor)

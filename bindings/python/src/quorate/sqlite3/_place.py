@@ -1,87 +1,72 @@
-"""The database that a path or a URI of SQLite stands for."""
+"""The URI with which SQLite opens what a program has named."""
 
 from __future__ import annotations
 
 import os
 import re
+import sqlite3
 from typing import NamedTuple, Union
-from urllib.parse import parse_qsl, quote, unquote, urlsplit
+from urllib.parse import parse_qs, quote, unquote
 
-import quorate.sqlite3._empty_file as _empty_file
-from quorate.sqlite3._exceptions import NotSupportedError, OperationalError
+from quorate._config import configured, seconds, sets_option
+from quorate._errors import Error
 
 Database = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
-_CANNOT_OPEN = 14
-# A part of the name of a file that a node has from its start.
-_OF_A_NODE = re.compile(r"quorate-(node|timing|founded)|quorate\.sock|info\.yaml|^metadata[12]$|^\.(probe|quorate-)")
+# In seconds. SQLite counts its milliseconds in 32 bits.
+LONGEST_WAIT = 2_000_000.0
+_ON_CONNECT = re.compile(r"(?<=[?&])on_connect=([^&]*)")
 
 
 class Place(NamedTuple):
-    url: str
-    is_read_only: bool = False
+    name: Database
+    is_replicated: bool = True
+    busy_timeout: float | None = None
+    on_connect: str = ""
+
+
+def uri_of(path: Database) -> str:
+    """Return SQLite's URI for a path. Without the empty authority, one that begins with two slashes would have a host."""
+    raw = os.fsencode(path)
+    return f"file:{'//' * raw.startswith(b'/')}{quote(raw)}"
 
 
 def place_of(database: Database, uri: bool) -> Place:
-    """Return the connection string for the first argument of sqlite3's `connect`."""
+    """Read the first argument of sqlite3's `connect`."""
     text = os.fsdecode(database)
+    if text in ("", ":memory:") or "\0" in text:
+        return Place(database, False)
     if uri and text.startswith("file:"):
         return _of_uri(text)
-    if text in ("", ":memory:"):
-        return Place(":memory:")
-    scheme, is_url, _ = text.partition("://")
-    if not is_url:
-        return Place(_of_path(text, may_create=True))
-    if scheme.strip().lower() != "dqlite":
-        raise NotSupportedError("quorate.sqlite3 opens paths and dqlite://; open other databases with quorate.connect")
-    return Place(text)
+    if re.match(r"\ufeff?\s*[\w+]+://", text):
+        return _of_url(text)
+    return Place(f"{uri_of(text)}?vfs=quorate")
 
 
 def _of_uri(text: str) -> Place:
-    """Read a URI (https://sqlite.org/uri.html)."""
-    parts = urlsplit(text)
-    path, options = unquote(parts.path, errors="surrogateescape"), dict(parse_qsl(parts.query))
-    mode, is_shared = options.pop("mode", "rwc"), options.pop("cache", "private") == "shared"
-    if options.pop("immutable", "0").lower() in ("1", "yes", "true", "on") and mode in ("rw", "rwc"):
-        mode = "ro"
-    if options or mode not in ("ro", "rw", "rwc", "memory") or parts.netloc not in ("", "localhost"):
-        raise NotSupportedError("a URI may have no host, and only `cache`, `immutable` and `mode` (ro, rw, rwc, memory)")
-    if mode == "memory" or path in ("", ":memory:"):
-        return Place(f"dqlite://:memory:/shared-{os.fsencode(path).hex()}" if is_shared and path else ":memory:")
-    return Place(_of_path(path, may_create=mode == "rwc", may_write=mode != "ro"), mode == "ro")
+    """https://sqlite.org/uri.html has the rules."""
+    path, _, query = text.partition("#")[0].partition("?")
+    options = {name: values[-1] for name, values in parse_qs(query).items()}
+    if path in ("file:", "file://") and "host" in options:
+        raise sqlite3.OperationalError("unable to open database file: the URI needs a name, as in file:NAME?host=ADDRESS")
+    is_in_memory = path in ("file:", "file://", "file::memory:") or options.get("mode") == "memory"
+    if is_in_memory or options.get("vfs", "quorate") != "quorate":
+        return Place(text, False)
+    pairs = [pair for pair in query.split("&") if pair and not pair.startswith("immutable=")]
+    # SQLite would take no locks, and so no snapshots.
+    if options.get("immutable", "0").lower() in ("1", "yes", "true", "on"):
+        pairs.append("mode=ro")
+    return Place(f"{path}?{'&'.join(pairs)}&vfs=quorate")
 
 
-def _of_path(path: str, may_create: bool, may_write: bool = True) -> str:
-    """Return the connection string of the database `main` in the directory `path`."""
-    path = os.path.join(os.getcwd(), path) if not os.path.isabs(path) else path
-    _empty_file.remove_abandoned()
+def _of_url(url: str) -> Place:
+    if not re.match(r"\ufeff?\s*dqlite:", url, re.IGNORECASE):
+        raise sqlite3.NotSupportedError("quorate.sqlite3 opens paths and dqlite://; open other databases with quorate.connect")
     try:
-        is_new = may_write and _empty_file.convert(path)
-    except OSError as failure:
-        reason: str | None = f"{path} is an empty file, and cannot be replaced by a link to a directory: {failure.strerror}"
-    else:
-        reason = _obstacle(path, may_create or is_new)
-    if reason is None:
-        return f"dqlite://{quote(os.fsencode(path))}/main"
-    raise OperationalError(f"unable to open database file: {reason}", kind="config", code=_CANNOT_OPEN)
-
-
-def _obstacle(path: str, may_create: bool) -> str | None:
-    """Return why no database can be opened at a path."""
-    try:
-        names = [name for name in os.listdir(path) if name != "lost+found"]
-    except FileNotFoundError:
-        if os.path.islink(path) and _empty_file.is_ours(path):
-            return f"{path} is a link to the directory {os.readlink(path)}, which does not exist: move the two together"
-        needed = os.path.dirname(path) if may_create else path
-        return None if os.path.isdir(needed) else f"there is no directory {needed}"
-    except OSError as error:
-        if not os.path.isfile(path):
-            return f"{path}: {error.strerror}"
-        if os.path.getsize(path):
-            cure = "to copy an SQLite file there, run `quorate restore FILE dqlite:///NEW/PATH/main`"
-        else:
-            cure = "an empty file is replaced only for writing, and only if it is the user's own and has no other hard link"
-        return f"{path} is a file, and dqlite keeps a database in a directory. Name a path that does not exist yet; {cure}"
-    if any(map(_OF_A_NODE.search, names)) or (may_create and not names):
-        return None
-    return f"the directory {path} has no database" + (", but other files; name a new path" if names else "")
+        with configured(url, {}, None, None) as config:
+            wait = seconds(config, "busy_timeout")
+    except Error as error:
+        raise sqlite3.OperationalError(f"unable to open database file: {error}") from None
+    # The last one counts.
+    statements, bare = unquote(["", *_ON_CONNECT.findall(url)][-1]), _ON_CONNECT.sub("", url)
+    busy_timeout = min(wait or 0, LONGEST_WAIT) if sets_option(url, "busy_timeout") else None
+    return Place(f"file:dqlite?vfs=quorate&url={quote(bare, safe='')}", True, busy_timeout, statements)
