@@ -1,6 +1,6 @@
 """Enters a connection again at each bytecode boundary and each wait of a call, as a signal handler or a finalizer may.
 
-    reentry.py MODULE URL STRIDE [CALL[:ACTION]]...
+    reentry.py URL STRIDE [CALL[:ACTION]]...
 
 Each run of a call has one guest, at one boundary. With a STRIDE above 1, only every so many boundaries get one. The
 same is done for each millisecond in which the library waits, and at the first wait of each of its functions. Both calls
@@ -9,7 +9,6 @@ must succeed with their own rows, and each acknowledged write must be stored unl
 
 from __future__ import annotations
 
-import importlib
 import itertools
 import os
 import sys
@@ -21,6 +20,7 @@ from unittest.mock import patch
 
 import quorate
 from quorate import _interrupt
+from quorate._library import library
 
 PACKAGE = os.path.dirname(quorate.__file__)
 TABLE = f"reentry{os.getpid()}"
@@ -36,8 +36,8 @@ def series(first: int) -> list[tuple[int]]:
 class Run:
     """The calls and the actions. Those of the guest write the row 9."""
 
-    def __init__(self, db: Any, is_sqlite: bool) -> None:
-        self.db, self.is_sqlite = db, is_sqlite
+    def __init__(self, db: Any) -> None:
+        self.db = db
         self.written: set[int] = set()
         self.unread: list[tuple[Any, int]] = []
 
@@ -75,14 +75,6 @@ class Run:
         assert self.db.executemany(INSERT, zip((1, 2))).rowcount == 2
         self.written |= {1, 2}
 
-    def call_duplicate(self) -> None:
-        try:
-            self.db.executemany(INSERT, [(1,), (0,), (2,)])
-        except quorate.IntegrityError:
-            self.written.add(1)
-        else:
-            raise AssertionError("the duplicate was accepted")
-
     def call_autocommit(self) -> None:
         try:
             self.db.autocommit = True
@@ -92,17 +84,10 @@ class Run:
                 raise
             self.db.commit()
             self.db.autocommit = True
-        self.call_duplicate() if self.is_sqlite else self.call_list()
+        self.call_list()
 
     def call_define(self) -> None:
         self.db.execute(f"CREATE INDEX IF NOT EXISTS {TABLE}_n ON {TABLE} (n)")
-
-    def call_malformed(self) -> None:
-        try:
-            self.db.execute("DELETE FROM missing")
-        except quorate.Error as error:
-            if "missing" not in str(error):
-                raise
 
     def call_close(self) -> None:
         self.db.close()
@@ -164,30 +149,37 @@ def interrupted(call: Callable[[], None], action: Callable[[], None], at: int, e
 
 def interrupted_wait(call: Any, action: Callable[[], None], at: int, errors: list[Exception]) -> str | None:
     """Like `interrupted`, where the library lets signal handlers run."""
-    db = call.__self__.db
-    native, steps, place = (db._quorate._native if hasattr(db, "_quorate") else db), itertools.count(), None
+    db, steps, place = call.__self__.db, itertools.count(), None
 
-    def handle() -> None:
+    def ask_after(milliseconds: int) -> None:
+        library.quorate_cancel_ask(db._turn.handle, milliseconds, None)
+
+    def profile(frame: FrameType, event: str, _: object) -> None:
         nonlocal place
-        if not place and next(steps) == at:
+        if place or event != "call" or frame.f_code is not _interrupt._check_signals.__code__:
+            return
+        if next(steps) == at:
             place = "a wait"
             try:
                 action()
             except Exception as error:
                 errors.append(error)
-        elif not place:
-            native._turn.ask_after(0.001)
+        else:
+            ask_after(1)
 
     def asking(name: str) -> Callable[[], Any]:
-        timeout = getattr(native, name)
-        return lambda: native._turn.ask_after(0) or timeout()
+        timeout = getattr(db, name)
+        return lambda: ask_after(0) or timeout()
 
     timeouts = {name: asking(name) for name in ("_timeout", "_time_left", "_rows_timeout")}
-    with patch.object(_interrupt, "_run_errands", handle), patch.multiple(native, **timeouts):
+    with patch.multiple(db, **timeouts):
+        sys.setprofile(profile)
         try:
             call()
         except Exception as error:
             errors.append(error)
+        finally:
+            sys.setprofile(None)
     return place
 
 
@@ -203,7 +195,7 @@ def judge(run: Run, call: str, action: str, errors: list[Exception], other: Any)
     if stored:
         other.execute(f"DELETE FROM {TABLE} WHERE n > 0")
     if action == "rollback" and call in ("commit", "iterator"):
-        # It may come before the write or after it. In quorate.sqlite3, an iterator's later rows are then committed one by one.
+        # It may come before the write or after it.
         assert stored <= run.written
     elif call in ("autocommit", "commit") and errors:
         assert stored <= {1, 2, 3}
@@ -213,19 +205,18 @@ def judge(run: Run, call: str, action: str, errors: list[Exception], other: Any)
         assert stored == run.written, (stored, run.written)
 
 
-def main(name: str, url: str, stride: str, *chosen: str) -> None:
+def main(url: str, stride: str, *chosen: str) -> None:
     warnings.simplefilter("ignore", quorate.UncommittedWarning)
-    module, is_sqlite, guests = importlib.import_module(name), name != "quorate", {interrupted: 0, interrupted_wait: 0}
+    guests = {interrupted: 0, interrupted_wait: 0}
     calls, actions = ([one.partition("_")[2] for one in vars(Run) if one.startswith(kind)] for kind in ("call_", "act_"))
-    other, db = module.connect(url, autocommit=True), None
+    other, db = quorate.connect(url, autocommit=True), None
     other.executescript(f"CREATE TABLE {TABLE} (n INTEGER PRIMARY KEY); INSERT INTO {TABLE} VALUES (0)")
     for number, (interrupt, call, action) in enumerate(itertools.product(guests, calls, actions)):
-        # The driver's own connections have to be rolled back after these.
-        if (chosen and not {call, f"{call}:{action}"} & set(chosen)) or (call in ("duplicate", "malformed") and not is_sqlite):
+        if chosen and not {call, f"{call}:{action}"} & set(chosen):
             continue
         step = int(stride) if interrupt is interrupted else 1
         for at in itertools.count(7 * number % step, step):
-            run, errors = Run(db or module.connect(url), is_sqlite), list[Exception]()
+            run, errors = Run(db or quorate.connect(url)), list[Exception]()
             place = interrupt(getattr(run, f"call_{call}"), getattr(run, f"act_{action}"), at, errors)
             db = None if {call, action} & {"close", "autocommit"} else run.db
             try:

@@ -20,10 +20,10 @@ import programs
 STRIDE = 3 if os.environ.get("QUORATE_TEST_LONG") else 181
 
 
-@pytest.mark.parametrize(("module", "database"), [("quorate", ""), ("quorate", "picodata")])
-def test_a_guest_at_any_step_harms_nothing(module, database, request, tmp_path):
+@pytest.mark.parametrize("database", ["", "picodata"])
+def test_a_guest_at_any_step_harms_nothing(database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
-    command = [sys.executable, Path(__file__).with_name("reentry.py"), module, url, str(STRIDE)]
+    command = [sys.executable, Path(__file__).with_name("reentry.py"), url, str(STRIDE)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600 + 7200 / STRIDE, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     at_steps, in_waits = map(int, done.stdout.split())
@@ -31,8 +31,8 @@ def test_a_guest_at_any_step_harms_nothing(module, database, request, tmp_path):
 
 
 WAITS = """
-import importlib, sys, warnings, quorate
-module, url = importlib.import_module(sys.argv[1]), sys.argv[2]
+import sys, warnings, quorate
+url = sys.argv[1]
 warnings.simplefilter("ignore", quorate.UncommittedWarning)
 ENDLESS = "WITH RECURSIVE n (i) AS (SELECT 1.0 UNION ALL SELECT i + 1 FROM n) SELECT {} FROM n WHERE i < {}"
 NONE, SOME = ENDLESS.format("i", 0), ENDLESS.format(f"i, '{'x' * 1000}'", 3000)
@@ -56,7 +56,7 @@ signal.signal(signal.SIGALRM, handle)
 other = quorate.connect(url, autocommit=True, timeout=200, **({"busy_timeout": 200} if "dqlite" in url else {}))
 other.execute("CREATE TABLE waits (n INTEGER)")
 for call in CALLS:
-    db = module.connect(url)
+    db = quorate.connect(url)
     cursor = db.execute("INSERT INTO waits VALUES (0)")
     try:
         signal.setitimer(signal.ITIMER_REAL, 0.05)
@@ -67,17 +67,17 @@ other.execute("DROP TABLE waits")
 """
 
 
-@pytest.mark.parametrize(("module", "database"), [("quorate", ""), ("quorate", "picodata")])
+@pytest.mark.parametrize("database", ["", "picodata"])
 @pytest.mark.timed
-def test_a_handler_can_close_during_an_endless_wait(module, database, request, tmp_path):
+def test_a_handler_can_close_during_an_endless_wait(database, request, tmp_path):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app"
-    assert programs.run(WAITS, module, url, timeout=300) == "0\n" * 3
+    assert programs.run(WAITS, url, timeout=300) == "0\n" * 3
 
 
 BLOCKED = """
-import importlib, sys, quorate
+import sys, quorate
 from quorate import _interrupt
-module, url, table = importlib.import_module(sys.argv[1]), *sys.argv[2:]
+url, table = sys.argv[1:]
 other, insert = quorate.connect(url), f"INSERT INTO {table} VALUES (?)"
 other.executescript(f"CREATE TABLE {table} (n INTEGER)")
 CALLS = {
@@ -102,7 +102,7 @@ def handle(_, frame):
 
 signal.signal(signal.SIGALRM, handle)
 for call, rows in CALLS.items():
-    db = module.connect(url)
+    db = quorate.connect(url)
     other.execute("BEGIN IMMEDIATE" if "dqlite" in url else f"LOCK {table}")
     signal.setitimer(signal.ITIMER_REAL, 0.05)
     call()
@@ -113,16 +113,16 @@ for call, rows in CALLS.items():
 """
 
 
-@pytest.mark.parametrize(("module", "database"), [("quorate", ""), ("quorate", "picodata")])
-def test_a_handler_writes_during_a_wait_for_a_lock(module, database, request, tmp_path, table):
+@pytest.mark.parametrize("database", ["", "picodata"])
+def test_a_handler_writes_during_a_wait_for_a_lock(database, request, tmp_path, table):
     url = request.getfixturevalue(database) if database else f"dqlite://{tmp_path}/app?busy_timeout=100s"
-    programs.run(BLOCKED, module, url, table, timeout=300)
+    programs.run(BLOCKED, url, table, timeout=300)
 
 
 COMPLETES = """
-import importlib, itertools, sys, warnings, quorate
+import itertools, sys, warnings, quorate
 from quorate import _interrupt
-module, url = importlib.import_module(sys.argv[1]), sys.argv[2]
+url = sys.argv[1]
 warnings.simplefilter("ignore", quorate.UncommittedWarning)
 SLOW = "WITH RECURSIVE n (i) AS (SELECT ? UNION ALL SELECT i - 1 FROM n WHERE i > 1) SELECT {} FROM n WHERE i <= {}"
 CALLS = {
@@ -157,7 +157,7 @@ steps = 500_000
 for sql, action in itertools.product(CALLS, ACTIONS):
     handled = []
     while not handled:
-        db = module.connect(url)
+        db = quorate.connect(url)
         write()
         try:
             signal.signal(signal.SIGALRM, handle)
@@ -174,10 +174,9 @@ print(*other.execute("SELECT count(*) FROM outer_rows").fetchone())
 """
 
 
-@pytest.mark.parametrize("module", ["quorate"])
 @pytest.mark.timed
-def test_a_handler_completes_the_statement_that_it_has_interrupted(module, tmp_path):
-    assert programs.run(COMPLETES, module, f"dqlite://{tmp_path}/app", timeout=300) == "3\n"
+def test_a_handler_completes_the_statement_that_it_has_interrupted(tmp_path):
+    assert programs.run(COMPLETES, f"dqlite://{tmp_path}/app", timeout=300) == "3\n"
 
 
 @pytest.mark.parametrize("database", ["dqlite", "picodata"])

@@ -69,7 +69,7 @@ WORKS = {
     "point": "db.execute('SELECT i FROM t WHERE i = ?', (7,)).fetchone(), db.in_transaction, db.commit()",
     "loop": "list(db.execute('SELECT i FROM t WHERE i > :i', dict(i=1)))",
     "large": "db.execute('SELECT zeroblob(300000)').fetchall()",
-    "transaction": "[db.execute(sql).rowcount for sql in ('BEGIN', 'SELECT 1', 'UPDATE t SET i = i', 'COMMIT')]",
+    "transaction": "db.execute('BEGIN').execute('SELECT 1').fetchall(), db.execute('UPDATE t SET i = i').rowcount, db.commit()",
     "many": "db.executemany('UPDATE t SET i = i WHERE i = ?', zip(range(5))).rowcount",
 }
 
