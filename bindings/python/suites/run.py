@@ -3,7 +3,8 @@
     python bindings/python/suites/run.py [PROGRAM...]
 
 It prints a row of the table in README.md for each program, and fails if a test that passes with sqlite3 fails for a cause that
-programs.py does not name. Sources, logs and the results with sqlite3 stay in target/suites.
+catalog.py does not name. Sources, logs and the results with sqlite3 stay in target/suites. With SUITE_PLACE=follower,
+the databases are those of a follower.
 """
 
 from __future__ import annotations
@@ -20,7 +21,11 @@ from collections import Counter
 from pathlib import Path
 from xml.etree import ElementTree
 
-from programs import CAUSES, PROGRAMS, Program
+from catalog import CAUSES, PROGRAMS, Program
+
+sys.path.extend(str(Path(__file__).resolve().parents[1] / name) for name in ("src", "tests"))
+
+from followers import member_of_suite
 
 HERE = Path(__file__).resolve().parent
 PACKAGE = HERE.parent / "src"
@@ -81,7 +86,8 @@ def run_tests(program: Program, source: Path, report: Path, is_ours: bool, packa
         (installed := source / f"{program.package.replace('-', '_')}-{program.version}.dist-info").mkdir()
         shutil.copy(metadata, installed / "METADATA")
     options = ["-q", "-o", "addopts=", "-W", "ignore", f"--timeout={TIMEOUT}", "--tb=short", "--continue-on-collection-errors"]
-    with report.with_suffix(".log").open("w") as log:
+    with report.with_suffix(".log").open("w") as log, member_of_suite(is_ours) as member:
+        environment["SUITE_MEMBER"] = member
         command = [sys.executable, "-m", "pytest", *options, f"--junitxml={report}", *program.tests]
         subprocess.run(command, cwd=source / program.folder, env=environment, stdout=log, stderr=log, check=False)
 

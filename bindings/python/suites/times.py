@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from statistics import median
 
-from programs import PROGRAMS, Program
+from catalog import PROGRAMS, Program
 from run import PACKAGE, archive_of, faults_in, run_in_copy
 
 

@@ -13,7 +13,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from collections import Counter
 
@@ -22,7 +21,7 @@ from environments import CHOICES, ROOT, Release
 os.environ.setdefault("QUORATE_LIBRARY", str(ROOT / "target/debug/libquorate.so"))
 sys.path += [str(ROOT / "bindings/python" / name) for name in ("src", "tests")]
 
-from followers import place_options
+from followers import member_of_suite
 
 ENGINES = {"quorate": "quorate.django", "sqlite3": "django.db.backends.sqlite3"}
 QUICK = ["basic", "db_functions", "introspection", "timezones", "transaction_hooks", "transactions"]
@@ -52,9 +51,8 @@ def run(release: Release, backend: str, apps: list[str], only: list[str] | None 
         names.write_text(json.dumps(only))
         variables["SUITE_ONLY"] = str(names)
     command = [release.python, "runtests.py", "--settings=suite_settings", "--parallel=1", "--noinput", *apps]
-    with log.open("w") as output, tempfile.TemporaryDirectory() as folder, place_options(backend == "quorate") as options:
-        variables["SUITE_MEMBER"] = options and f"dqlite://{folder}/NAME?{options}"
-        environment = release.environment(**variables)
+    with log.open("w") as output, member_of_suite(backend == "quorate") as member:
+        environment = release.environment(**variables, SUITE_MEMBER=member)
         ended = subprocess.run(command, cwd=release.source / "tests", env=environment, stdout=output, stderr=output)
     if ended.returncode != 0 or not results.exists():
         sys.exit(f"{log.read_text()[-4000:]}\nthe tests of {', '.join(apps)} have not run to their end on {backend}")
