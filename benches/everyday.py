@@ -9,10 +9,8 @@ from __future__ import annotations
 
 import json
 import sqlite3
-import tempfile
 from collections.abc import Callable
-from contextlib import ExitStack, closing, suppress
-from pathlib import Path
+from contextlib import closing, suppress
 from statistics import geometric_mean
 from typing import Any
 
@@ -119,11 +117,8 @@ WORKS: dict[str, tuple[Callable[[Any, int], object], int]] = {
 
 
 def main() -> None:
-    drivers: tuple[w.Driver, ...] = ("peer", "module")
-    with tempfile.TemporaryDirectory() as top, ExitStack() as cleanup:
-        sides = [w.Side(driver, Path(top, driver), cleanup) for driver in drivers]
+    with w.sides_of("peer", "module") as sides:
         for side in sides:
-            side.folder.mkdir()
             for sql in SCHEMA.split(";"):
                 side.shop.execute(sql)
         works = (w.Workload(name, lambda side, n, run=run: run(side.shop, n), count) for name, (run, count) in WORKS.items())

@@ -9,11 +9,9 @@ from __future__ import annotations
 
 import csv
 import sqlite3
-import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import quorate
@@ -216,11 +214,7 @@ def on_side(name: str, operation: Operation) -> Callable[[w.Side, int], object]:
 
 
 def main() -> None:
-    drivers: tuple[w.Driver, ...] = ("peer", "module")
-    with tempfile.TemporaryDirectory() as top, ExitStack() as cleanup:
-        sides = [w.Side(driver, Path(top, driver), cleanup) for driver in drivers]
-        for side in sides:
-            side.folder.mkdir()
+    with w.sides_of("peer", "module") as sides:
         for published in (*w.WORKLOADS, w.FROM_A_LIST):
             w.measure(replace(published, has_native=False), sides)
             for spelling, operation in SPELLINGS[published.name].items():

@@ -288,6 +288,15 @@ FROM_A_LIST = Workload("executemany-20000-from-a-list", load(lambda: list(messag
 UNDER_GEVENT = Workload("point-read-under-gevent-cpu", point_read, 3000, clock=process_time)
 
 
+@contextmanager
+def sides_of(*drivers: Driver) -> Iterator[list[Side]]:
+    with tempfile.TemporaryDirectory() as top, ExitStack() as cleanup:
+        sides = [Side(driver, Path(top, driver), cleanup) for driver in drivers]
+        for side in sides:
+            side.folder.mkdir()
+        yield sides
+
+
 def report(name: str, ours: Sequence[float], peer: Sequence[float]) -> float:
     ratio = median(one / other for one, other in zip(ours, peer))
     print(f"{name:<44}{median(ours):>12.1f}{median(peer):>12.1f}{ratio:>10.2f}", flush=True)
@@ -350,11 +359,7 @@ def main(wanted: Sequence[str]) -> None:
     def is_wanted(name: str) -> bool:
         return not wanted or any(word in name for word in wanted)
 
-    drivers: tuple[Driver, ...] = ("peer", "module", "native")
-    with tempfile.TemporaryDirectory() as top, ExitStack() as cleanup:
-        sides = [Side(driver, Path(top, driver), cleanup) for driver in drivers]
-        for side in sides:
-            side.folder.mkdir()
+    with sides_of("peer", "module", "native") as sides:
         if "gevent.monkey" in sys.modules:
             measure(UNDER_GEVENT, sides)
             return
@@ -366,7 +371,8 @@ def main(wanted: Sequence[str]) -> None:
         if is_wanted(UNDER_GEVENT.name):
             subprocess.run([sys.executable, "-m", "gevent.monkey", __file__], check=True)
         if is_wanted("one-row"):
-            ours, peer = (footprint(module, Path(top, module).resolve()) for module in ("quorate.sqlite3", "sqlite3"))
+            top = sides[0].folder.parent.resolve()
+            ours, peer = (footprint(module, top / module) for module in ("quorate.sqlite3", "sqlite3"))
             for name in ours:
                 report(name, [ours[name]], [peer[name]])
 
