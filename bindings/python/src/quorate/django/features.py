@@ -16,6 +16,13 @@ _SKIPS = {
     "dbshell does not run the program sqlite3 on a file.": {
         "dbshell.test_sqlite.SqliteDbshellCommandTestCase.test_non_zero_exit_status_when_path_to_db_is_path": (5, 2),
     },
+    "The default of transaction_mode is IMMEDIATE.": {
+        "backends.base.test_base.DatabaseWrapperLoggingTests.test_commit_debug_log": (5, 2),
+        "backends.sqlite.tests.TestTransactionMode.test_default_transaction_mode": (5, 2),
+    },
+    "Django takes each connection of SQLite for usable.": {
+        "backends.tests.BackendTestCase.test_is_usable_after_database_disconnects": (5, 2),
+    },
     "A transaction that has begun holds the lock of the whole database.": {
         "delete_regress.tests.DeleteLockingTest.test_concurrent_delete": (5, 2),
     },
