@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import importlib
+import os
+import sqlite3
+from collections.abc import Callable
+from contextlib import closing
 from typing import Any
 
 from sqlalchemy import event
@@ -29,7 +33,9 @@ class Sqlite(SqliteDialect):
 
     @classmethod
     def load_provisioning(cls) -> None:
-        _provide("ATTACH ':memory:' AS test_schema")
+        if os.environ.get("SUITE_PLACE") == "follower":
+            return _provide("ATTACH ':memory:' AS test_schema", _empty)
+        _keep_url()
 
 
 class Dqlite(DqliteDialect):
@@ -41,13 +47,27 @@ class Dqlite(DqliteDialect):
         _provide("PRAGMA foreign_keys = OFF")
 
 
-def _provide(statement: str) -> None:
-    """Replace the hooks for SQLite that name and attach files, with a statement for each connection."""
+def _keep_url() -> None:
+    """The hook for SQLite would put the peer's driver into it."""
+    importlib.import_module("sqlalchemy.dialects.sqlite.provision").generate_driver_url.fns.pop("sqlite", None)
+
+
+def _empty(engine: Any) -> None:
+    """The tests leave tables behind, since SQLAlchemy deletes a file after each class. That of a member has to stay."""
+    with closing(engine.raw_connection()) as connection, closing(sqlite3.connect(":memory:")) as empty:
+        connection.detach()
+        empty.execute("VACUUM")
+        empty.backup(connection.dbapi_connection)
+
+
+def _provide(statement: str, on_dispose: Callable[[Any], None] = lambda _: None) -> None:
+    """Replace the hook for SQLite that attaches and deletes files, with a statement for each connection."""
 
     def prepare(url: Any, engine: Any, follower: Any) -> None:
         event.listen(engine, "connect", lambda connection, _: connection.execute(statement))
+        event.listen(engine, "engine_disposed", on_dispose)
 
-    importlib.import_module("sqlalchemy.dialects.sqlite.provision").generate_driver_url.fns.pop("sqlite", None)
+    _keep_url()
     importlib.import_module("sqlalchemy.testing.provision").post_configure_engine.fns["sqlite"] = prepare
 
 
