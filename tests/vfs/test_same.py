@@ -122,6 +122,32 @@ def test_files_are_attached_and_copied_in_both_directions(place, tmp_path):
 
 
 @pytest.mark.parametrize(
+    ("write", "read"),
+    [
+        (
+            "PRAGMA writable_schema = ON; INSERT INTO sqlite_schema VALUES ('view', 'v', 'v', 0, 'CREATE VIEW v AS SELECT 7')",
+            "SELECT * FROM v",
+        ),
+        ("CREATE VIEW v AS SELECT 7", "SELECT * FROM v"),
+        *((f"PRAGMA {name} = 7", f"PRAGMA {name}") for name in ("user_version", "application_id", "schema_version")),
+    ],
+)
+def test_a_first_commit_of_one_page_is_kept(tmp_path, write, read):
+    uri = f"file:{tmp_path}/data?vfs=quorate&node_linger=0"
+    with connect(uri) as db:
+        db.executescript(write)
+    with connect(uri) as db:
+        assert value(db, read) == 7
+
+
+def test_each_pragma_of_a_file_has_as_many_rows(tmp_path):
+    with connect(f"file:{tmp_path}/data?vfs=quorate&node_linger=0") as db, connect(f"file:{tmp_path}/file") as file:
+        names = [name for (name,) in file.execute("PRAGMA pragma_list").fetchall()]
+        ours, theirs = ({name: len(one.execute(f"PRAGMA {name}").fetchall()) for name in names} for one in (db, file))
+        assert "mmap_size" in ours and ours == theirs
+
+
+@pytest.mark.parametrize(
     "setting",
     [
         *(f"journal_mode = {mode}" for mode in ("WAL", "TRUNCATE", "PERSIST", "MEMORY", "OFF")),

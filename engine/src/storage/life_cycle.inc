@@ -29,12 +29,14 @@ static void forget_corrected_size(struct vfsDatabase *database)
 	}
 }
 
-/* Opening a name makes one page on the leader, in which all fields from the freelist on are 0. */
+/* Opening a name makes one page on the leader, in which all fields from the freelist on are 0. So is the count of the schema's rows, which
+ * is all that an INSERT under writable_schema changes. */
 static bool exists(struct vfsDatabase *database)
 {
 	static const uint8_t unset[60];
 	return database->n_pages > 0 && !is_deleted(database) &&
-	       (vfsDatabaseNumPages(database, true) > 1 || memcmp(newest_header(database) + 32, unset, sizeof unset) != 0);
+	       (vfsDatabaseNumPages(database, true) > 1 || memcmp(newest_header(database) + 32, unset, sizeof unset) != 0 ||
+		ByteGetBe16(newest_header(database) + 103) != 0);
 }
 
 /* The last file of the database has been closed, on the loop. This may free its `struct db`. */
