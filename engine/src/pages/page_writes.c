@@ -112,10 +112,11 @@ bool quorate_allows_for_pages(int action, const char *function)
 	return IN(action, SQLITE_TRANSACTION, SQLITE_SELECT) || (action == SQLITE_FUNCTION && strcmp(function, FUNCTION) == 0);
 }
 
-/* Any other text could run for long. */
+/* Any other text could run for long. Without pages, a ROLLBACK only ends the lock. */
 bool quorate_are_pages_brief(const struct client *client)
 {
 	const struct conn *connection = CONTAINER_OF(client->gateway, struct conn, gateway);
 	return client->has_pages && client->transaction.pages.state == NO_PAGES && connection->request.words <= BRIEF_REQUEST / 8 &&
-	       strcmp(sqlite3_sql(client->statement), "SELECT " FUNCTION "(?, ?, ?, ?)") == 0;
+	       (strcmp(sqlite3_sql(client->statement), "SELECT " FUNCTION "(?, ?, ?, ?)") == 0 ||
+		strcmp(sqlite3_sql(client->statement), "ROLLBACK") == 0);
 }
