@@ -12,6 +12,7 @@ pub(super) const OPEN_MAIN_JOURNAL: c_int = 0x800;
 pub(super) const OPEN_TEMP_JOURNAL: c_int = 0x1000;
 
 pub(super) const FCNTL_PRAGMA: c_int = 14;
+pub(super) const FCNTL_MMAP_SIZE: c_int = 18;
 pub(super) const FCNTL_SYNC: c_int = 21;
 pub(super) const FCNTL_COMMIT_PHASE_TWO: c_int = 22;
 pub(super) const FCNTL_CONNECTION: c_int = 30;

@@ -17,8 +17,8 @@ use crate::vfs::file::{File, Level};
 use crate::vfs::place::Place;
 use crate::vfs::spool::Spool;
 use crate::vfs::sqlite::abi::{
-    FCNTL_COMMIT_PHASE_TWO, FCNTL_CONNECTION, FCNTL_PRAGMA, FCNTL_SYNC, Methods, OPEN_CREATE,
-    OPEN_READ_ONLY, OPEN_READ_WRITE, RawFile,
+    FCNTL_COMMIT_PHASE_TWO, FCNTL_CONNECTION, FCNTL_MMAP_SIZE, FCNTL_PRAGMA, FCNTL_SYNC, Methods,
+    OPEN_CREATE, OPEN_READ_ONLY, OPEN_READ_WRITE, RawFile,
 };
 use crate::vfs::sqlite::system::Host;
 
@@ -371,6 +371,11 @@ unsafe extern "C" fn control(file: *mut RawFile, operation: c_int, argument: *mu
             _ => Ok(NOT_FOUND),
         }),
         FCNTL_PRAGMA => with(file, |opened| Ok(pragma(opened, &mut *argument.cast()))),
+        // Without an answer, `PRAGMA mmap_size` would return no row.
+        FCNTL_MMAP_SIZE => {
+            *argument.cast::<i64>() = 0;
+            OK
+        }
         _ => NOT_FOUND,
     }
 }
