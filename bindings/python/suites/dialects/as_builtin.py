@@ -16,6 +16,8 @@ from quorate.sqlalchemy.dqlite import DqliteDialect
 from quorate.sqlalchemy.postgresql import PostgresqlDialect
 from quorate.sqlalchemy.sqlite import SqliteDialect
 
+ATTACHED = "test_schema.db"
+
 
 class Postgresql(PostgresqlDialect):
     # So it gets the same tests as the peer.
@@ -34,7 +36,7 @@ class Sqlite(SqliteDialect):
     @classmethod
     def load_provisioning(cls) -> None:
         if os.environ.get("SUITE_PLACE") == "follower":
-            return _provide("ATTACH ':memory:' AS test_schema", _empty)
+            return _provide(f"ATTACH '{ATTACHED}' AS test_schema", _empty)
         _keep_url()
 
 
@@ -58,6 +60,7 @@ def _empty(engine: Any) -> None:
         connection.detach()
         empty.execute("VACUUM")
         empty.backup(connection.dbapi_connection)
+    os.remove(ATTACHED)
 
 
 def _provide(statement: str, on_dispose: Callable[[Any], None] = lambda _: None) -> None:
