@@ -39,6 +39,14 @@ PROGRAMS = [
 
 # By the name of a test and the text of its failure. The first match counts.
 CAUSES = {
+    "it copies the file": r"is a copy of the file",
+    "it attaches with `immutable=1`": r"unable to open database: \S+immutable=1",
+    "it reads or writes the file or its journal": (
+        r"test_create_database|test_integrity_check|test_skipping_duplicates|test_reading_\w*hostile_journal|_on_bad_db"
+    ),
+    "it lists or removes the folder": r"does_not_create_file|Directory not empty|There should be \d files matching",
+    "`journal_mode` changes nothing": r"test_cli::test_enable_wal|test_enable_disable_wal|test_query_(comment_prefixed_)?pragma\n",
+    "there is no memory mapping": r"test_core::test_pragmas",
     # Its authors mark these as flaky.
     "it races with the clock": r"test_ttl::\w+\nfailure: (assert|AssertionError)",
 }

@@ -40,6 +40,8 @@ def archive_of(program: Program) -> Path:
     if not any(folder.glob("*.tar.gz")):
         folder.mkdir(parents=True, exist_ok=True)
         pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--no-binary", program.package, "-d", folder]
+        # beets states an upper limit for Python.
+        pip.append("--ignore-requires-python")
         command = [HERE / "debian-source.sh", program.package, folder] if program.is_from_debian else [*pip, str(program)]
         subprocess.run(command, check=True)
     return next(folder.glob(f"*{program.version}*.tar.gz"))

@@ -16,10 +16,6 @@ _SKIPS = {
     "dbshell does not run the program sqlite3 on a file.": {
         "dbshell.test_sqlite.SqliteDbshellCommandTestCase.test_non_zero_exit_status_when_path_to_db_is_path": (5, 2),
     },
-    "The default of transaction_mode is IMMEDIATE.": {
-        "backends.base.test_base.DatabaseWrapperLoggingTests.test_commit_debug_log": (5, 2),
-        "backends.sqlite.tests.TestTransactionMode.test_default_transaction_mode": (5, 2),
-    },
     "Django takes each connection of SQLite for usable.": {
         "backends.tests.BackendTestCase.test_is_usable_after_database_disconnects": (5, 2),
     },
@@ -31,6 +27,11 @@ _SKIPS = {
 
 class DatabaseFeatures(features.DatabaseFeatures):
     test_db_allows_multiple_connections = True
+    # They expect a plain BEGIN. A later test relies on the connection that the second opens.
+    django_test_expected_failures = features.DatabaseFeatures.django_test_expected_failures | {
+        "backends.base.test_base.DatabaseWrapperLoggingTests.test_commit_debug_log",
+        "backends.sqlite.tests.TestTransactionMode.test_default_transaction_mode",
+    }
 
     @cached_property
     def django_test_skips(self) -> dict[str, set[str]]:
