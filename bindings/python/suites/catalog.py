@@ -43,6 +43,7 @@ CAUSES = {
     "it attaches with `immutable=1`": r"unable to open database: \S+immutable=1",
     "it reads or writes the file or its journal": (
         r"test_create_database|test_integrity_check|test_skipping_duplicates|test_reading_\w*hostile_journal|_on_bad_db"
+        r"|test_debug_output_with_debug_option"
     ),
     "it lists or removes the folder": r"does_not_create_file|Directory not empty|There should be \d files matching",
     "`journal_mode` changes nothing": r"test_cli::test_enable_wal|test_enable_disable_wal|test_query_(comment_prefixed_)?pragma\n",
