@@ -52,6 +52,9 @@ def run(release: Release, backend: str, apps: list[str], only: list[str] | None 
         variables["SUITE_ONLY"] = str(names)
     command = [release.python, "runtests.py", "--settings=suite_settings", "--parallel=1", "--noinput", *apps]
     with log.open("w") as output, member_of_suite(backend == "quorate") as member:
+        if not member and os.environ.get("SUITE_PLACE") == "follower":
+            # Django treats a test database that has a name differently, so the peer gets one too.
+            member = f"{files}-NAME.db"
         environment = release.environment(**variables, SUITE_MEMBER=member)
         ended = subprocess.run(command, cwd=release.source / "tests", env=environment, stdout=output, stderr=output)
     if ended.returncode != 0 or not results.exists():
