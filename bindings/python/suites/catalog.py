@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import NamedTuple
 
 
@@ -51,3 +52,7 @@ CAUSES = {
     # Its authors mark these as flaky.
     "it races with the clock": r"test_ttl::\w+\nfailure: (assert|AssertionError)",
 }
+if os.environ.get("SUITE_PLACE") == "follower":
+    CAUSES["it copies or attaches a file of on_follower.py"] = (
+        r"::test_attach|_record_is_equivalent|other_db\.file|MigrationTest"
+    )
