@@ -47,7 +47,7 @@ CAUSES = {
         r"|test_debug_output_with_debug_option"
     ),
     "it lists or removes the folder": r"does_not_create_file|Directory not empty|There should be \d files matching",
-    "`journal_mode` changes nothing": r"test_cli::test_enable_wal|test_enable_disable_wal|test_query_(comment_prefixed_)?pragma\n",
+    "`journal_mode` changes nothing": r"test_enable_(disable_)?wal|test_query_(comment_prefixed_)?pragma\n",
     "there is no memory mapping": r"test_core::test_pragmas",
     # Its authors mark these as flaky.
     "it races with the clock": r"test_ttl::\w+\nfailure: (assert|AssertionError)",

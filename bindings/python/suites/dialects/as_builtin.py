@@ -36,8 +36,9 @@ class Sqlite(SqliteDialect):
     @classmethod
     def load_provisioning(cls) -> None:
         if os.environ.get("SUITE_PLACE") == "follower":
-            return _provide(f"ATTACH '{ATTACHED}' AS test_schema", _empty)
-        _keep_url()
+            _provide(f"ATTACH '{ATTACHED}' AS test_schema", _empty)
+        else:
+            _keep_url()
 
 
 class Dqlite(DqliteDialect):
