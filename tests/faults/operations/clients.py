@@ -50,6 +50,10 @@ class Clients:
         """Let them work without pauses, so that writes wait for each other and share commits."""
         self.order(f"rush {self.cluster.url(seconds=1)}")
 
+    def restart(self) -> None:
+        """An open pool never moves to a recovered cluster."""
+        self.order("restart")
+
     def pause(self) -> None:
         """Return when no call is running."""
         self.order("")

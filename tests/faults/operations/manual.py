@@ -134,6 +134,7 @@ class Operator:
         self.endings.clear()
         self.voters = [chosen]
         self.grow(chosen)
+        self.clients.restart()
 
     def grow(self, first: Machine) -> None:
         """Start a node without `--join`, and then the other members."""

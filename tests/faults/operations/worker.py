@@ -1,7 +1,8 @@
 """A client of the campaign: worker.py NAME KIND JOURNAL. KIND is `write`, or the consistency of its reads.
 
 A line on standard input with a connection string lets it work, and with `rush` before that, work without pauses. An empty
-one makes it pause, which it confirms with an empty line. The journal gets the fields of a `ledger.Call` for each call.
+one makes it pause, which it confirms with an empty line. `restart` gives it new pools. The journal gets the fields of a
+`ledger.Call` for each call.
 """
 
 from __future__ import annotations
@@ -81,12 +82,19 @@ class Worker:
             for thread in self.threads:
                 thread.start()
 
+    def restart(self) -> None:
+        url, self.url = self.url, ""
+        if self.works:
+            self.work(url, self.rushes)
+
 
 def main() -> None:
     name, kind, path = sys.argv[1:]
     worker = Worker(name, kind, os.open(path, os.O_WRONLY | os.O_APPEND))
     for line in sys.stdin:
-        if words := line.split():
+        if (words := line.split()) == ["restart"]:
+            worker.restart()
+        elif words:
             worker.work(words[-1], rushes=words[0] == "rush")
         else:
             worker.pause()
