@@ -163,7 +163,8 @@ static void on_read(struct chore *chore);
 static void begin_part(struct sender *sender, struct slot *slot)
 {
 	struct patches *patches = sender->spill->patches;
-	bool fits = quorate_claim(&slot->claim, LARGE_COMMIT, COPIES_OF_PART * LARGE_WORK);
+	/* Unlike LARGE_COMMIT, this counts addresses: under a ulimit, nothing else keeps the parts from outrunning disk/settling.c. */
+	bool fits = quorate_claim(&slot->claim, MORE_DATA, COPIES_OF_PART * LARGE_WORK);
 	sender->waits_since = fits ? 0 : sender->waits_since == 0 ? quorate_now() : sender->waits_since;
 	sender->slot = fits ? slot : NULL;
 	sender->is_reading = true;
