@@ -77,6 +77,8 @@ const NO_MEMORY: &str = "out of memory";
 /// The error of 1.18 for a statement that was about to run on a connection whose database is being closed, which the
 /// loss of the leadership does. It affects the later ones of several statements in one text.
 const CLOSING: (u64, &str) = (SQLITE_IOERR, "leader exec failed");
+/// How dqlite's texts for code 12 begin. The engine has a client connect again by that code for other causes too.
+const CLOSED: [&str; 2] = ["no database", "no statement"];
 /// The server's text for a statement without content, which it sends with code 0.
 const EMPTY_STATEMENT: &str = "empty statement";
 /// The server's text for a statement that has run as far as its first row, where none was expected.
@@ -116,9 +118,16 @@ pub(super) fn statement_error(code: u64, mut message: &str) -> Error {
         },
     };
     let error = Error::new(kind, message).with_outcome(outcome);
-    match i32::try_from(code) {
+    let error = match i32::try_from(code) {
         Ok(code) => error.with_code(code),
         Err(_) => error,
+    };
+    if (code, message) == CLOSING {
+        error.and("the node no longer leads, or lacks memory or disk space, as its log tells")
+    } else if code == ERROR_NOT_FOUND && !CLOSED.iter().any(|text| message.starts_with(text)) {
+        error.with_own_cause()
+    } else {
+        error
     }
 }
 
@@ -247,7 +256,28 @@ mod tests {
             let error = statement_error(code, message);
             assert_eq!((error.kind(), error.outcome()), (kind, outcome), "{code}");
             assert_eq!(error.code(), i32::try_from(code).ok());
-            assert_eq!(error.message(), message);
+            assert_eq!(error.message().split(';').next(), Some(message));
+        }
+    }
+
+    #[test]
+    fn the_text_names_the_cause_once() {
+        for (code, message, text) in [
+            (10 | 40 << 8, "not leader", "not leader"),
+            (
+                10 | 41 << 8,
+                "leadership lost",
+                "leadership lost (outcome unknown)",
+            ),
+            (
+                9,
+                "interrupted",
+                "not leader: interrupted (outcome unknown)",
+            ),
+            (12, "no database opened", "not leader: no database opened"),
+            (12, "out of memory", "out of memory"),
+        ] {
+            assert_eq!(statement_error(code, message).to_string(), text);
         }
     }
 

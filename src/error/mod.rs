@@ -83,6 +83,8 @@ struct Detail {
     is_of_previous: bool,
     /// Whether a write may have stopped halfway and was not undone, which it has not asked for as by OR FAIL.
     is_torn: bool,
+    /// Whether the message names a cause that the words of the kind do not.
+    has_own_cause: bool,
 }
 
 impl Error {
@@ -111,6 +113,7 @@ impl Error {
                 has_suspect_text: false,
                 is_of_previous: false,
                 is_torn: false,
+                has_own_cause: false,
             }),
         }
     }
@@ -275,6 +278,7 @@ impl Error {
                 has_suspect_text: detail.has_suspect_text,
                 is_of_previous: detail.is_of_previous,
                 is_torn: detail.is_torn,
+                has_own_cause: detail.has_own_cause,
             }),
         }
     }
@@ -305,6 +309,12 @@ impl Error {
     /// Records that the transaction may have a part of the write.
     pub(crate) fn torn(mut self) -> Self {
         self.detail.is_torn = true;
+        self
+    }
+
+    /// Has the text of the error leave out the words of its kind, which then only says how to react.
+    pub(crate) fn with_own_cause(mut self) -> Self {
+        self.detail.has_own_cause = true;
         self
     }
 
@@ -471,9 +481,11 @@ impl fmt::Display for Error {
         if let Some(node) = &detail.node {
             write!(f, "{}: ", places::shown(node))?;
         }
-        write!(f, "{}", detail.kind.as_str())?;
-        if !detail.message.is_empty() {
-            write!(f, ": {}", detail.message)?;
+        let is_repeated = detail.kind == ErrorKind::NotLeader && detail.message.contains("leader");
+        match detail.message.as_str() {
+            "" => f.write_str(detail.kind.as_str())?,
+            message if is_repeated || detail.has_own_cause => f.write_str(message)?,
+            message => write!(f, "{}: {message}", detail.kind.as_str())?,
         }
         // A query that finds no row has run to its end. What is unknown is only whether it was one that writes.
         if detail.outcome == Outcome::Unknown && detail.kind != ErrorKind::NoRows {

@@ -5,6 +5,7 @@
 #include "requests/writers.h"
 #include "storage/storage.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "src/db.h"
@@ -15,8 +16,10 @@ void quorate_fail_lost_commit(struct client *client, int status, bool is_propose
 {
 	bool is_unknown = is_proposed || client->request.earlier == SOME_COMMITTED;
 	if (!IN(status, RAFT_NOTLEADER, RAFT_LEADERSHIPLOST)) {
-		quorate_fail(client, VERDICT, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN,
-			     is_unknown ? EXEC_FAILED : "the node could not add a commit to its log, so this statement was not applied");
+		char text[sizeof client->request.error.message];
+		snprintf(text, sizeof text, "the node could not add a commit to its log, so this statement was not applied: %s",
+			 raft_strerror(status));
+		quorate_fail(client, VERDICT, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN, is_unknown ? EXEC_FAILED : text);
 	} else if (is_unknown) {
 		quorate_fail(client, VERDICT, SQLITE_IOERR_LEADERSHIP_LOST, "leadership lost");
 	} else {
