@@ -218,7 +218,11 @@ fn a_torn_write_is_told_from_damage_to_an_open_segment() {
         files
     };
 
-    let torn = write(&changed(&|segment| segment[used - 512..used].fill(0)));
+    let mut torn = changed(&|segment| segment[used - 512..used].fill(0));
+    assert_eq!(open_or_salvage(&torn, name, "recorded"), Some(ROWS - 1));
+    // A node records a write only after its sync.
+    torn.remove("quorate-progress").unwrap();
+    let torn = write(&torn);
     assert_eq!(rows(torn.path()).unwrap(), ROWS - 1);
     assert!(
         read(torn.path())
@@ -234,6 +238,16 @@ fn a_torn_write_is_told_from_damage_to_an_open_segment() {
     assert_eq!(open_or_salvage(&cut, name, "cut"), Some(ROWS - 1));
     let flipped = changed(&|segment| segment[used / 2] ^= 1);
     assert!(open_or_salvage(&flipped, name, "flip").is_some());
+}
+
+#[test]
+fn a_backup_that_is_copied_over_its_directory_is_refused() {
+    let (_, backup) = directory_with_rows(1024);
+    let directory = write(&backup);
+    assert_eq!(rows(directory.path()).unwrap(), ROWS);
+    let mixed: Files = read(directory.path()).into_iter().chain(backup).collect();
+    let error = rows(write(&mixed).path()).unwrap_err().to_string();
+    assert!(error.contains("several copies"), "{error}");
 }
 
 #[test]

@@ -10,6 +10,7 @@
 pub mod copy;
 pub(crate) mod files;
 pub(crate) mod identity;
+pub(crate) mod last_start;
 pub(crate) mod marks;
 pub(crate) mod owner;
 pub(crate) mod plain_port;

@@ -26,8 +26,6 @@ use crate::node_store::durability::sync_directory;
 const HEAD: &str = "quorate: this file is no backup; the data is in the directory";
 const RECORD: &str = "quorate-file";
 const RECORD_HEAD: &str = "quorate: this directory has the data of the file";
-/// A random number follows.
-const START: &str = "quorate-start-";
 /// It follows the file's name in that of its directory.
 const MARK: &str = "-dqlite-";
 /// The size of an SQLite file is a multiple of this, and ours never is. Closing one of those would end the process's locks on it.
@@ -251,7 +249,7 @@ fn is_mount_point(file: &Path) -> bool {
 }
 
 /// Forked processes share the state of `fastrand`.
-fn rand_suffix() -> u32 {
+pub(super) fn rand_suffix() -> u32 {
     fastrand::u32(..) ^ std::process::id()
 }
 
@@ -283,30 +281,6 @@ pub(crate) fn outdate_copies(directory: &Path) -> Result<()> {
         true => outdate().map_err(unusable(directory)),
         false => Ok(()),
     }
-}
-
-/// Fails if one copy of a file's directory was copied over another, as when a project's folder is deployed again. Their logs would mix.
-///
-/// Each start renames an empty file, so such a directory has two of them. The caller has its lock.
-pub(crate) fn check_not_mixed(directory: &Path) -> Result<()> {
-    if !directory.join(RECORD).exists() {
-        return Ok(());
-    }
-    let mark = || -> io::Result<()> {
-        let names = fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name()));
-        let mut names = names.collect::<io::Result<Vec<_>>>()?;
-        names.retain(|name| name.as_encoded_bytes().starts_with(START.as_bytes()));
-        let next = directory.join(format!("{START}{:08x}", rand_suffix()));
-        match &names[..] {
-            [] => File::create(next).map(drop),
-            [last] => fs::rename(directory.join(last), next),
-            _ => Err(io::Error::other(format!(
-                "it has files of several copies, whose logs would mix. Delete the directory, and copy it again. If each copy was a \
-                 later state of the one before, as by rsync without --delete, you may delete its files {START}* instead"
-            ))),
-        }
-    };
-    mark().map_err(unusable(directory))
 }
 
 #[cfg(test)]

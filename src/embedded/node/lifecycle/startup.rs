@@ -8,7 +8,8 @@ use crate::embedded::node::consensus::behind::{BEHIND, Behind, UNKNOWN};
 use crate::embedded::node::consensus::guard::{Abstention, Guard};
 use crate::embedded::node::consensus::history::{self, Gate, Stoppable};
 use crate::embedded::node::consensus::outdated::Peers;
-use crate::embedded::node::directory::{files, identity, salvage, stand_in};
+use crate::embedded::node::directory::last_start::LastStart;
+use crate::embedded::node::directory::{files, identity, salvage};
 use crate::embedded::node::engine::failure::Failure;
 use crate::embedded::node::lifecycle::running::Running;
 use crate::embedded::node::storage::listing::{Closed, END, METADATA, record_end};
@@ -45,7 +46,7 @@ impl Startup {
         peers: Option<&Peers>,
         storage: Storage,
     ) -> Result<Startup> {
-        stand_in::check_not_mixed(directory)?;
+        let last_start = LastStart::find(directory)?;
         history::check(directory)?;
         let seal = (storage == Storage::Disk).then_some(Seal::take(directory)?);
         let seal = seal.unwrap_or_default();
@@ -121,6 +122,7 @@ impl Startup {
         if voters(&survey.members).count() > 1 {
             repair::remove(directory, END)?;
         }
+        last_start.renew()?;
         Ok(Startup {
             directory: directory.to_owned(),
             gate: Gate::new(directory, own.id, survey.members.clone()),

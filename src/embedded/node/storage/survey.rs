@@ -215,10 +215,6 @@ impl Survey {
         if !(1..=entries).contains(&stored.saturating_sub(self.known_end)) {
             return stored;
         }
-        // No other node has it, and a salvage would only do what the start does.
-        if self.newest_members.len() <= 1 {
-            return 0;
-        }
         let fault = format!("has a wrong checksum at byte {}", tail.start);
         self.damage.push(Damage::new(&tail.file, fault));
         stored

@@ -1,0 +1,54 @@
+//! Notices that one copy of a directory was copied over another, as when a backup is put back or a project's folder is deployed again.
+//! Their logs would mix. Each start renames an empty file, so such a directory has two of them.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::embedded::node::directory::stand_in::rand_suffix;
+use crate::error::{Error, ErrorKind, Result};
+
+/// A random number follows.
+const NAME: &str = "quorate-start-";
+
+/// The file of the last start, in a directory that the caller has locked.
+pub(crate) struct LastStart<'a> {
+    directory: &'a Path,
+    file: Option<PathBuf>,
+}
+
+fn unusable(directory: &Path) -> impl Fn(io::Error) -> Error {
+    move |error| {
+        let message = format!("cannot use the directory {}: {error}", directory.display());
+        Error::new(ErrorKind::Node, message).with_source(error)
+    }
+}
+
+impl LastStart<'_> {
+    /// Fails if the directory has several.
+    pub(crate) fn find(directory: &Path) -> Result<LastStart<'_>> {
+        let find = || -> io::Result<_> {
+            let names = fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name()));
+            let mut names = names.collect::<io::Result<Vec<_>>>()?;
+            names.retain(|name| name.as_encoded_bytes().starts_with(NAME.as_bytes()));
+            match &names[..] {
+                [] | [_] => Ok(names.first().map(|name| directory.join(name))),
+                _ => Err(io::Error::other(format!(
+                    "it has files of several copies, whose logs would mix. Delete the directory, and copy it again. If each copy was a \
+                     later state of the one before, as by rsync without --delete, you may delete its files {NAME}* instead"
+                ))),
+            }
+        };
+        let file = find().map_err(unusable(directory))?;
+        Ok(LastStart { directory, file })
+    }
+
+    pub(crate) fn renew(self) -> Result<()> {
+        let next = self.directory.join(format!("{NAME}{:08x}", rand_suffix()));
+        let renewed = match self.file {
+            Some(last) => fs::rename(last, next),
+            None => File::create(next).map(drop),
+        };
+        renewed.map_err(unusable(self.directory))
+    }
+}
