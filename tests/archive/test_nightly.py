@@ -17,8 +17,12 @@ def back_up(folder, *addresses, options=(), is_old=False):
         assert count == 1
 
 
+def left(folder):
+    return sorted(int(path.name.split("-")[1]) for path in folder.glob("backup-*"))
+
+
 def count(folder):
-    return len(list(folder.glob("backup-*")))
+    return len(left(folder))
 
 
 # Releases before 0.6 record no cluster, so only an address that both lists have tells.
@@ -65,15 +69,25 @@ def test_another_source_is_neither_expired_nor_chosen(node, tmp_path, other):
 
 @pytest.mark.parametrize("more", [(), (f"{HOST}:1",)], ids=["same list", "longer list"])
 def test_a_new_cluster_at_the_same_address_goes_on(node, tmp_path, more):
-    for night in range(3):
+    for night in range(5):
         run("sql", node.url(), "DELETE FROM t")
         insert(node.url(), night)
-        back_up(tmp_path / "backups", node.address(0), *more * (night == 2))
-        if night == 0:
+        back_up(tmp_path / "backups", node.address(0), *more * (night == 4))
+        if night == 1:
             node.kill(0)
             run("recover", node.folder(0), "--yes")
             node.restart(0)
-    assert (count(tmp_path / "backups"), numbers(tmp_path / "backups")) == (2, [2])
+    assert (left(tmp_path / "backups"), numbers(tmp_path / "backups")) == ([2, 4, 5], [4])
+
+
+def test_a_wiped_directory_leaves_the_last_backup_with_the_data(tmp_path):
+    folder, data = tmp_path / "backups", tmp_path / "data"
+    for night in range(5):
+        if night == 2:
+            shutil.rmtree(data)
+        run("sql", f"dqlite://{data}/app?node_linger=0", f"CREATE TABLE t{night} (n)")
+        back_up(folder, f"{data}/app")
+    assert left(folder) == [2, 4, 5]
 
 
 def test_a_list_that_has_led_to_two_clusters_does_not_join_them(node, tmp_path):
@@ -87,4 +101,4 @@ def test_a_list_that_has_led_to_two_clusters_does_not_join_them(node, tmp_path):
         node.kill(0)
         for addresses in [both] + [both[1:]] * 3:
             back_up(folder, *addresses)
-    assert [path.name[:13] for path in sorted(folder.glob("backup-*"))] == [f"backup-00000{n}" for n in (1, 2, 5, 6)]
+    assert left(folder) == [1, 2, 5, 6]

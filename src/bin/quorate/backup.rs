@@ -161,8 +161,14 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         let message = "the source has no database with a table, so no backup is made";
         return Err(place::refused(message));
     }
-    // Copies of a directory have the same ID, so its path names it.
-    let cluster = cluster.filter(|_| source.config.directory().is_none());
+    let is_directory = source.config.directory().is_some();
+    let cluster = cluster.map(|one| {
+        if is_directory {
+            one.of_directory()
+        } else {
+            one
+        }
+    });
     let source = Source::new(&source.label()?, &chosen, cluster);
     let manifest = Manifest::new(&source.to_string(), entries, damaged);
     let made = partial.complete(&manifest)?;
@@ -238,7 +244,7 @@ fn check_apart(data: &Path, backups: &Path) -> Result<(), Stop> {
     }
 }
 
-/// The names of the databases, and their cluster if its leader has told an ID.
+/// The names of the databases, and their cluster if its ID is known.
 type Copied = (Vec<String>, Option<Cluster>);
 
 /// Where the databases of a place are read.
@@ -277,7 +283,8 @@ fn copy_all(origin: &Origin<'_>, chosen: &[String], folder: &Path) -> Result<Cop
                     copied.members
                 ));
             }
-            Ok((copied.names, None))
+            let known = copy::history_of(copied.term).map(|id| Cluster::new(id.number(), &[]));
+            Ok((copied.names, known))
         }
     }
 }

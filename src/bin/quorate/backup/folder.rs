@@ -111,9 +111,11 @@ impl Folder {
         Ok(Partial { folder: self, path })
     }
 
-    /// Deletes the backups of `source` but the last `count`. Leaves one that has other files than its own.
+    /// Deletes the backups of `source` but the last `count`. Leaves one that has other files than its own, and the last of each
+    /// former cluster: its successor may be a node that has lost its disk, and begun without the data.
     pub(super) fn keep_last(&self, count: usize, source: Source) -> Result<(), Stop> {
         let (mut kept, mut others, mut lineage) = (0, 0, Lineage::of(source.clone()));
+        let mut clusters = BTreeSet::new();
         for (_, path) in backups(&self.path)? {
             let is_folder = fs::symlink_metadata(&path).is_ok_and(|one| one.is_dir());
             let manifest = Manifest::read(&path).ok().flatten();
@@ -128,9 +130,18 @@ impl Folder {
                 .map(Into::into)
                 .collect();
             let found = names(&path)?;
+            // One that lacks a database takes no place of those that are whole.
+            let is_whole = found.is_superset(&own) && manifest.left_out.is_empty();
+            let id = Source::parse(&manifest.source).id().filter(|_| is_whole);
+            let is_last_of_cluster = id.is_some_and(|id| clusters.insert(id));
             if kept < count {
-                // One that lacks a database takes no place of those that are whole.
-                kept += usize::from(found.is_superset(&own) && manifest.left_out.is_empty());
+                kept += usize::from(is_whole);
+            } else if is_last_of_cluster {
+                tell(&format!(
+                    "quorate: warning: {} is kept, because it is the last backup of a former cluster at this place; delete it \
+                     once you know that the present one has your data",
+                    path.display()
+                ));
             } else if let Some(file) = found.difference(&own).next() {
                 let (path, file) = (path.display(), file.display());
                 tell(&format!(

@@ -6,7 +6,7 @@ use quorate::dqlite::store::NodeInfo;
 
 use crate::sql::output::text::escape;
 
-/// A cluster's ID, and the id and the address of each member.
+/// A cluster's ID, and the id and the address of each member. That of a directory has no members.
 #[derive(Clone, PartialEq)]
 pub(super) struct Cluster(u64, Vec<(u64, String)>);
 
@@ -16,8 +16,15 @@ impl Cluster {
         Cluster(id, members.iter().map(member).collect())
     }
 
+    pub(super) fn of_directory(self) -> Cluster {
+        Cluster(self.0, Vec::new())
+    }
+
     fn parse(text: &str) -> Option<Cluster> {
-        let (id, members) = text.strip_prefix("cluster ")?.split_once(" of ")?;
+        let text = text.strip_prefix("cluster ")?;
+        let Some((id, members)) = text.split_once(" of ") else {
+            return Some(Cluster(text.parse().ok()?, Vec::new()));
+        };
         let member = |text: &str| {
             let (id, address) = text.split_once('=')?;
             Some((id.parse().ok()?, address.to_owned()))
@@ -43,7 +50,7 @@ impl Cluster {
 pub(super) struct Source {
     /// The place and the databases.
     name: String,
-    /// Backups of a directory, of another dqlite, and of releases before 0.6 have none.
+    /// Backups of another dqlite and of releases before 0.6 have none, nor have those of a directory before 0.7.
     cluster: Option<Cluster>,
 }
 
@@ -62,6 +69,10 @@ impl Source {
         let (name, cluster) = parts.unwrap_or((text, None));
         let name = name.to_owned();
         Source { name, cluster }
+    }
+
+    pub(super) fn id(&self) -> Option<u64> {
+        self.cluster.as_ref().map(|cluster| cluster.0)
     }
 
     /// Returns the place and the databases.
@@ -84,7 +95,10 @@ impl Source {
 
     fn is_same(&self, other: &Source) -> bool {
         let is_same_cluster = match (&self.cluster, &other.cluster) {
-            (Some(one), Some(other)) => one.is_same(other),
+            // Copies of a directory have the same ID, so its path names it.
+            (Some(one), Some(other)) if !one.1.is_empty() && !other.1.is_empty() => {
+                one.is_same(other)
+            }
             _ => self.name == other.name || self.shares_addresses(other),
         };
         is_same_cluster && self.parts().1 == other.parts().1
@@ -98,7 +112,8 @@ impl fmt::Display for Source {
                 .iter()
                 .map(|(id, address)| format!("{id}={address}")))
             .collect();
-            write!(f, "cluster {id} of {} at ", members.join(","))?;
+            let of = if members.is_empty() { "" } else { " of " };
+            write!(f, "cluster {id}{of}{} at ", members.join(","))?;
         }
         f.write_str(&self.name)
     }

@@ -80,6 +80,8 @@ pub struct Copied {
     pub names: Vec<String>,
     /// The number of nodes in the cluster of the directory.
     pub members: usize,
+    /// The term of the last entry.
+    pub term: u64,
 }
 
 /// Writes each database, as it is at the end of the log, to the new file that `path_of` returns for its name, if it returns
@@ -146,6 +148,9 @@ fn copy(
         Ok(())
     })?;
     let names = images.finish()?;
-    let members = survey.members.len();
-    Ok(Copied { names, members })
+    Ok(Copied {
+        names,
+        members: survey.members.len(),
+        term: survey.last_entry().0,
+    })
 }
