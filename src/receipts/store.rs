@@ -237,7 +237,7 @@ impl Store {
             outcome unknown";
         match self.has_warned.swap(true, Ordering::Relaxed) {
             true => logger.debug(format_args!("{text}: {reason}")),
-            false => logger.warn(format_args!("{text}: {reason}")),
+            false => logger.warn_anyway(&format!("{text}: {reason}")),
         }
     }
 
@@ -246,7 +246,7 @@ impl Store {
         let is_new = self.explained.lock().insert(reason);
         if is_new {
             let text = "exactly_once: a write has no receipt, so a lost response leaves its outcome unknown";
-            self.config.logger.warn(format_args!("{text}: {reason}"));
+            self.config.logger.warn_anyway(&format!("{text}: {reason}"));
         }
     }
 

@@ -324,7 +324,7 @@ impl ClusterGate {
             return Ok(Place::Elsewhere(held(reason, to, is_brief)));
         }
         if has_switched && self.state.lock().explained.insert(state.clone()) {
-            (self.logger).warn(format_args!(
+            (self.logger).warn_anyway(&format!(
                 "{state}, and the pool cannot choose it, so queries may be stale; {CURE}"
             ));
         }

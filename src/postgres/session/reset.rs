@@ -132,7 +132,7 @@ impl PostgresSession {
 }
 
 fn warn_of_leftovers(options: &ConnectOptions, error: &dyn Display) {
-    options.logger.warn(format_args!(
+    options.logger.warn_anyway(&format!(
         "the settings of a session may remain in effect for other clients of the pooler: {error}"
     ));
 }
