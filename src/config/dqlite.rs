@@ -163,10 +163,8 @@ impl NodeOptions {
         (self.0.get("extensions")).is_some_and(|list| !list.is_empty())
     }
 
-    /// Returns the options under the names that an app and its node have for them.
     pub(crate) fn for_node(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let options = self.0.iter();
-        options.map(|(name, value)| (name.trim_start_matches("node_"), value.as_str()))
+        self.0.iter().map(|(name, value)| (*name, value.as_str()))
     }
 }
 

@@ -30,13 +30,8 @@ pub(super) const OPTIONS: &[OptionEntry] = &[
     of_node!("network_latency", positive),
     of_node!("fast_election", switch),
     of_node!("snapshot_params", two_numbers),
-    of_node!("dynamic_trailing", switch),
-    of_node!("snapshot_compression", switch),
-    of_node!("block_size", count::<usize>),
     of_node!("auto_recovery", switch),
     of_node!("pool_threads", count::<u32>),
-    // `busy_timeout` is the pool's.
-    of_node!("node_busy_timeout", duration),
     of_node!("stop_timeout", duration),
     of_node!("initial_cluster", name),
     of_node!("voters", count::<usize>),

@@ -18,6 +18,10 @@ pub(crate) fn removed(name: &str) -> Option<Error> {
         "role_management" | "target_voters" | "target_standbys" => {
             "an app, an embedded database and `quorate node` assign roles by themselves; set their options voters and standbys"
         }
+        "node_busy_timeout" => "use busy_timeout",
+        "block_size" | "dynamic_trailing" | "snapshot_compression" => {
+            "leave it out; the node chooses that by its disk and its storage"
+        }
         _ => return None,
     };
     Some(Error::new(

@@ -303,7 +303,7 @@ const SAMPLES: &[(&str, &str)] = &[
 
 #[test]
 fn options_of_a_node_need_a_directory() {
-    let url = "dqlite:///data/app?network_latency=50ms&snapshot_params=8,16&node_busy_timeout=1s&failure_domain=7";
+    let url = "dqlite:///data/app?network_latency=50ms&snapshot_params=8,16&failure_domain=7";
     let config = Config::parse(url).unwrap();
     let back = Config::parse(&config.to_string()).unwrap();
     assert_eq!(
@@ -311,7 +311,6 @@ fn options_of_a_node_need_a_directory() {
         [
             ("failure_domain", "7"),
             ("network_latency", "50ms"),
-            ("busy_timeout", "1s"),
             ("snapshot_params", "8,16")
         ]
     );

@@ -26,7 +26,6 @@ class Options(TypedDict, total=False):
     backoff_cap: Duration
     backoff_factor: Duration
     bind_address: Value
-    block_size: int | str
     busy_timeout: Duration
     channel_binding: Value
     client_encoding: Value
@@ -36,7 +35,6 @@ class Options(TypedDict, total=False):
     crash_guard: bool | str
     dbname: Value
     dial_timeout: Duration
-    dynamic_trailing: bool | str
     early_answers: bool | str
     exactly_once: bool | str
     extensions: Value
@@ -62,7 +60,6 @@ class Options(TypedDict, total=False):
     monitor: Value
     multiplexing: Value
     network_latency: Duration
-    node_busy_timeout: Duration
     node_linger: Duration
     node_process: Value
     on_connect: Value
@@ -96,7 +93,6 @@ class Options(TypedDict, total=False):
     session_reset: Value
     sharding: Value
     sharding_delay: Duration
-    snapshot_compression: bool | str
     snapshot_params: Value
     sqlite_values: bool | str
     ssl_max_protocol_version: Value
