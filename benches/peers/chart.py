@@ -48,18 +48,18 @@ def picture(title: str, parts: list[str], height: int) -> str:
 """
 
 
-def ratios(page: Path, part: str) -> dict[str, float]:
-    """Return the column `ratio` of a measured table, by the work."""
+def ratios(page: Path, part: str, column: str) -> dict[str, float]:
+    """Return a column of a measured table, by the work."""
     found = re.search(rf"(?s)<!-- measured: {part} -->(.*?)<!-- end -->", page.read_text("utf-8"))
     rows = [[cell.strip() for cell in line.split("|")] for line in re.findall(r"(?m)^\|(.*)\|$", found[1] if found else "")]
-    if not rows or "ratio" not in rows[0]:
+    if not rows or column not in rows[0]:
         sys.exit(f"{page} has no ratios for the chart: make bench-docs PARTS={part}")
-    return {row[0].partition(", vs. ")[0]: float(row[rows[0].index("ratio")]) for row in rows[2:]}
+    return {row[0].partition(", vs. ")[0]: float(row[rows[0].index(column)]) for row in rows[2:]}
 
 
 def bars(page: Path) -> Iterator[tuple[float, str, str]]:
     """Give the ratio, the work and the language of each bar."""
-    embedded, workloads = ratios(page, "embedded"), ratios(page, "workloads")
+    embedded, workloads = ratios(page, "embedded", "ratio"), ratios(page, "workloads", "`quorate.sqlite3`")
     for work, ratio in embedded.items():
         if found := re.match(r"(.*) from (C|Rust|Go)\b", work):
             yield ratio, found[1], found[2]

@@ -93,7 +93,8 @@ def table(corner: str, cells: Iterable[tuple[str, str, str]]) -> str:
 
 
 def many_writers(page: Path, quick: bool) -> str:
-    figures = writers.measure(1, 0.1) if quick else writers.measure()
+    rows = [load.name for load in writers.BESIDE_RQLITE]
+    figures = writers.measure(1, 0.1, rows) if quick else writers.measure(only=rows)
     if failures := figures.failures():
         sys.exit(f"calls have failed, so their rate says nothing: {failures}")
     page.with_name("writers.svg").write_text(figures.chart())
@@ -113,13 +114,11 @@ def whole_programs(_: Path, __: bool) -> str:
     cells = []
     for line in output(program("python")[0], "benches/workloads.py").splitlines():
         print(line, flush=True)
-        name, *microseconds, ratio = line.split()
+        name, *_times, ratio = line.split()
         if name.endswith("/native"):
-            cells.append((WORKLOADS[name.removesuffix("/native")], "ratio with `quorate.connect`", ratio))
+            cells.append((WORKLOADS[name.removesuffix("/native")], "`quorate.connect`", ratio))
         elif not name.endswith("-kib"):
-            times = [embedded.duration(float(time) * 1e3) for time in microseconds]
-            cells += [(WORKLOADS[name], column, time) for column, time in zip(["`quorate.sqlite3`", "sqlite3"], times)]
-            cells.append((WORKLOADS[name], "ratio", ratio))
+            cells.append((WORKLOADS[name], "`quorate.sqlite3`", ratio))
     return table("work", cells)
 
 
@@ -141,18 +140,16 @@ def beside_peers(language: str, works: list[str], databases: list[str], quick: b
 
 
 def many_callers(_: Path, quick: bool) -> str:
-    cells, tails = [], []
+    cells = []
     for row in callers.measure(list(LANGUAGES), 0.05 if quick else 0.25):
         print(row, flush=True)
         on, off, column = row.drivers["on"], row.drivers["off"], row.language.title()
-        if row.name.startswith("1 in 100"):
-            tails.append((row.name, column, f"{on.p99_ms:.0f} ms ({off.p99_ms:.0f} ms)"))
-        elif row.callers == 64 or row.name == "point SELECT, loopback":
+        if (row.callers == 64 or row.name == "point SELECT, loopback") and not row.name.startswith("1 in 100"):
             rate = row.drivers[row.peer].rate
             if row.peer != "off":
                 text = f"{on.rate / rate:.2f} ({off.rate / rate:.2f})"
                 cells.append((f"{row.callers}: {row.name}", f"{column}, vs. {row.peer}", text))
-    return f"{table('callers: work', cells)}\n\n{table('99th percentile of the others, 64 callers', tails)}"
+    return table("callers: work", cells)
 
 
 def more_callers(_: Path, quick: bool) -> str:
