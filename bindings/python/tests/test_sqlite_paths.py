@@ -128,6 +128,16 @@ def test_a_folder_that_is_copied_over_a_used_copy_is_refused(tmp_path):
         add(second)
 
 
+def test_a_backup_has_no_deleted_rows(tmp_path):
+    with closing(sqlite3.connect(tmp_path / "shop.db", autocommit=True)) as db:
+        db.execute("CREATE TABLE t (n, name)")
+        db.execute("INSERT INTO t VALUES (1, 'kept'), (2, 'forgotten'), (3, 'kept')")
+        db.execute("DELETE FROM t WHERE n = 2")
+        subprocess.run([ROOT / "target/debug/quorate", "backup", tmp_path / "shop.db", tmp_path / "backups"], check=True)
+    (file,) = tmp_path.glob("backups/*/main.sqlite")
+    assert (b"kept" in file.read_bytes(), b"forgotten" in file.read_bytes()) == (True, False)
+
+
 def test_what_fails_makes_no_database(tmp_path):
     (tmp_path / "junk").write_text("junk" * 1024)
     (tmp_path / "empty").touch()
