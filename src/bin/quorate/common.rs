@@ -126,8 +126,8 @@ pub(crate) fn config(given: Option<String>) -> Result<Config, Stop> {
     });
     let url = url.ok_or_else(|| {
         Stop::Usage(
-            "the connection string is missing: give dqlite://host:port/database, dqlite://./directory/database or \
-             dqlite://:memory:, or set QUORATE_URL; see --help".into(),
+            "the connection string is missing: give dqlite://host:port/database, dqlite://./directory/database, \
+             dqlite://:memory: or the path of an existing embedded database (quorate restore imports an SQLite file), or set QUORATE_URL; see --help".into(),
         )
     })?;
     let path = Path::new(&url);

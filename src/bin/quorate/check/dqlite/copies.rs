@@ -119,8 +119,8 @@ pub(super) fn report_room(
     if let Some(quota) = limits.quota {
         let (size, most) = (limits.size.div_ceil(1 << 20), quota.div_ceil(1 << 20));
         let text = format!("the databases have {size} MiB of the quota of {most} MiB");
-        let advice = "delete rows and run VACUUM, or give the nodes a larger --quota, with the memory or the disk for it; \
-            --storage disk needs little memory";
+        let advice = "delete rows and run VACUUM, or give the nodes more disk (more memory with --storage memory), and a larger \
+            --quota if they have one";
         if limits.is_full {
             report.problem(
                 "quota",
@@ -143,7 +143,7 @@ pub(super) fn report_room(
                 limits.size.div_ceil(1 << 20),
                 limit >> 20
             );
-            let advice = "give it more memory, a larger disk or a larger --quota, or --storage disk if it lacks that; or delete data";
+            let advice = "give it more disk (more memory with --storage memory), and a larger --quota if it has one; or delete data";
             report.warning("too-small", &member.address, text, advice);
         }
     }
