@@ -1,10 +1,11 @@
 /* Keeps work whose size a client chooses from holding up the loop: it runs on a thread of its own, or on the loop in slices. */
 #include "chores.h"
 #include "node.h"
-#include "requests/threads.h"
 
 #include <malloc.h>
+#include <signal.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "src/raft/log.h"
@@ -14,6 +15,32 @@
 #define TRIM_PAUSE 5000
 /* The nanoseconds of a slice. */
 #define SLICE 2000000
+/* From this size on, glibc gives a block a mapping of its own. */
+#define OWN_MAPPING (32 << 20)
+/* Linux 5.14. */
+#define POPULATE_WRITE 23
+
+bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument)
+{
+	pthread_attr_t attributes;
+	pthread_t detached;
+	if (!quorate_has_room_for_stack(0) || pthread_attr_init(&attributes) != 0) {
+		return false;
+	}
+	pthread_attr_setstacksize(&attributes, STACK_SIZE);
+	pthread_attr_setdetachstate(&attributes, joinable == NULL ? PTHREAD_CREATE_DETACHED : PTHREAD_CREATE_JOINABLE);
+	/* As in src/thread.rs: the caller may be a thread of the program, whose signals the new one must not take. */
+	sigset_t blocked, before;
+	sigfillset(&blocked);
+	for (const int *fault = (const int[]){ SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP, SIGSYS, 0 }; *fault != 0; fault++) {
+		sigdelset(&blocked, *fault);
+	}
+	pthread_sigmask(SIG_BLOCK, &blocked, &before);
+	bool is_started = pthread_create(joinable == NULL ? &detached : joinable, &attributes, run, argument) == 0;
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	pthread_attr_destroy(&attributes);
+	return is_started;
+}
 
 static void *run_chore(void *argument)
 {
@@ -86,6 +113,27 @@ bool quorate_begin_slices(struct patches *patches, bool (*step)(void *context, u
 	return slices != NULL;
 }
 
+static void advise(void *start, size_t size, int advice)
+{
+	uintptr_t page = (uintptr_t)getpagesize(), from = ((uintptr_t)start + page - 1) / page * page,
+		  to = ((uintptr_t)start + size) / page * page;
+	if (from < to) {
+		/* A failure, as for locked memory, costs only time or memory. */
+		madvise((void *)from, to - from, advice);
+	}
+}
+
+void quorate_discard(void *start, size_t size)
+{
+	advise(start, size, MADV_DONTNEED);
+}
+
+/* The wish for huge pages would outlast a smaller block, and keep the heap from shrinking. */
+void quorate_expect_filling(void *block, size_t size)
+{
+	advise(block, size, size >= OWN_MAPPING ? MADV_HUGEPAGE : POPULATE_WRITE);
+}
+
 /* While the kernel unmaps a block, no other thread of the process can map anything. So its pages go first, a few at a time. */
 static void *free_slowly(void *block)
 {
@@ -134,7 +182,6 @@ static void *trim_heap(void *nothing)
 void quorate_tidy_up(struct patches *patches)
 {
 	dqlite_node *node = patches->node;
-	quorate_free_versions(&node->vfs);
 	raft_index snapshot = logSnapshotIndex(node->raft.log);
 	if (node->initialized && snapshot != patches->trimmed_snapshot && uv_now(&node->loop) >= patches->next_trim &&
 	    quorate_start_thread(NULL, trim_heap, NULL)) {

@@ -4,6 +4,9 @@
 
 #include "common.h"
 
+/* Reports whether it has started one. Without `joinable`, it is detached. */
+bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument);
+
 /* `run` is called on a thread, and then `done` on the loop, which does not end before. */
 struct chore {
 	void (*run)(struct chore *), (*done)(struct chore *);

@@ -69,6 +69,10 @@ void quorate_watch_write(struct raft_io *io, size_t size);
 
 /* chores.c. Like free, but a large block is freed later. */
 void quorate_free(void *block);
+/* For a new block of the heap, all of which is about to be written. */
+void quorate_expect_filling(void *block, size_t size);
+/* Gives back memory that is not read again before it is freed. */
+void quorate_discard(void *start, size_t size);
 
 /* arrivals.c. The first is for gateway__handle. */
 int quorate_receive_request(struct gateway *gateway, struct handle *request, int type, int schema, struct buffer *buffer,
@@ -477,10 +481,6 @@ bool quorate_note_received(void *payload, size_t size);
 void quorate_note_stored(void *payload, size_t size);
 /* Also frees any other block of raft's heap. */
 void quorate_free_payload(void *memory);
-/* For a new block of the heap, all of which is about to be written. */
-void quorate_expect_filling(void *block, size_t size);
-/* Gives back memory that is not read again before it is freed. */
-void quorate_discard(void *start, size_t size);
 
 /* disk/README.md. The first takes NULL. */
 bool quorate_is_on_disk(const struct patches *patches);

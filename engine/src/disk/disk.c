@@ -1,16 +1,22 @@
 /* Turns the storage on disk on, and ends it. */
 #include "disk/disk.h"
 #include "node.h"
+#include "requests/requests.h"
 
 #include <stdlib.h>
 
 #include "src/raft/log.h"
+#include "src/raft/replication.h"
 #include "src/raft/uv.h"
 
 /* A page from a file costs a system call and a checksum. So data stays in memory up to so many times KEPT_LOG, and this fraction of the
  * memory. */
 #define KEPT_DATA 4
 #define KEPT_FRACTION 16
+/* The segments that stay in memory for whoever reads the log in small steps. */
+#define SPARE_SEGMENTS 2
+/* Readers give way while this is still free beside two snapshots. */
+#define SPARE_ROOM (96 * MIB)
 
 EXPORTED bool quorate_engine_use_disk(struct patches *patches, uint64_t committed, uint64_t term);
 EXPORTED void quorate_engine_set_kept_log(struct patches *patches, size_t bytes);
@@ -38,14 +44,20 @@ void quorate_engine_set_kept_log(struct patches *patches, size_t bytes)
 	patches->disk.kept_data = (uint64_t)quorate_least(KEPT_DATA * (int64_t)bytes, memory / KEPT_FRACTION);
 }
 
-bool quorate_keeps_data(const struct patches *patches, uint64_t size)
+void quorate_resume_readers_of_log(struct patches *patches)
 {
-	return size <= patches->disk.kept_data && patches->parts.unfinished == NULL && !quorate_is_short_of_memory();
-}
-
-bool quorate_is_on_disk(const struct patches *patches)
-{
-	return patches != NULL && patches->disk.is_used;
+	struct raft *raft = &patches->node->raft;
+	quorate_settle_log(patches, false);
+	if (IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER) && !replicationInstallSnapshotBusy(raft) &&
+	    raft->last_applied < raft->commit_index) {
+		/* If this fails, so does the next try, whose caller deals with it: a leader's tick, or a follower's next message. */
+		replicationApply(raft);
+		quorate_announce_applied(patches);
+		quorate_settle_log(patches, false);
+	}
+	quorate_resume_feed(patches);
+	quorate_resume_backlogs(raft);
+	quorate_drop_segments(patches, SPARE_SEGMENTS);
 }
 
 void quorate_disk_tick(struct patches *patches)
@@ -66,6 +78,13 @@ void quorate_disk_tick(struct patches *patches)
 	quorate_store_old_pages(patches, false);
 	quorate_take_early_snapshot(patches);
 	quorate_watch_room(patches);
+	struct page_totals pages;
+	quorate_count_pages(&patches->node->vfs, &pages);
+	if (patches->node->running && disk->free < 2 * pages.data_size + SPARE_ROOM && quorate_keeps_removed_files(patches)) {
+		/* Only a snapshot shortens the log. So after one has failed for lack of room, busy readers would fill the disk. */
+		bool is_stuck = quorate_now() < disk->next_snapshot && disk->free < pages.data_size + ROOM_FOR_SEGMENTS;
+		quorate_end_readers_of_files(patches, disk->snapshot_at, is_stuck);
+	}
 }
 
 void quorate_disk_end(struct patches *patches)

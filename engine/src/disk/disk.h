@@ -84,6 +84,7 @@ void quorate_check_files(struct patches *patches);
 /* Reports whether a file that raft has removed still takes space. */
 bool quorate_keeps_removed_files(struct patches *patches);
 void quorate_forget_files(struct patches *patches);
+bool quorate_is_cold(const struct raft_entry *entry);
 /* Of the whole process. */
 uint64_t quorate_pages_read(void);
 
@@ -121,11 +122,13 @@ bool quorate_make_room(struct raft_io *io, uint64_t size);
 void quorate_await_room(struct patches *patches);
 /* Returns the bytes of data that the disk and the memory are safe for. */
 uint64_t quorate_disk_limit(struct patches *patches);
-/* Ends idle readers whose files take the room of the next snapshot. */
+/* For each tick. Removes those files if a writer waits for that, and measures the disk. */
 void quorate_watch_room(struct patches *patches);
 
 /* snapshots.c. Takes one if pages cannot move to segments, or the data has shrunk to less than half of one that is kept. */
 void quorate_take_early_snapshot(struct patches *patches);
+/* Reports whether the pages of so many bytes of data stay in memory, although files have them. */
+bool quorate_keeps_data(const struct patches *patches, uint64_t size);
 
 /* incoming.c. The first takes over the payload of a snapshot, and is called again for one that waits. The second is for the thread that
  * installs it, and returns as the functions of paged.c. */
@@ -149,7 +152,6 @@ struct segment {
 	bool is_wanted;
 	struct segment *next;
 };
-bool quorate_is_cold(const struct raft_entry *entry);
 /* Returns the segment with an entry of the log if that is in memory. The second has it read otherwise. */
 struct segment *quorate_cached_segment(struct patches *patches, raft_index index);
 struct segment *quorate_want_segment(struct patches *patches, raft_index index, enum reader_of_log reader);
@@ -159,10 +161,8 @@ const struct raft_entry *quorate_whole_entry(struct raft *raft, raft_index index
 void quorate_drop_segments(struct patches *patches, unsigned others);
 void quorate_segments_end(struct patches *patches);
 
-/* settling.c. The first reports whether more memory will be free in a moment. */
+/* settling.c. Reports whether more memory will be free in a moment. */
 bool quorate_settle_log(struct patches *patches, bool is_urgent);
-/* Lets all go on who have waited for a segment. */
-void quorate_resume_readers_of_log(struct patches *patches);
 
 /* old_pages.c. Reports whether a thread is writing some. */
 bool quorate_store_old_pages(struct patches *patches, bool is_urgent);
@@ -174,10 +174,11 @@ void quorate_resume_backlogs(struct raft *raft);
  * sends that. Returns false without memory. */
 bool quorate_fetch(const struct request_call *call, int type, size_t offset, void *const *pages, size_t count, bool wants_digests);
 bool quorate_has_places(void *const *pages, size_t count);
+uint64_t quorate_digest(const void *page, size_t size);
 void quorate_forget_fetches(struct patches *patches, const struct gateway *gateway);
 
-/* disk.c. Reports whether the pages of so many bytes of data stay in memory, although files have them. */
-bool quorate_keeps_data(const struct patches *patches, uint64_t size);
+/* disk.c. Lets all go on who have waited for a segment. */
+void quorate_resume_readers_of_log(struct patches *patches);
 void quorate_disk_tick(struct patches *patches);
 void quorate_disk_end(struct patches *patches);
 

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 struct fetch {
 	struct chore chore;
@@ -23,6 +24,11 @@ struct fetch {
 	uint64_t digests[PAGES_AT_ONCE];
 	char bytes[PAGES_AT_ONCE * SLOT_SIZE];
 };
+
+uint64_t quorate_digest(const void *page, size_t size)
+{
+	return XXH64(page, size, 0) | 1;
+}
 
 bool quorate_has_places(void *const *pages, size_t count)
 {

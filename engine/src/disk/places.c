@@ -57,6 +57,16 @@ static void share(struct stored_file *file, const char *directory)
 	}
 }
 
+bool quorate_is_on_disk(const struct patches *patches)
+{
+	return patches != NULL && patches->disk.is_used;
+}
+
+bool quorate_is_cold(const struct raft_entry *entry)
+{
+	return entry->buf.base == NULL && entry->buf.len > 0;
+}
+
 struct stored_file *quorate_adopt_file(struct patches *patches, int descriptor, const char *name, uint32_t *sums)
 {
 	struct stored_file *file = calloc(1, sizeof *file);

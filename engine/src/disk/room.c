@@ -21,8 +21,6 @@
 #define BASE_SIZE (64 * MIB)
 /* Two snapshots, a third that is being written, and a commit of all the data in the log behind each of the two. */
 #define COPIES 5
-/* Readers give way while this is still free beside two snapshots. */
-#define SPARE_ROOM (96 * MIB)
 /* What a node needs without data, of memory and of addresses. The lists of its pages take 2% of the data, and may have most of the
  * rest: 256 MiB must do for the copy of a table of 2.5 GB. */
 #define BASE_MEMORY (96 * MIB)
@@ -247,14 +245,7 @@ void quorate_await_room(struct patches *patches)
 void quorate_watch_room(struct patches *patches)
 {
 	clear_if_wanted(patches);
-	struct page_totals pages;
-	quorate_count_pages(&patches->node->vfs, &pages);
 	measure_if_due(patches);
-	if (patches->node->running && patches->disk.free < 2 * pages.data_size + SPARE_ROOM && quorate_keeps_removed_files(patches)) {
-		/* Only a snapshot shortens the log. So after one has failed for lack of room, busy readers would fill the disk. */
-		bool is_stuck = quorate_now() < patches->disk.next_snapshot && patches->disk.free < pages.data_size + ROOM_FOR_SEGMENTS;
-		quorate_end_readers_of_files(patches, patches->disk.snapshot_at, is_stuck);
-	}
 }
 
 uint64_t quorate_disk_limit(struct patches *patches)

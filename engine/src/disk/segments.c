@@ -223,11 +223,6 @@ static void on_loaded(struct chore *chore)
 	}
 }
 
-bool quorate_is_cold(const struct raft_entry *entry)
-{
-	return entry->buf.base == NULL && entry->buf.len > 0;
-}
-
 struct segment *quorate_cached_segment(struct patches *patches, raft_index index)
 {
 	const struct raft_entry *entry = logGet(patches->node->raft.log, index);

@@ -11,9 +11,6 @@
 #include "src/raft/replication.h"
 #include "src/raft/uv.h"
 
-/* The segments that stay in memory for whoever reads the log in small steps. */
-#define SPARE_SEGMENTS 2
-
 static raft_index least(raft_index one, raft_index other)
 {
 	return one < other ? one : other;
@@ -162,22 +159,6 @@ const struct raft_entry *quorate_entry_to_apply(struct raft *raft, raft_index in
 		quorate_drop_segments(patches, 0);
 	}
 	return quorate_whole_entry(raft, index, FOR_PAGES);
-}
-
-void quorate_resume_readers_of_log(struct patches *patches)
-{
-	struct raft *raft = &patches->node->raft;
-	quorate_settle_log(patches, false);
-	if (IN(raft->state, RAFT_LEADER, RAFT_FOLLOWER) && !replicationInstallSnapshotBusy(raft) &&
-	    raft->last_applied < raft->commit_index) {
-		/* If this fails, so does the next try, whose caller deals with it: a leader's tick, or a follower's next message. */
-		replicationApply(raft);
-		quorate_announce_applied(patches);
-		quorate_settle_log(patches, false);
-	}
-	quorate_resume_feed(patches);
-	quorate_resume_backlogs(raft);
-	quorate_drop_segments(patches, SPARE_SEGMENTS);
 }
 
 /* The entries are those of one segment, whose content is their batch. */

@@ -21,6 +21,11 @@
 #define WAL_HEADER 32
 #define FRAME_HEADER 24
 
+bool quorate_keeps_data(const struct patches *patches, uint64_t size)
+{
+	return size <= patches->disk.kept_data && patches->parts.unfinished == NULL && !quorate_is_short_of_memory();
+}
+
 static struct patches *patches_of(const struct raft_io *io)
 {
 	return io->raft != NULL && quorate_is_on_disk(io->raft->patches) ? io->raft->patches : NULL;

@@ -47,13 +47,6 @@ struct held_request {
 	uint64_t arrived;
 };
 
-uint64_t quorate_boot_time(void)
-{
-	struct timespec time;
-	clock_gettime(CLOCK_BOOTTIME, &time);
-	return (uint64_t)time.tv_sec * 1000 * MILLISECOND + (uint64_t)time.tv_nsec;
-}
-
 /* No two calls return the same time. */
 static uint64_t now(struct lease *lease)
 {
@@ -471,6 +464,7 @@ void quorate_after_tick(struct raft *raft)
 		quorate_lease_publish(raft->patches);
 		quorate_promotions_tick(raft->patches);
 		release(&raft->patches->lease, raft, true);
+		quorate_free_versions(&raft->patches->node->vfs);
 		quorate_tidy_up(raft->patches);
 		/* A simulated node has neither databases nor connections. */
 		if (raft->patches->node->initialized) {

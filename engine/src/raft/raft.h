@@ -87,8 +87,6 @@ bool quorate_may_begin_reading(sqlite3 *db);
 void quorate_lease_publish(struct patches *patches);
 /* Does that, and tells the followers that wait for it of the last commit. */
 void quorate_announce_applied(struct patches *patches);
-/* Nanoseconds. This clock also runs while the machine is suspended. */
-uint64_t quorate_boot_time(void);
 void quorate_lease_begin(struct patches *patches);
 void quorate_lease_end(struct patches *patches);
 

@@ -1,6 +1,6 @@
 /* Reads the pages of a replica for a program's own SQLite: src/vfs/README.md. src/embedded/node/reader/viewer.rs is the caller. */
-#include "raft/raft.h"
 #include "readers/readers.h"
+#include "requests/requests.h"
 
 #include <fcntl.h>
 #include <sched.h>

@@ -354,12 +354,6 @@ bool quorate_defers_pragma(struct client *client, const char *name, const char *
 	return defers;
 }
 
-bool quorate_has_parked_snapshot(const struct client *client)
-{
-	return client->parking.first != NULL && (sqlite3_get_autocommit(client->db) || client->transaction.borrows_snapshot) &&
-	       sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ;
-}
-
 bool quorate_may_have_missed_commit(const struct client *client)
 {
 	const struct parking *parking = &client->parking;

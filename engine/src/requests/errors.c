@@ -58,6 +58,20 @@ void quorate_fail_for_rollback(struct client *client)
 	quorate_fail(client, FAILURE, TRANSACTION_ENDED, "an earlier error has rolled back the transaction, so this statement was not run");
 }
 
+/* Without memory or disk, the node may go on leading. */
+void quorate_fail_lost_commit(struct client *client, int status, bool is_proposed)
+{
+	bool is_unknown = is_proposed || client->request.earlier == SOME_COMMITTED;
+	if (!IN(status, RAFT_NOTLEADER, RAFT_LEADERSHIPLOST)) {
+		quorate_fail(client, VERDICT, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN,
+			     is_unknown ? EXEC_FAILED : "the node could not add a commit to its log, so this statement was not applied");
+	} else if (is_unknown) {
+		quorate_fail(client, VERDICT, SQLITE_IOERR_LEADERSHIP_LOST, "leadership lost");
+	} else {
+		quorate_fail(client, VERDICT, SQLITE_IOERR_NOT_LEADER, "not leader");
+	}
+}
+
 bool quorate_fail_after_commit(struct client *client)
 {
 	PRE(client->request.error.kind < AFTER_COMMIT);

@@ -156,9 +156,7 @@ bool quorate_finish_results(struct client *client, enum effect effect);
 bool quorate_defers_pragma(struct client *client, const char *name, const char *value);
 /* For a write that has the lock, and fails because the snapshot of parked results is outdated. They are finished without the lock. */
 void quorate_restart_without_snapshot(struct client *client);
-/* Reports whether the connection has a snapshot only for parked results. */
-bool quorate_has_parked_snapshot(const struct client *client);
-/* Reports whether the loop has to judge the age of that snapshot before the next statement. */
+/* Reports whether the loop has to judge the age of the snapshot of parked results before the next statement. */
 bool quorate_may_have_missed_commit(const struct client *client);
 /* For the loop, when an entry has been applied whose last commit is that of this connection. */
 void quorate_note_own_commit(struct client *client);

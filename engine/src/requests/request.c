@@ -115,11 +115,24 @@ bool quorate_is_dropping(struct gateway *gateway)
 	return gateway->is_native && CONTAINER_OF(gateway, struct conn, gateway)->request.type == REQUEST_DROP_ROWS;
 }
 
+bool quorate_has_parked_snapshot(const struct client *client)
+{
+	return client->parking.first != NULL && (sqlite3_get_autocommit(client->db) || client->transaction.borrows_snapshot) &&
+	       sqlite3_txn_state(client->db, "main") == SQLITE_TXN_READ;
+}
+
 uint64_t quorate_now(void)
 {
 	struct timespec time;
 	clock_gettime(CLOCK_MONOTONIC_COARSE, &time);
 	return (uint64_t)time.tv_sec * 1000 + (uint64_t)time.tv_nsec / 1000000;
+}
+
+uint64_t quorate_boot_time(void)
+{
+	struct timespec time;
+	clock_gettime(CLOCK_BOOTTIME, &time);
+	return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
 }
 
 int quorate_socket_of(struct gateway *gateway)

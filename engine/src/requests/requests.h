@@ -23,8 +23,12 @@ struct client *quorate_client_of(const struct gateway *gateway);
 bool quorate_is_query(int type);
 /* Reports whether the request of the loop is a DROP_ROWS. Its answer is not sent. */
 bool quorate_is_dropping(struct gateway *gateway);
+/* Reports whether the connection has a snapshot only for parked results. */
+bool quorate_has_parked_snapshot(const struct client *client);
 /* Milliseconds. */
 uint64_t quorate_now(void);
+/* Nanoseconds. This clock also runs while the machine is suspended. */
+uint64_t quorate_boot_time(void);
 /* The socket stays open until the request in progress has ended. */
 int quorate_socket_of(struct gateway *gateway);
 /* Ends the connection. dqlite closes it when the answer fails. */
@@ -33,7 +37,7 @@ void quorate_hang_up(struct client *client);
 /* errors.c. These give the request its error: see enum error_kind. */
 void quorate_fail(struct client *client, enum error_kind kind, int code, const char *message);
 void quorate_fail_for_memory(struct client *client);
-/* shared_commits.c. `status` is the code of raft for which the commit is lost. */
+/* `status` is the code of raft for which the commit is lost. */
 void quorate_fail_lost_commit(struct client *client, int status, bool is_proposed);
 void quorate_fail_for_rollback(struct client *client);
 __attribute__((format(printf, 4, 5))) void quorate_explain(struct client *client, int cause, int code, const char *format, ...);

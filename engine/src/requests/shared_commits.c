@@ -5,27 +5,10 @@
 #include "requests/writers.h"
 #include "storage/storage.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "src/db.h"
 #include "src/protocol.h"
-
-/* Without memory or disk, the node may go on leading. */
-void quorate_fail_lost_commit(struct client *client, int status, bool is_proposed)
-{
-	bool is_unknown = is_proposed || client->request.earlier == SOME_COMMITTED;
-	if (!IN(status, RAFT_NOTLEADER, RAFT_LEADERSHIPLOST)) {
-		char text[sizeof client->request.error.message];
-		snprintf(text, sizeof text, "the node could not add a commit to its log, so this statement was not applied: %s",
-			 raft_strerror(status));
-		quorate_fail(client, VERDICT, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN, is_unknown ? EXEC_FAILED : text);
-	} else if (is_unknown) {
-		quorate_fail(client, VERDICT, SQLITE_IOERR_LEADERSHIP_LOST, "leadership lost");
-	} else {
-		quorate_fail(client, VERDICT, SQLITE_IOERR_NOT_LEADER, "not leader");
-	}
-}
 
 static void fail(struct client *client, int status, bool is_proposed)
 {

@@ -4,11 +4,10 @@
  * statements would stop replication, and every other client. Here a node has `pool_threads` threads of its own, and one
  * more for each statement that is slow. */
 #include "requests/threads.h"
+#include "chores.h"
 #include "limits/limits.h"
 #include "node.h"
 #include "requests/requests.h"
-
-#include <signal.h>
 
 #include "src/raft/uv.h"
 
@@ -170,28 +169,6 @@ static void *serve(void *argument)
 	pthread_cond_signal(&threads->has_ended);
 	pthread_mutex_unlock(&threads->lock);
 	return NULL;
-}
-
-bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument)
-{
-	pthread_attr_t attributes;
-	pthread_t detached;
-	if (!quorate_has_room_for_stack(0) || pthread_attr_init(&attributes) != 0) {
-		return false;
-	}
-	pthread_attr_setstacksize(&attributes, STACK_SIZE);
-	pthread_attr_setdetachstate(&attributes, joinable == NULL ? PTHREAD_CREATE_DETACHED : PTHREAD_CREATE_JOINABLE);
-	/* As in src/thread.rs: the caller may be a thread of the program, whose signals the new one must not take. */
-	sigset_t blocked, before;
-	sigfillset(&blocked);
-	for (const int *fault = (const int[]){ SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP, SIGSYS, 0 }; *fault != 0; fault++) {
-		sigdelset(&blocked, *fault);
-	}
-	pthread_sigmask(SIG_BLOCK, &blocked, &before);
-	bool is_started = pthread_create(joinable == NULL ? &detached : joinable, &attributes, run, argument) == 0;
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	pthread_attr_destroy(&attributes);
-	return is_started;
 }
 
 /* Starts a thread if a statement waits for one and may have it, and reports whether it has. The lock is held. */

@@ -47,8 +47,6 @@ struct threads {
 
 /* threads.c */
 void quorate_threads_begin(struct patches *patches, const struct job_steps *steps);
-/* Reports whether it has started one. Without `joinable`, it is detached. */
-bool quorate_start_thread(pthread_t *joinable, void *(*run)(void *), void *argument);
 /* For the thread of a statement. Reports whether it may wait for its client, and then leaves its place among the threads to others. */
 bool quorate_threads_linger(struct client *client);
 /* For the loop, before each job. Returns false if there is no thread. */

@@ -2,7 +2,7 @@
  *
  * A context is destroyed on a thread. The end of the node still has to wait for that, so a node that ends with each close of its database
  * has none. A thread of libuv makes the same direct, synced writes there. */
-#include "requests/threads.h"
+#include "chores.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -9,7 +9,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "src/db.h"
 #include "src/protocol.h"
@@ -214,11 +213,6 @@ const void *quorate_page_of(const struct moment *moment, uint64_t index)
 {
 	const struct vfsSnapshot *snapshot = &moment->snapshot;
 	return index >= snapshot->page_count || index * snapshot->page_size == LOCK_BYTE ? NULL : snapshot->pages[index];
-}
-
-uint64_t quorate_digest(const void *page, size_t size)
-{
-	return XXH64(page, size, 0) | 1;
 }
 
 /* Returns an odd number, or DIGEST_WRITTEN for a page that was written between the two moments. Each write of a page gives it a new

@@ -15,10 +15,6 @@
 /* The bytes that are moved at a time, and the size of the smallest snapshot for which that is done. */
 #define STEP (4 << 20)
 #define LARGE (32 << 20)
-/* From this size on, glibc gives a block a mapping of its own. */
-#define OWN_MAPPING (32 << 20)
-/* Linux 5.14. */
-#define POPULATE_WRITE 23
 
 /* One node of a process has it at a time. */
 static struct {
@@ -85,27 +81,6 @@ void quorate_note_stored(void *payload, size_t size)
 	if (payload == spool.base) {
 		quorate_discard(payload, size < spool.moved ? size : spool.moved);
 	}
-}
-
-static void advise(void *start, size_t size, int advice)
-{
-	uintptr_t page = (uintptr_t)getpagesize(), from = ((uintptr_t)start + page - 1) / page * page,
-		  to = ((uintptr_t)start + size) / page * page;
-	if (from < to) {
-		/* A failure, as for locked memory, costs only time or memory. */
-		madvise((void *)from, to - from, advice);
-	}
-}
-
-void quorate_discard(void *start, size_t size)
-{
-	advise(start, size, MADV_DONTNEED);
-}
-
-/* The wish for huge pages would outlast a smaller block, and keep the heap from shrinking. */
-void quorate_expect_filling(void *block, size_t size)
-{
-	advise(block, size, size >= OWN_MAPPING ? MADV_HUGEPAGE : POPULATE_WRITE);
 }
 
 void quorate_free_payload(void *memory)

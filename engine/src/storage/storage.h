@@ -48,7 +48,6 @@ int quorate_hold(struct moment *moment, struct db *db);
 /* It may be a place. */
 const void *quorate_page_of(const struct moment *moment, uint64_t index);
 void quorate_release(struct moment *moment);
-uint64_t quorate_digest(const void *page, size_t size);
 
 /* The state of feed.c. */
 #define MOST_FEED_READERS 8
