@@ -119,7 +119,7 @@ struct origin {
 	struct view *view;
 };
 
-/* origins.c. For a connection that is accepted, its first word, and its end. The second reports whether that word was no version. */
+/* descriptors.c. For a connection that is accepted, its first word, and its end. The second reports whether that word was no version. */
 void quorate_welcome(struct conn *connection);
 bool quorate_read_introduction(struct conn *connection, int (*read_version)(struct conn *));
 void quorate_forget_origin(struct conn *connection);

@@ -57,11 +57,21 @@ void quorate_crowd_limit_socket(struct conn *connection)
 	}
 }
 
+static void end_upload(struct conn *connection)
+{
+	if (connection->origin.is_upload) {
+		struct intake *intake = &connection->gateway.raft->patches->limits.intake;
+		connection->origin.is_upload = false;
+		intake->uploads--;
+		intake->last_upload = quorate_now();
+	}
+}
+
 void quorate_crowd_leave(struct conn *connection)
 {
 	quorate_count_connections(-connection->origin.is_counted);
 	quorate_end_claim(&connection->origin.claim);
-	quorate_end_upload(connection);
+	end_upload(connection);
 	quorate_crowd_forget(&connection->origin.buffers);
 }
 
@@ -94,7 +104,7 @@ static int64_t size_of_buffers(const struct conn *connection)
 void quorate_shrink_buffers(struct conn *connection)
 {
 	struct buffer *in = &connection->read, *out = &connection->write;
-	quorate_end_upload(connection);
+	end_upload(connection);
 	shrink(in, KEPT_BUFFER);
 	shrink(out, KEPT_BUFFER);
 	if (!quorate_crowd_may_cache(&connection->origin.buffers, size_of_buffers(connection))) {

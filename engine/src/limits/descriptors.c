@@ -1,4 +1,4 @@
-/* Keeps the connections of clients from taking the last descriptors.
+/* Takes in the connections of clients, and keeps them from taking the last descriptors.
  *
  * Those are for the log, for calls to other nodes, for the monitor, and for a few guests: connections that open no database, as those of
  * other nodes and of an operator. The kernel gives out the lowest number that is free, so a number tells that all below it are taken.
@@ -9,7 +9,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/resource.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 
 #include "src/protocol.h"
@@ -22,22 +22,6 @@
 #define TOO_MANY                                                                                                                           \
 	"too many connections: the node is close to its limit of %" PRIu64 " open files; find their client with .sessions, or "            \
 	"raise that limit (ulimit -n, LimitNOFILE)"
-
-/* Not before it is needed, since a program that runs the node in its own process may rely on select(2). */
-uint64_t quorate_most_descriptors(uint64_t needed)
-{
-	struct rlimit limit;
-	if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
-		return UINT64_MAX;
-	}
-	if (limit.rlim_cur <= needed && limit.rlim_cur < limit.rlim_max &&
-	    setrlimit(RLIMIT_NOFILE, &(struct rlimit){ limit.rlim_max, limit.rlim_max }) == 0) {
-		quorate_tell("the node has raised its process's limit of open files from %" PRIu64 " to %" PRIu64, (uint64_t)limit.rlim_cur,
-			     (uint64_t)limit.rlim_max);
-		return limit.rlim_max;
-	}
-	return limit.rlim_cur;
-}
 
 /* The oldest goes. One with a request in progress may be changing the cluster. */
 static void dismiss_guest(struct patches *patches)
@@ -66,23 +50,13 @@ static void warn(struct patches *patches, bool lacks_memory, char message[REFUSA
 	}
 }
 
-static uint64_t reserve_of(uint64_t limit)
-{
-	return limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
-}
-
-bool quorate_is_reserved(int descriptor)
-{
-	struct rlimit limit;
-	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && (uint64_t)descriptor + reserve_of(limit.rlim_cur) >= limit.rlim_cur;
-}
-
-void quorate_review_descriptors(struct conn *connection)
+/* For a connection whose origin may just have become known. */
+static void review_descriptors(struct conn *connection)
 {
 	struct patches *patches = connection->gateway.raft->patches;
 	int own = quorate_socket_of(&connection->gateway), outer = quorate_outer_socket(connection);
 	uint64_t number = (uint64_t)(own > outer ? own : outer), limit = quorate_most_descriptors(number + RESERVED_DESCRIPTORS);
-	uint64_t reserve = reserve_of(limit);
+	uint64_t reserve = quorate_reserve_of(limit);
 	/* The programs of the node's own directory are turned away only for lack of memory, when they open a database. */
 	bool has_descriptor = number + reserve < limit;
 	if (outer < 0 || connection->origin.is_guest || (has_descriptor && !quorate_crowd_is_full())) {
@@ -116,4 +90,54 @@ bool quorate_descriptors_refuse(const struct request_call *call)
 	warn(call->gateway->raft->patches, lacks_memory, message);
 	quorate_answer_failure(call, CONNECT_AGAIN, message);
 	return true;
+}
+
+void quorate_welcome(struct conn *connection)
+{
+	if (connection->gateway.raft->patches != NULL) {
+		quorate_crowd_join(connection);
+		quorate_start_pool(connection->gateway.raft->patches);
+		review_descriptors(connection);
+	}
+}
+
+static void on_introduced(struct transport *transport, int status)
+{
+	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
+	if (status != 0 || connection->origin.read_version(connection) != 0) {
+		conn__stop(connection);
+	}
+}
+
+bool quorate_read_introduction(struct conn *connection, int (*read_version)(struct conn *))
+{
+	struct origin *origin = &connection->origin;
+	if (connection->gateway.raft->patches == NULL || connection->transport.stream->type == UV_TCP || origin->certificate != NULL) {
+		return false;
+	}
+	/* A relay names its socket before it writes. */
+	review_descriptors(connection);
+	size_t size = (uint16_t)connection->protocol;
+	unsigned role = (uint16_t)(connection->protocol >> 16);
+	if (connection->protocol >> 32 != INTRODUCES || size == 0 || role > ROLE_BACKUP) {
+		return false;
+	}
+	origin->role = role;
+	origin->read_version = read_version;
+	/* The last two zeros end a text and the list. */
+	origin->certificate = calloc(1, size + 2);
+	if (origin->certificate == NULL ||
+	    transport__read(&connection->transport, &(uv_buf_t){ origin->certificate, size }, on_introduced) != 0) {
+		conn__stop(connection);
+	}
+	return true;
+}
+
+void quorate_forget_origin(struct conn *connection)
+{
+	if (connection->origin.is_guest) {
+		connection->gateway.raft->patches->limits.guests--;
+	}
+	quorate_crowd_leave(connection);
+	free(connection->origin.certificate);
 }

@@ -16,8 +16,6 @@
 #define PATIENCE 30000
 /* A request waits for other uploads as long as one begins or ends this often. */
 #define UPLOAD_PACE 3000
-/* One of which nothing has arrived for so long may have to give way. */
-#define STALLED_UPLOAD 2000
 #define WARNING_PAUSE 60000
 /* Beside a value of a request, SQLite has its record, its pages and their frames, and then raft its entry and a copy. */
 #define COPIES_OF_VALUE 5
@@ -71,16 +69,6 @@ static bool postpone(struct patches *patches, uint64_t *since)
 		uv_timer_start(intake->timer, retry, RETRY, RETRY);
 	}
 	return intake->has_waiters = intake->timer != NULL;
-}
-
-void quorate_end_upload(struct conn *connection)
-{
-	if (connection->origin.is_upload) {
-		struct intake *intake = &connection->gateway.raft->patches->limits.intake;
-		connection->origin.is_upload = false;
-		intake->uploads--;
-		intake->last_upload = quorate_now();
-	}
 }
 
 /* The buffers of requests that wait for the write lock must leave its owner the room for its work. */
@@ -160,35 +148,6 @@ enum admission quorate_admit_request(struct conn *connection, int64_t size)
 		patches->limits.intake.last_upload = quorate_now();
 	}
 	return ADMITTED;
-}
-
-void quorate_review_uploads(struct patches *patches)
-{
-	for (queue *item = queue_head(&patches->node->conns); patches->limits.intake.uploads > 0 && item != &patches->node->conns;
-	     item = queue_next(item)) {
-		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
-		if (connection->origin.is_upload && (int64_t)connection->transport.read.len < connection->origin.claim) {
-			quorate_set_claim(&connection->origin.claim, (int64_t)connection->transport.read.len);
-			connection->origin.arrived_at = quorate_now();
-		}
-	}
-}
-
-bool quorate_end_stalled_uploads(struct patches *patches)
-{
-	bool has_ended = false;
-	quorate_review_uploads(patches);
-	queue *item;
-	QUEUE_FOREACH (item, &patches->node->conns) {
-		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
-		struct origin *origin = &connection->origin;
-		if (origin->is_upload && origin->claim > LARGE_WORK && !connection->closed &&
-		    quorate_now() - origin->arrived_at > STALLED_UPLOAD) {
-			conn__stop(connection);
-			has_ended = true;
-		}
-	}
-	return has_ended;
 }
 
 /* Returns what a follower needs for the entries that it has yet to store or apply: for the largest, and so much for the others. Those of a

@@ -13,6 +13,9 @@
 /* How much memory is needed. The work of others is ended only for the last, and so not for a large read. */
 enum urgency { AHEAD_OF_NEED, WANTED, URGENT };
 
+/* The milliseconds between two rounds of relief.c. */
+#define RELIEF_ROUND 20
+
 /* The state of relief.c. */
 struct relief {
 	/* Statements ask the loop for a round, and it tells whether to go on waiting. */
@@ -78,13 +81,8 @@ void quorate_name_client(struct conn *connection, char name[CLIENT_NAME_SIZE]);
 /* Returns the TCP socket that leads to the client, or -1. That of a relay may be closed at any moment. */
 int quorate_outer_socket(struct conn *connection);
 
-/* descriptors.c. The first is for a connection whose origin may just have become known. The second returns false unless it has answered
- * the request. The third returns the limit of open files, which it raises if it can, should that be `needed` or less. */
-void quorate_review_descriptors(struct conn *connection);
+/* descriptors.c. Returns false unless it has answered the request. */
 bool quorate_descriptors_refuse(const struct request_call *call);
-uint64_t quorate_most_descriptors(uint64_t needed);
-/* For any thread. Whether a descriptor is one of the last, which nothing but the log and the guests may keep. */
-bool quorate_is_reserved(int descriptor);
 
 /* roles.c. The last returns false unless it has answered the request. */
 bool quorate_role_sends(const struct gateway *gateway, int type);
@@ -163,28 +161,22 @@ void quorate_count_passing(int64_t bytes);
 enum figure { OF_LIMIT, OF_KERNEL, OF_CLAIMS, OF_CONNECTIONS, OF_SQL, OF_BUFFERS, OF_PAGES, OF_OLD_PAGES, OF_LOG, OF_READS, FIGURES };
 void quorate_read_account(uint64_t figures[FIGURES]);
 
-/* relief.c. The first is for the thread of a statement: like quorate_claim, but it waits while there is hope. */
+/* memory.c, for the thread of a statement. Like quorate_claim, but it waits while relief.c has hope. */
 bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes);
-/* For the loop. The first reports whether more memory may be free in a moment. The last is for when a statement has woken it. */
+
+/* relief.c, for the loop. The first reports whether more memory may be free in a moment. The last is for when a statement has woken it. */
 bool quorate_relieve(struct patches *patches, enum urgency urgency);
 /* Ends the idle read transactions that began before that time of quorate_now and keep pages in their files, and idle backups. With
  * `also_busy`, any pause between two statements of a long transaction counts as idle. */
 void quorate_end_readers_of_files(struct patches *patches, uint64_t before, bool also_busy);
 void quorate_relief_tick(struct patches *patches);
 void quorate_answer_waiters(struct patches *patches);
-/* Returns the bytes of the entries in memory behind `after`, up to `last`. */
-int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last);
 #define LOST_SNAPSHOT                                                                                                                      \
 	"out of memory or disk space: the node has ended this transaction or result, which was idle and kept old versions of the "         \
 	"data; begin again, and keep transactions short"
 
 /* intake.c, for the loop. The first is called again for a request that waits. The last is for after raft has had a message or a tick. */
 enum admission quorate_admit_request(struct conn *connection, int64_t size);
-void quorate_end_upload(struct conn *connection);
-/* For each tick. What has arrived of a request needs no claim. */
-void quorate_review_uploads(struct patches *patches);
-/* Reports whether it has closed a connection. */
-bool quorate_end_stalled_uploads(struct patches *patches);
 void quorate_claim_backlog(struct patches *patches);
 /* Returns the bytes of the largest entry that this node may be able to take as a follower. */
 int64_t quorate_largest_intake(struct patches *patches);
@@ -242,7 +234,8 @@ struct quota {
 void quorate_quota_begin(struct patches *patches);
 void quorate_quota_end(struct patches *patches);
 void quorate_quota_refresh(struct patches *patches);
-void quorate_quota_tick(struct patches *patches);
+/* Takes the result of quorate_largest_intake. */
+void quorate_quota_tick(struct patches *patches, int64_t intake);
 void quorate_quota_hear(struct patches *patches, uint64_t id, uint64_t features);
 /* Returns when a member has last reported its limit, or 0. */
 uint64_t quorate_quota_heard(const struct patches *patches, uint64_t id);

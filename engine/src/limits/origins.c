@@ -1,5 +1,5 @@
-/* Who is at the other end of a connection. For a client that the node's own process relays, that process says it: see RELAYED_CLIENT and
- * INTRODUCES in extensions.h. */
+/* Who is at the other end of a connection. For a client that the node's own process relays, that process says it: see RELAYED_CLIENT in
+ * extensions.h. */
 #include "limits/limits.h"
 #include "node.h"
 #include "requests/requests.h"
@@ -68,54 +68,4 @@ int quorate_outer_socket(struct conn *connection)
 	bool is_same =
 		*rest == '.' && fstat(socket, &status) == 0 && S_ISSOCK(status.st_mode) && status.st_ino == strtoull(rest + 1, NULL, 10);
 	return is_same ? socket : -1;
-}
-
-void quorate_welcome(struct conn *connection)
-{
-	if (connection->gateway.raft->patches != NULL) {
-		quorate_crowd_join(connection);
-		quorate_start_pool(connection->gateway.raft->patches);
-		quorate_review_descriptors(connection);
-	}
-}
-
-static void on_introduced(struct transport *transport, int status)
-{
-	struct conn *connection = CONTAINER_OF(transport, struct conn, transport);
-	if (status != 0 || connection->origin.read_version(connection) != 0) {
-		conn__stop(connection);
-	}
-}
-
-bool quorate_read_introduction(struct conn *connection, int (*read_version)(struct conn *))
-{
-	struct origin *origin = &connection->origin;
-	if (connection->gateway.raft->patches == NULL || connection->transport.stream->type == UV_TCP || origin->certificate != NULL) {
-		return false;
-	}
-	/* A relay names its socket before it writes. */
-	quorate_review_descriptors(connection);
-	size_t size = (uint16_t)connection->protocol;
-	unsigned role = (uint16_t)(connection->protocol >> 16);
-	if (connection->protocol >> 32 != INTRODUCES || size == 0 || role > ROLE_BACKUP) {
-		return false;
-	}
-	origin->role = role;
-	origin->read_version = read_version;
-	/* The last two zeros end a text and the list. */
-	origin->certificate = calloc(1, size + 2);
-	if (origin->certificate == NULL ||
-	    transport__read(&connection->transport, &(uv_buf_t){ origin->certificate, size }, on_introduced) != 0) {
-		conn__stop(connection);
-	}
-	return true;
-}
-
-void quorate_forget_origin(struct conn *connection)
-{
-	if (connection->origin.is_guest) {
-		connection->gateway.raft->patches->limits.guests--;
-	}
-	quorate_crowd_leave(connection);
-	free(connection->origin.certificate);
 }

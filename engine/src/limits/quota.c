@@ -326,10 +326,9 @@ void quorate_quota_refresh(struct patches *patches)
 	}
 }
 
-void quorate_quota_tick(struct patches *patches)
+void quorate_quota_tick(struct patches *patches, int64_t intake)
 {
 	struct quota *quota = &patches->quota;
-	int64_t intake = quorate_largest_intake(patches);
 	quota->entry_limit = intake >= LARGEST_ENTRY ? 0 : (uint64_t)(intake < 0 ? 0 : intake) / MIB + 1;
 	count(patches);
 	if (!quota->is_judged && quota->option != AUTOMATIC_QUOTA && quota->own > LEAST_LIMIT && quota->own > safe_size(patches)) {

@@ -1,4 +1,4 @@
-/* Frees memory for a claim that does not fit, and has the claim wait for that: README.md. */
+/* Frees memory for a claim that does not fit: README.md. */
 #include "chores.h"
 #include "node.h"
 #include "readers/readers.h"
@@ -6,20 +6,15 @@
 
 #include <stdio.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "src/raft/log.h"
 #include "src/raft/progress.h"
 #include "src/raft/uv.h"
 
-/* All times are milliseconds. Between two rounds; and after one has freed something, until the kernel's figure shows that. */
-#define ROUND 20
+/* All times are milliseconds. After a round has freed something, until the kernel's figure shows that. */
 #define SETTLING 150
 /* Between two passes over the caches, unless more was freed. */
 #define SWEEP_PAUSE 1000
-/* How long a statement waits in all: one that has the write lock or holds little, and any other. The first outwaits the second. */
-#define WRITER_PATIENCE 30000
-#define READER_PATIENCE 2000
 /* For how long writers wait for a follower that needs the log, and after how long a silence it is taken to be down. */
 #define FOLLOWER_PATIENCE 10000
 #define FOLLOWER_SILENCE 1500
@@ -28,6 +23,8 @@
 #define IDLE_PIN 10000
 /* Once old versions have been in the way for so long, any pause between two statements of their readers counts as idle. */
 #define HINDRANCE 2000
+/* An upload of which nothing has arrived for so long may have to give way. */
+#define STALLED_UPLOAD 2000
 /* A client has stalled once it has read nothing of an answer for so long. */
 #define STALLED_DOWNLOAD 5000
 /* After a snapshot has failed. */
@@ -49,15 +46,6 @@ static void *trim_heap(void *nothing)
 	quorate_trim_heap();
 	is_trimming = false;
 	return nothing;
-}
-
-int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last)
-{
-	int64_t bytes = 0;
-	for (const struct raft_entry *entry; last > after && (entry = logGet(raft->log, last)) != NULL; last--) {
-		bytes += quorate_is_cold(entry) ? 0 : (int64_t)entry->buf.len;
-	}
-	return bytes;
 }
 
 static void free_caches(struct patches *patches)
@@ -244,6 +232,37 @@ static bool end_stalled_links(struct patches *patches, uint64_t now)
 	return has_one;
 }
 
+/* What has arrived of a request needs no claim. */
+static void review_uploads(struct patches *patches)
+{
+	for (queue *item = queue_head(&patches->node->conns); patches->limits.intake.uploads > 0 && item != &patches->node->conns;
+	     item = queue_next(item)) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		if (connection->origin.is_upload && (int64_t)connection->transport.read.len < connection->origin.claim) {
+			quorate_set_claim(&connection->origin.claim, (int64_t)connection->transport.read.len);
+			connection->origin.arrived_at = quorate_now();
+		}
+	}
+}
+
+/* Reports whether it has closed a connection. */
+static bool end_stalled_uploads(struct patches *patches)
+{
+	bool has_ended = false;
+	review_uploads(patches);
+	queue *item;
+	QUEUE_FOREACH (item, &patches->node->conns) {
+		struct conn *connection = QUEUE_DATA(item, struct conn, queue);
+		struct origin *origin = &connection->origin;
+		if (origin->is_upload && origin->claim > LARGE_WORK && !connection->closed &&
+		    quorate_now() - origin->arrived_at > STALLED_UPLOAD) {
+			conn__stop(connection);
+			has_ended = true;
+		}
+	}
+	return has_ended;
+}
+
 static bool is_stalled(struct conn *connection, uint64_t now)
 {
 	struct origin *origin = &connection->origin;
@@ -292,7 +311,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 {
 	struct relief *relief = &patches->limits.relief;
 	uint64_t now = quorate_now();
-	if (now >= relief->last_round + ROUND || urgency > relief->urgency) {
+	if (now >= relief->last_round + RELIEF_ROUND || urgency > relief->urgency) {
 		relief->last_round = now;
 		relief->urgency = urgency;
 		bool sweeps = now >= relief->last_sweep + SWEEP_PAUSE, has_freed = false;
@@ -305,7 +324,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 		has_freed = (patches->disk.is_used ? quorate_settle_log(patches, true) : shorten_log(patches, urgency, now)) || has_pages;
 		/* The work of others is ended only after all else has shown its effect. A reader that is not idle may end by itself. */
 		if (!has_freed && !sweeps && now >= relief->busy_until && urgency == URGENT) {
-			has_freed = end_stalled_links(patches, now) || quorate_end_stalled_uploads(patches) ||
+			has_freed = end_stalled_links(patches, now) || end_stalled_uploads(patches) ||
 				    end_stalled_downloads(patches, now) || end_old_versions(patches, now);
 		}
 		if (has_freed || relief->last_sweep == now) {
@@ -324,6 +343,7 @@ bool quorate_relieve(struct patches *patches, enum urgency urgency)
 
 void quorate_relief_tick(struct patches *patches)
 {
+	review_uploads(patches);
 	review_downloads(patches, quorate_now());
 	if (quorate_has_crowd()) {
 		const struct raft *raft = &patches->node->raft;
@@ -347,50 +367,6 @@ void quorate_answer_waiters(struct patches *patches)
 		relief->has_busy_others = patches->threads.unfinished > (unsigned)relief->waiters || patches->limits.intake.uploads > 0;
 		relief->answered = asked;
 	}
-}
-
-/* The statement has not ended at an interrupt, so its error is that it lacks memory. */
-static bool gives_up(struct client *client, uint64_t patience)
-{
-	bool stops = quorate_must_stop(client);
-	quorate_forget_error(client, STOP);
-	return stops || client->memory.waited >= patience;
-}
-
-bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes)
-{
-	bool fits = quorate_claim(claim, demand, bytes), has_hope = true, writes = client->has_lock;
-	if (fits || client->patches == NULL || quorate_is_on_loop(client) || (uint64_t)bytes > quorate_memory_size()) {
-		return fits;
-	}
-	struct relief *relief = &client->patches->limits.relief;
-	bool gives_way = !writes && demand != LIGHT_WORK, is_urgent = writes || !client->memory.is_large_reader;
-	relief->urgent_waiters += is_urgent;
-	relief->waiters++;
-	/* Under a ulimit, each try may leave the heap a little larger, and only the end of entries makes room in it. */
-	bool tries_each_round = demand < LARGE_COMMIT || quorate_address_size() == UNLIMITED;
-	uint64_t asked = 0, shortenings = relief->shortenings;
-	while (!fits && has_hope && !gives_up(client, gives_way ? READER_PATIENCE : WRITER_PATIENCE)) {
-		if (asked == 0) {
-			asked = ++relief->asked;
-			uv_async_send(&client->patches->threads.wake);
-		}
-		nanosleep(&(struct timespec){ .tv_nsec = ROUND / 2 * 1000000L }, NULL);
-		client->memory.waited += ROUND / 2;
-		if (relief->answered >= asked) {
-			/* Light work is refused last. A larger write would keep the lock from those whose end it waits for. */
-			has_hope = relief->answer || (demand == LIGHT_WORK && relief->has_busy_others) ||
-				   (writes && relief->large_readers > 0 && client->memory.waited < 2 * READER_PATIENCE);
-			uint64_t before = shortenings;
-			shortenings = relief->shortenings;
-			/* The last try counts too: one fails if another thread takes addresses at that moment. */
-			fits = (tries_each_round || shortenings != before || !has_hope) && quorate_claim(claim, demand, bytes);
-			asked = 0;
-		}
-	}
-	relief->urgent_waiters -= is_urgent;
-	relief->waiters--;
-	return fits;
 }
 
 size_t quorate_first_segment(struct raft_io *io, const struct uvSegmentInfo *segments, size_t first, size_t last, uint64_t snapshot)

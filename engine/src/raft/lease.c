@@ -473,9 +473,8 @@ void quorate_after_tick(struct raft *raft)
 			quorate_log_size_tick(raft->patches);
 			quorate_sender_tick(raft->patches);
 			quorate_takers_tick(raft->patches);
-			quorate_quota_tick(raft->patches);
+			quorate_quota_tick(raft->patches, quorate_largest_intake(raft->patches));
 			quorate_claim_backlog(raft->patches);
-			quorate_review_uploads(raft->patches);
 			quorate_relief_tick(raft->patches);
 			quorate_watch_silence(raft->patches);
 			/* For an entry of an earlier leader, which has no callback. */

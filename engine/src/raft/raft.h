@@ -102,4 +102,11 @@ void quorate_warn_of(struct raft_io *io, const char *what, const char *cause);
 /* resources.c. Has a leader take a snapshot after its next entry, and reports whether this call has brought that about. */
 bool quorate_ask_for_snapshot(struct raft *raft);
 
+/* resources.c. Returns the limit of open files, which it raises if it can, should that be `needed` or less. */
+uint64_t quorate_most_descriptors(uint64_t needed);
+/* Returns how many descriptors are reserved under such a limit. */
+uint64_t quorate_reserve_of(uint64_t limit);
+/* For any thread. Whether a descriptor is one of the last, which nothing but the log and the guests may keep. */
+bool quorate_is_reserved(int descriptor);
+
 #endif

@@ -3,9 +3,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "src/raft/configuration.h"
@@ -163,4 +165,31 @@ int quorate_append(struct raft_io *io, struct raft_io_append *request, const str
 		return code;
 	}
 	return 0;
+}
+
+/* Not before it is needed, since a program that runs the node in its own process may rely on select(2). */
+uint64_t quorate_most_descriptors(uint64_t needed)
+{
+	struct rlimit limit;
+	if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
+		return UINT64_MAX;
+	}
+	if (limit.rlim_cur <= needed && limit.rlim_cur < limit.rlim_max &&
+	    setrlimit(RLIMIT_NOFILE, &(struct rlimit){ limit.rlim_max, limit.rlim_max }) == 0) {
+		quorate_tell("the node has raised its process's limit of open files from %" PRIu64 " to %" PRIu64, (uint64_t)limit.rlim_cur,
+			     (uint64_t)limit.rlim_max);
+		return limit.rlim_max;
+	}
+	return limit.rlim_cur;
+}
+
+uint64_t quorate_reserve_of(uint64_t limit)
+{
+	return limit / RESERVED_FRACTION < RESERVED_DESCRIPTORS ? limit / RESERVED_FRACTION : RESERVED_DESCRIPTORS;
+}
+
+bool quorate_is_reserved(int descriptor)
+{
+	struct rlimit limit;
+	return getrlimit(RLIMIT_NOFILE, &limit) == 0 && (uint64_t)descriptor + quorate_reserve_of(limit.rlim_cur) >= limit.rlim_cur;
 }

@@ -12,6 +12,7 @@
 #include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #define GIB (INT64_C(1) << 30)
 
@@ -31,6 +32,11 @@
 #define LIGHT_CONNECTION (MIB / 2)
 /* Less is likely to be used again by the next statement. */
 #define WORTH_GIVING_BACK (32 * MIB)
+
+/* How many milliseconds a statement waits in all: one that has the write lock or holds little, and any other. The first outwaits the
+ * second. */
+#define WRITER_PATIENCE 30000
+#define READER_PATIENCE 2000
 
 /* The rows that the sockets and the relay may hold for a client that does not read. */
 #define IN_TRANSIT (256 * KIB)
@@ -61,6 +67,50 @@ static bool deny(struct client *client, const char *reason)
 {
 	quorate_explain(client, SQLITE_NOMEM, OVER_LIMIT, "out of memory: %s", reason);
 	return false;
+}
+
+/* The statement has not ended at an interrupt, so its error is that it lacks memory. */
+static bool gives_up(struct client *client, uint64_t patience)
+{
+	bool stops = quorate_must_stop(client);
+	quorate_forget_error(client, STOP);
+	return stops || client->memory.waited >= patience;
+}
+
+bool quorate_await_claim(struct client *client, int64_t *claim, enum demand demand, int64_t bytes)
+{
+	bool fits = quorate_claim(claim, demand, bytes), has_hope = true, writes = client->has_lock;
+	if (fits || client->patches == NULL || quorate_is_on_loop(client) || (uint64_t)bytes > quorate_memory_size()) {
+		return fits;
+	}
+	struct relief *relief = &client->patches->limits.relief;
+	bool gives_way = !writes && demand != LIGHT_WORK, is_urgent = writes || !client->memory.is_large_reader;
+	relief->urgent_waiters += is_urgent;
+	relief->waiters++;
+	/* Under a ulimit, each try may leave the heap a little larger, and only the end of entries makes room in it. */
+	bool tries_each_round = demand < LARGE_COMMIT || quorate_address_size() == UNLIMITED;
+	uint64_t asked = 0, shortenings = relief->shortenings;
+	while (!fits && has_hope && !gives_up(client, gives_way ? READER_PATIENCE : WRITER_PATIENCE)) {
+		if (asked == 0) {
+			asked = ++relief->asked;
+			uv_async_send(&client->patches->threads.wake);
+		}
+		nanosleep(&(struct timespec){ .tv_nsec = RELIEF_ROUND / 2 * 1000000L }, NULL);
+		client->memory.waited += RELIEF_ROUND / 2;
+		if (relief->answered >= asked) {
+			/* Light work is refused last. A larger write would keep the lock from those whose end it waits for. */
+			has_hope = relief->answer || (demand == LIGHT_WORK && relief->has_busy_others) ||
+				   (writes && relief->large_readers > 0 && client->memory.waited < 2 * READER_PATIENCE);
+			uint64_t before = shortenings;
+			shortenings = relief->shortenings;
+			/* The last try counts too: one fails if another thread takes addresses at that moment. */
+			fits = (tries_each_round || shortenings != before || !has_hope) && quorate_claim(claim, demand, bytes);
+			asked = 0;
+		}
+	}
+	relief->urgent_waiters -= is_urgent;
+	relief->waiters--;
+	return fits;
 }
 
 static bool claim_large(struct client *client, int64_t bytes)

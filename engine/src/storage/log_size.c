@@ -34,6 +34,15 @@ bool quorate_follows_data(const struct raft *raft)
 	return raft->patches != NULL && raft->patches->log_size.follows_data;
 }
 
+int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last)
+{
+	int64_t bytes = 0;
+	for (const struct raft_entry *entry; last > after && (entry = logGet(raft->log, last)) != NULL; last--) {
+		bytes += quorate_is_cold(entry) ? 0 : (int64_t)entry->buf.len;
+	}
+	return bytes;
+}
+
 static int64_t size_of(const struct raft_entry *entry)
 {
 	return entry == NULL || entry->buf.len < LEAST_ENTRY ? LEAST_ENTRY : (int64_t)entry->buf.len;

@@ -86,6 +86,8 @@ struct log_size {
 /* log_size.c. The first is for a message to a follower that takes no parts. */
 void quorate_note_backlog(struct raft *raft, unsigned entries);
 void quorate_log_size_tick(struct patches *patches);
+/* Returns the bytes of the entries in memory behind `after`, up to `last`. */
+int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last);
 /* Returns how many entries stay behind a new snapshot for slow followers, or else those that are `given`. */
 unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned given);
 
