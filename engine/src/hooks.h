@@ -294,12 +294,12 @@ void quorate_end_old_pages(struct old_pages *old, struct stored_file *file);
 /* engine/changes/apply.change. Reports whether it has applied a commit, which it does if that needs no connection. */
 bool quorate_apply_unopened(struct sqlite3_vfs *vfs, const char *name, const struct vfsTransaction *transaction);
 
-/* commits.c. The first reports whether a transaction may have so many pages. The second gives the entry for a commit, if the thread of its
- * statement has made it; without memory, its base is NULL. The third reports whether a commit can be applied now, and may replace its
- * pages. */
+/* entries.c. Reports whether a transaction may have so many pages. */
 bool quorate_may_commit(unsigned count, unsigned page_size);
 /* For the last frame of a commit, with which the database has so many pages. */
 bool quorate_may_end_commit(uint32_t pages, int64_t changed_bytes);
+/* commits.c. The first gives the entry for a commit, if the thread of its statement has made it; without memory, its base is NULL. The
+ * second reports whether a commit can be applied now, and may replace its pages. */
 bool quorate_take_entry(struct sqlite3 *connection, struct raft_buffer *entry);
 bool quorate_stage(struct db *db, struct vfsTransaction *commit, unsigned page_size);
 /* For raft_apply, with what quorate_take_entry has given. */
@@ -455,10 +455,11 @@ int quorate_append(struct raft_io *io, struct raft_io_append *request, const str
 /* Has a leader write a snapshot in place of one that it cannot read. */
 void quorate_replace_snapshot(struct raft_io *io);
 
-/* feed.c. The first writes the time into a commit that is proposed. The second returns how many entries stay in memory. */
+/* feed.c. Writes the time into a commit that is proposed. */
 void quorate_stamp(struct raft *raft, const struct raft_buffer *entry);
+/* log_size.c. Returns how many entries stay in memory. */
 unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing);
-/* log_size.c. If the first holds, the second says whether a snapshot is due. The last returns how many entries stay in the files behind
+/* If the first holds, the second says whether a snapshot is due. The last returns how many entries stay in the files behind
  * a new one. */
 bool quorate_follows_data(const struct raft *raft);
 bool quorate_is_log_long(struct raft *raft);

@@ -55,8 +55,9 @@ struct patches {
 	/* What is told if raft gives up while the node runs. */
 	void (*on_failure)(const void *context, const char *cause);
 	const void *failure_context;
-	/* copies.c: the copies that clients read, and the functions of raft_fsm that were replaced. */
+	/* pins.c: the copies that clients read. */
 	struct pin *pins;
+	/* copies.c: the functions of raft_fsm that were replaced. */
 	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
 	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
 	struct dump *dumps;

@@ -8,7 +8,7 @@ from pathlib import Path
 FOLDER = Path(__file__).resolve().parents[2] / "engine/src/requests"
 # From the bottom up.
 ORDER = [
-    *("text", "repeats", "request", "errors", "stops", "turns", "gaps"),
+    *("text", "repeats", "request", "errors", "words", "stops", "turns", "gaps"),
     *("threads", "writers", "sessions", "outbox", "answers"),
     *("statements", "memory", "schema", "writes", "native_rows", "rows", "closing"),
     *("nameless", "temporary", "spool", "results", "conflicts", "parked"),
@@ -19,10 +19,8 @@ SOURCES = {file.stem: re.sub(r'(?s)/\*.*?\*/|"(\\.|[^"\\\n])*"', "", file.read_t
 # The name of a function or a variable that other files can use.
 DEFINITION = re.compile(r"(?m)^(?!static|typedef)\w[\w *]*[ *](\w+)(?:\([^;{]*\)\n\{|;| =)")
 
-
 def test_each_file_has_its_place() -> None:
     assert sorted(ORDER) == sorted(SOURCES)
-
 
 def test_no_file_uses_a_later_one() -> None:
     homes = {name: file for file, text in SOURCES.items() for name in DEFINITION.findall(text)}

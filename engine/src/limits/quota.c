@@ -266,6 +266,16 @@ bool quorate_quorum_takes(struct client *client, int64_t size)
 	return size <= largest;
 }
 
+/* Returns the pages that the transactions under way will add to their databases. */
+static uint64_t growth_of_parts(struct patches *patches)
+{
+	uint64_t pages = 0;
+	for (const struct sender *sender = patches->parts.senders; sender != NULL; sender = sender->next) {
+		pages += sender->spill->database_size > sender->before ? sender->spill->database_size - sender->before : 0;
+	}
+	return pages;
+}
+
 static void count(struct patches *patches)
 {
 	struct quota *quota = &patches->quota;
@@ -288,7 +298,7 @@ static void count(struct patches *patches)
 		}
 	}
 	pthread_mutex_lock(&quota->lock);
-	quota->size = (quorate_count_sizes(&patches->node->vfs) + quorate_growth_of_parts(patches)) * patches->node->config.vfs.page_size;
+	quota->size = (quorate_count_sizes(&patches->node->vfs) + growth_of_parts(patches)) * patches->node->config.vfs.page_size;
 	quorate_count_data((int64_t)quota->size - (int64_t)quota->told_size);
 	quota->told_size = quota->size;
 	quota->limit = limit;

@@ -36,8 +36,6 @@ struct page_writes {
 
 /* views.c, for the loop. The first returns a code of SQLite, or IS_ANSWERED_LATER. */
 int quorate_serve_view(const struct request_call *call, uint64_t action, uint64_t first, uint64_t second, const char *name);
-/* Reports whether the request takes a snapshot. */
-bool quorate_asks_for_view(const struct request_call *call);
 /* Around each entry that is applied, and with NULL around a snapshot. */
 void quorate_before_apply(struct patches *patches, uint64_t index, const struct raft_buffer *entry);
 void quorate_after_apply(struct patches *patches, const struct raft_buffer *entry, bool is_applied);

@@ -360,12 +360,3 @@ int quorate_serve_view(const struct request_call *call, uint64_t action, uint64_
 		return (code = find_client(call->gateway, &client)) != SQLITE_OK ? code : put_view(client, first, second, call->buffer);
 	}
 }
-
-/* The lease has let the BEGIN of a writer pass. */
-bool quorate_asks_for_view(const struct request_call *call)
-{
-	struct cursor cursor = call->request->cursor;
-	const struct client *client = quorate_client_of(call->gateway);
-	uint64_t action;
-	return client != NULL && !client->has_lock && uint64__decode(&cursor, &action) == 0 && action == COPY_VIEW;
-}

@@ -275,6 +275,16 @@ bool quorate_may_begin_reading(sqlite3 *db)
 	return client != NULL && quorate_has_parked_snapshot(client);
 }
 
+/* The lease has let the BEGIN of a writer pass, so its view needs no other look. */
+static bool reads_by_copy(const struct request_call *call)
+{
+	struct cursor cursor = call->request->cursor;
+	const struct client *client = quorate_client_of(call->gateway);
+	uint64_t action;
+	return uint64__decode(&cursor, &action) == 0 && (IN(action, COPY_LOG, COPY_LOG_AND_PIN) || quorate_asks_for_changes(call) ||
+							 (action == COPY_VIEW && client != NULL && !client->has_lock));
+}
+
 /* Reports whether the request may take a new snapshot of a database. */
 static bool may_begin_reading(const struct request_call *call)
 {
@@ -287,7 +297,7 @@ static bool may_begin_reading(const struct request_call *call)
 	case DQLITE_REQUEST_QUERY_SQL:
 		return connection != NULL && quorate_may_begin_reading(connection->conn);
 	case REQUEST_COPY:
-		return quorate_is_feed_request(call) || quorate_asks_for_changes(call) || quorate_asks_for_view(call);
+		return reads_by_copy(call);
 	default:
 		return false;
 	}

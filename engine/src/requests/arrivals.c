@@ -1,10 +1,12 @@
 /* Takes a request from the loop through the lease and the admission, to dqlite or to the file that answers it. */
 #include "limits/limits.h"
+#include "node.h"
 #include "raft/raft.h"
 #include "requests/requests.h"
 #include "storage/storage.h"
 #include "watches/watches.h"
 
+#include <stdlib.h>
 #include <sys/socket.h>
 
 #include "src/protocol.h"
@@ -52,6 +54,19 @@ int quorate_receive_request(struct gateway *gateway, struct handle *request, int
 		quorate_move(quorate_client_of(gateway), AWAITS_LEASE);
 	}
 	return hold == RUN ? quorate_handle_request(&call, 0) : hold == NO_MEMORY ? DQLITE_NOMEM : 0;
+}
+
+void quorate_resume_feed(struct patches *patches)
+{
+	struct waiting_request *next = patches->feed.waiting;
+	patches->feed.waiting = NULL;
+	for (struct waiting_request *request; (request = next) != NULL; free(request)) {
+		const struct request_call *call = &request->call;
+		next = request->next;
+		if (quorate_receive_request(call->gateway, call->request, call->type, call->schema, call->buffer, call->answer) != 0) {
+			conn__stop(CONTAINER_OF(call->gateway, struct conn, gateway));
+		}
+	}
 }
 
 /* Makes a write of rows fail that waits for a client which does not read. The close waits for that write. */

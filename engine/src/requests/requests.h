@@ -49,6 +49,12 @@ void quorate_forget_error(struct client *client, enum error_kind most);
 /* Answers a request that dqlite does not get. */
 void quorate_answer_failure(const struct request_call *call, int code, const char *message);
 
+/* words.c. Sends the answer to a request COPY, or the failure with this code of SQLite. */
+void quorate_answer_copy(const struct request_call *call, int code);
+/* These append whole words, which are zeros if `bytes` is NULL, and return a code of SQLite. */
+int quorate_put(struct buffer *answer, const void *bytes, size_t size);
+int quorate_put_word(struct buffer *answer, uint64_t word);
+
 /* gaps.c. The first is for each answer that is a failure, the second for a commit that has failed and left its transaction open. */
 void quorate_note_failure(struct client *client, uint64_t code);
 /* For each request that runs a statement. Reports whether it must not, and gives it its error. */
@@ -73,6 +79,8 @@ bool quorate_admit(struct client *client, const struct message *header, uint64_t
 
 /* arrivals.c. For a request that the lease has let pass. If the result is not 0, the connection must be stopped. */
 int quorate_handle_request(const struct request_call *call, uint64_t waited);
+/* Has the requests that feed.c keeps arrive again. */
+void quorate_resume_feed(struct patches *patches);
 
 /* jobs.c */
 extern const struct job_steps quorate_job_steps;

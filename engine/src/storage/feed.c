@@ -2,6 +2,7 @@
  *
  * The client polls, and gets what raft keeps anyway, so no write ever waits for it. All of this runs on the node's loop. */
 #include "node.h"
+#include "requests/requests.h"
 #include "storage/storage.h"
 
 #include <stdlib.h>
@@ -16,8 +17,6 @@
 #define ANSWER_SIZE (1 << 20)
 /* The milliseconds after its last request for which a snapshot spares the entries that a client has yet to read. */
 #define READER_TIMEOUT 5000
-/* The bytes that are spared beside the largest entry. A log of small entries keeps as much (log_size.c). */
-#define SPARED_SIZE (16 << 20)
 /* The microseconds by which the clock may go back unnoticed. */
 #define LARGEST_SLEW 1000
 
@@ -28,16 +27,6 @@ static uint64_t tick(struct feed *feed)
 	clock_gettime(CLOCK_REALTIME, &time);
 	uint64_t now = (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_nsec / 1000;
 	return feed->time = now <= feed->time && feed->time - now < LARGEST_SLEW ? feed->time + 1 : now;
-}
-
-char *quorate_time_in(const struct raft_buffer *entry)
-{
-	char *bytes = entry->base;
-	if (entry->len < 24 || bytes[0] != 1 || bytes[1] != COMMAND_FRAMES) {
-		return NULL;
-	}
-	size_t offset = 8 + (strnlen(bytes + 8, entry->len - 8) / 8 + 1) * 8;
-	return offset + 8 <= entry->len ? bytes + offset : NULL;
 }
 
 void quorate_stamp(struct raft *raft, const struct raft_buffer *entry)
@@ -85,18 +74,6 @@ static int put_all(struct buffer *answer, const uint64_t *words, size_t count)
 	return code;
 }
 
-bool quorate_is_feed_request(const struct request_call *call)
-{
-	struct cursor cursor = call->request->cursor;
-	uint64_t action;
-	return uint64__decode(&cursor, &action) == 0 && IN(action, COPY_LOG, COPY_LOG_AND_PIN);
-}
-
-struct waiting_request {
-	struct request_call call;
-	struct waiting_request *next;
-};
-
 static bool can_answer(struct raft *raft, raft_index after)
 {
 	uint64_t time;
@@ -109,8 +86,8 @@ bool quorate_feed_holds(const struct request_call *call)
 	struct raft *raft = call->gateway->raft;
 	struct cursor cursor = call->request->cursor;
 	uint64_t action, after;
-	if (!raft->patches->disk.is_used || call->type != REQUEST_COPY || !quorate_is_feed_request(call) ||
-	    uint64__decode(&cursor, &action) != 0 || uint64__decode(&cursor, &after) != 0 ||
+	if (!raft->patches->disk.is_used || call->type != REQUEST_COPY || uint64__decode(&cursor, &action) != 0 ||
+	    !IN(action, COPY_LOG, COPY_LOG_AND_PIN) || uint64__decode(&cursor, &after) != 0 ||
 	    can_answer(raft, after == 0 ? raft->last_applied : after)) {
 		return false;
 	}
@@ -120,19 +97,6 @@ bool quorate_feed_holds(const struct request_call *call)
 		raft->patches->feed.waiting = request;
 	}
 	return request != NULL;
-}
-
-void quorate_resume_feed(struct patches *patches)
-{
-	struct waiting_request *next = patches->feed.waiting;
-	patches->feed.waiting = NULL;
-	for (struct waiting_request *request; (request = next) != NULL; free(request)) {
-		const struct request_call *call = &request->call;
-		next = request->next;
-		if (quorate_receive_request(call->gateway, call->request, call->type, call->schema, call->buffer, call->answer) != 0) {
-			conn__stop(CONTAINER_OF(call->gateway, struct conn, gateway));
-		}
-	}
 }
 
 void quorate_feed_forget(struct patches *patches, const struct gateway *gateway)
@@ -191,38 +155,4 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 	*is_complete = after == raft->last_applied;
 	*reader_of(&patches->feed, gateway) = (struct feed_reader){ gateway, asked, after, uv_now(&patches->node->loop) + READER_TIMEOUT };
 	return code;
-}
-
-static unsigned trailing_for(const struct feed_reader *reader, const struct raft *raft, raft_index snapshot, unsigned trailing)
-{
-	uint64_t size = 0, largest = 0;
-	/* On disk, the entries are in files, and the parts of one transaction may rewrite all the data. */
-	struct page_totals pages = { 0 };
-	if (raft->patches->disk.is_used) {
-		quorate_count_pages(&raft->patches->node->vfs, &pages);
-	}
-	uint64_t spared = SPARED_SIZE + 2 * pages.data_size;
-	const struct raft_entry *entry;
-	/* With the entry that it has asked after, the client can also go on over a new connection. */
-	for (raft_index index = snapshot; index >= reader->asked && (entry = logGet(raft->log, index)) != NULL; index--) {
-		size += entry->buf.len;
-		largest = entry->buf.len > largest ? entry->buf.len : largest;
-		if (index <= reader->read + 1 && snapshot - index >= trailing && size - largest <= spared + largest / 3) {
-			trailing = (unsigned)(snapshot - index + 1);
-		}
-	}
-	return trailing;
-}
-
-/* After a large commit the log keeps only two entries, and the next small ones would push it out while a client reads it. */
-unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing)
-{
-	trailing = quorate_own_trailing(raft, snapshot, trailing);
-	for (unsigned i = 0; raft->patches != NULL && i < MOST_FEED_READERS; i++) {
-		const struct feed_reader *reader = &raft->patches->feed.readers[i];
-		if (uv_now(&raft->patches->node->loop) < reader->until) {
-			trailing = trailing_for(reader, raft, snapshot, trailing);
-		}
-	}
-	return trailing;
 }

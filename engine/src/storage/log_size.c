@@ -19,6 +19,8 @@
  * leader takes a snapshot for it, and keeps no more than the second number behind that. */
 #define LONGEST_MESSAGE 200000
 #define MOST_ENTRIES 65536
+/* The bytes that are spared for a client of feed.c, beside the largest entry. A log of small entries keeps as much. */
+#define SPARED_SIZE (16 << 20)
 
 EXPORTED void quorate_engine_follow_data(struct patches *patches);
 
@@ -89,7 +91,8 @@ bool quorate_is_log_long(struct raft *raft)
 	return is_long;
 }
 
-unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned given)
+/* Returns how many entries stay behind a new snapshot for slow followers, or else those that are `given`. */
+static unsigned own_trailing(struct raft *raft, raft_index snapshot, unsigned given)
 {
 	if (!quorate_follows_data(raft)) {
 		return given;
@@ -102,6 +105,40 @@ unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned g
 	}
 	/* A follower that is one entry behind must not need a snapshot. */
 	return count < 2 ? 2 : count;
+}
+
+static unsigned trailing_for(const struct feed_reader *reader, const struct raft *raft, raft_index snapshot, unsigned trailing)
+{
+	uint64_t size = 0, largest = 0;
+	/* On disk, the entries are in files, and the parts of one transaction may rewrite all the data. */
+	struct page_totals pages = { 0 };
+	if (raft->patches->disk.is_used) {
+		quorate_count_pages(&raft->patches->node->vfs, &pages);
+	}
+	uint64_t spared = SPARED_SIZE + 2 * pages.data_size;
+	const struct raft_entry *entry;
+	/* With the entry that it has asked after, the client can also go on over a new connection. */
+	for (raft_index index = snapshot; index >= reader->asked && (entry = logGet(raft->log, index)) != NULL; index--) {
+		size += entry->buf.len;
+		largest = entry->buf.len > largest ? entry->buf.len : largest;
+		if (index <= reader->read + 1 && snapshot - index >= trailing && size - largest <= spared + largest / 3) {
+			trailing = (unsigned)(snapshot - index + 1);
+		}
+	}
+	return trailing;
+}
+
+/* After a large commit the log keeps only two entries, and the next small ones would push it out while a client reads it. */
+unsigned quorate_trailing(struct raft *raft, uint64_t snapshot, unsigned trailing)
+{
+	trailing = own_trailing(raft, snapshot, trailing);
+	for (unsigned i = 0; raft->patches != NULL && i < MOST_FEED_READERS; i++) {
+		const struct feed_reader *reader = &raft->patches->feed.readers[i];
+		if (uv_now(&raft->patches->node->loop) < reader->until) {
+			trailing = trailing_for(reader, raft, snapshot, trailing);
+		}
+	}
+	return trailing;
 }
 
 /* Raft keeps the snapshot before a new one, which replaces a damaged one only together with all entries between the two. */

@@ -83,13 +83,22 @@ static bool add(struct unfinished *unfinished, const struct frames *frames)
 	return true;
 }
 
+/* Returns the connection whose statement has made the entry that is applied next, or NULL. */
+static sqlite3 *author_of_part(struct patches *patches)
+{
+	const struct sender *sender = patches->parts.senders;
+	bool is_own = sender != NULL && sender->last != NULL && sender->last->is_used &&
+		      sender->last->entry.index == patches->node->raft.last_applied + 1;
+	return is_own && !sender->spill->is_load ? sender->request->leader->conn : NULL;
+}
+
 static int publish(struct patches *patches, struct unfinished *unfinished)
 {
 	struct db *db;
 	if (registry__get_or_create(&patches->node->registry, unfinished->database, &db) != 0) {
 		return RAFT_NOMEM;
 	}
-	int code = quorate_publish_pages(db, quorate_author_of_part(patches), unfinished->pages, unfinished->count);
+	int code = quorate_publish_pages(db, author_of_part(patches), unfinished->pages, unfinished->count);
 	if (code != SQLITE_OK) {
 		return code == SQLITE_BUSY ? RAFT_BUSY : code == SQLITE_CORRUPT ? RAFT_CORRUPT : RAFT_NOMEM;
 	}

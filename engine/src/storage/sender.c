@@ -1,6 +1,5 @@
 /* Proposes the pages of a spill as parts, for one transaction at a time: PARTS.md. A thread reads each part, and all else is for the
  * loop. */
-#include "chores.h"
 #include "node.h"
 #include "requests/requests.h"
 #include "storage/parts.h"
@@ -18,42 +17,11 @@
 #define PAGES_OF_PART 1000
 /* A part of zeros has only numbers. */
 #define BLANKS_OF_PART 65536
-/* A part is read while so many are under way. An entry of another database waits for no more. */
-#define MOST_UNDER_WAY 2
 /* Beside its entry, the leader has raft's copy of a part, and its pages. */
 #define COPIES_OF_PART 3
 /* Milliseconds without memory for a part: between two tries, and for all of them. */
 #define RETRY 10
 #define PATIENCE 30000
-
-struct sender {
-	struct chore chore;
-	struct sender *next;
-	struct exec *request;
-	raft_apply_cb done;
-	struct spill *spill;
-	raft_term term;
-	/* The pages of its database before it. */
-	uint32_t before;
-	struct slot {
-		struct raft_apply entry;
-		struct sender *sender;
-		int64_t claim;
-		bool is_used;
-	} slots[MOST_UNDER_WAY];
-	/* The thread makes the part with this number for this slot. Without a slot, it only waits. */
-	bool is_reading;
-	struct slot *slot;
-	uint32_t number;
-	struct raft_buffer part;
-	/* The first frame that is not in a part, of those with bytes and of those without. */
-	uint32_t next_stored, next_blank;
-	uint64_t waits_since;
-	/* The slot of the last part, once that is proposed. */
-	struct slot *last;
-	/* A code of raft, and an errno. */
-	int status, error;
-};
 
 static bool is_due(const struct spilled_frame *frame, bool is_stored)
 {
@@ -260,23 +228,6 @@ int quorate_send_parts(struct exec *request, struct spill *spill, raft_apply_cb 
 		begin_part(sender, sender->slots);
 	}
 	return RAFT_OK;
-}
-
-sqlite3 *quorate_author_of_part(struct patches *patches)
-{
-	const struct sender *sender = patches->parts.senders;
-	bool is_own = sender != NULL && sender->last != NULL && sender->last->is_used &&
-		      sender->last->entry.index == patches->node->raft.last_applied + 1;
-	return is_own && !sender->spill->is_load ? sender->request->leader->conn : NULL;
-}
-
-uint64_t quorate_growth_of_parts(struct patches *patches)
-{
-	uint64_t pages = 0;
-	for (const struct sender *sender = patches->parts.senders; sender != NULL; sender = sender->next) {
-		pages += sender->spill->database_size > sender->before ? sender->spill->database_size - sender->before : 0;
-	}
-	return pages;
 }
 
 static void on_dropped(struct raft_apply *entry, int status)

@@ -49,7 +49,7 @@ int quorate_explain_spill(struct client *client, int error);
 /* frames.inc. Returns the spill of a connection that has committed, or NULL. The connection keeps SQLite's lock, as after VfsPoll. */
 struct spill *quorate_take_spill(struct sqlite3_file *file);
 
-/* commits.c. The first is for the frame of a commit that leaves so many pages, and returns a code of SQLite. The second returns NULL if
+/* entries.c. The first is for the frame of a commit that leaves so many pages, and returns a code of SQLite. The second returns NULL if
  * the transaction on this thread stays in memory. */
 int quorate_end_spill(struct spill *spill, uint32_t pages);
 struct patches *quorate_spilling_node(void);

@@ -27,18 +27,22 @@ bool quorate_take_load(sqlite3 *db, struct raft_buffer *entry);
 
 /* copies.c. The first returns false unless it has answered the request. */
 bool quorate_copies_handle(const struct request_call *call);
-/* Sends the answer to a request COPY, or the failure with this code of SQLite. */
-void quorate_answer_copy(const struct request_call *call, int code);
-/* These append whole words, which are zeros if `bytes` is NULL, and return a code of SQLite. */
-int quorate_put(struct buffer *answer, const void *bytes, size_t size);
-int quorate_put_word(struct buffer *answer, uint64_t word);
 void quorate_copies_forget(struct patches *patches, struct gateway *gateway);
-/* Asking counts as a use. */
-bool quorate_has_pin(struct patches *patches, const struct gateway *gateway);
-/* Drops the pins that were not used for so many milliseconds. */
-void quorate_drop_idle_pins(struct patches *patches, uint64_t idle);
 void quorate_copies_begin(struct patches *patches);
 void quorate_copies_end(struct patches *patches);
+
+/* pins.c. These five append the answer to an action of COPY, and return a code of SQLite. */
+int quorate_put_state(struct gateway *gateway, bool has_names, struct buffer *answer);
+int quorate_pin_database(struct patches *patches, struct gateway *gateway, const char *name, struct buffer *answer);
+int quorate_pin_all(struct patches *patches, struct gateway *gateway, struct buffer *answer);
+int quorate_visit_first_pin(struct patches *patches, struct gateway *gateway, uint64_t action, struct buffer *answer);
+int quorate_put_pinned(struct patches *patches, const struct request_call *call, uint64_t action, uint64_t first, uint64_t count);
+/* Asking counts as a use. */
+bool quorate_has_pin(struct patches *patches, const struct gateway *gateway);
+/* Drops the pins of `gateway`, and those whose last use was before `time`. */
+void quorate_drop_pins(struct patches *patches, const struct gateway *gateway, uint64_t time);
+/* Drops the pins that were not used for so many milliseconds. */
+void quorate_drop_idle_pins(struct patches *patches, uint64_t idle);
 /* The pages of a database at one moment, while it has a file. Holding returns a code of SQLite. A page that is not used is NULL. */
 struct moment {
 	sqlite3_file *file;
@@ -48,6 +52,11 @@ int quorate_hold(struct moment *moment, struct db *db);
 /* It may be a place. */
 const void *quorate_page_of(const struct moment *moment, uint64_t index);
 void quorate_release(struct moment *moment);
+
+struct waiting_request {
+	struct request_call call;
+	struct waiting_request *next;
+};
 
 /* The state of feed.c. */
 #define MOST_FEED_READERS 8
@@ -63,15 +72,10 @@ struct feed {
 	/* The requests that wait for a segment. */
 	struct waiting_request *waiting;
 };
-/* feed.c. Returns the `tx_id` of a commit or a part, which dqlite sets to 0 and never reads, or NULL for another command. */
-char *quorate_time_in(const struct raft_buffer *entry);
-/* The first is for a request COPY. The second appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
-bool quorate_is_feed_request(const struct request_call *call);
-/* The first reports whether it keeps a request that has arrived, until its entries are read from the disk. The second has those arrive
- * again. */
+/* feed.c. Reports whether it keeps a request that has arrived, until its entries are read from the disk. */
 bool quorate_feed_holds(const struct request_call *call);
-void quorate_resume_feed(struct patches *patches);
 void quorate_feed_forget(struct patches *patches, const struct gateway *gateway);
+/* Appends the answer to COPY_LOG but its last word, and returns a code of SQLite. */
 int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, struct buffer *answer, bool *is_complete);
 
 /* The state of log_size.c. */
@@ -88,22 +92,24 @@ void quorate_note_backlog(struct raft *raft, unsigned entries);
 void quorate_log_size_tick(struct patches *patches);
 /* Returns the bytes of the entries in memory behind `after`, up to `last`. */
 int64_t quorate_log_size(const struct raft *raft, raft_index after, raft_index last);
-/* Returns how many entries stay behind a new snapshot for slow followers, or else those that are `given`. */
-unsigned quorate_own_trailing(struct raft *raft, raft_index snapshot, unsigned given);
 
 /* dumps.c. The first returns false unless it will answer the request. The second ends the dump of a connection that is closed, or with
  * NULL makes all fail. */
 bool quorate_dumps_handle(const struct request_call *call);
 void quorate_dumps_drop(struct patches *patches, struct gateway *gateway);
 
-/* commits.c. The first is for the thread of a statement that may have committed. Without memory, the second gives a base of NULL. */
-void quorate_make_entry(struct client *client);
+/* entries.c. Without memory, this gives a base of NULL. */
 void quorate_encode_entry(const struct db *db, const struct vfsTransaction *commit, struct raft_buffer *entry);
 /* Makes an entry with the fields of `head`, and room for its pages. Returns where their numbers go, which they follow; or NULL. */
 uint64_t *quorate_begin_entry(const struct command_frames *head, struct raft_buffer *entry);
 /* For an entry of this size that the client has. */
 bool quorate_claim_for_commit(struct client *client, uint64_t size);
 void quorate_free_pages(struct vfsTransaction *commit);
+/* Returns the `tx_id` of a commit or a part, which dqlite sets to 0 and never reads, or NULL for another command. */
+char *quorate_time_in(const struct raft_buffer *entry);
+
+/* commits.c. The first is for the thread of a statement that may have committed. */
+void quorate_make_entry(struct client *client);
 void quorate_commits_end(struct patches *patches);
 
 /* databases.c. Returns false unless it has answered the request. */
