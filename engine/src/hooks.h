@@ -127,6 +127,9 @@ void quorate_forget_origin(struct conn *connection);
 /* jobs.c. For raft_io's async_work, with the work of the gateway. */
 int quorate_submit(struct gateway *gateway, void (*done)(struct raft_io_async_work *, int));
 
+/* statements.c, for old_readers.inc. */
+bool quorate_waits_for_reader(int attempts);
+
 /* errors.c. For sqlite3_extended_errcode and sqlite3_errmsg, after a statement has failed. */
 int quorate_error_code(struct sqlite3 *db);
 const char *quorate_error_message(struct sqlite3 *db);
@@ -352,11 +355,12 @@ void quorate_table_move(struct page_table *table, uint32_t number, const void *p
 uint64_t quorate_version_read(struct sqlite3_file *file);
 uint64_t quorate_last_version(struct sqlite3_file *file);
 
-/* lease.c. The first returns false for a message that raft must not see. */
+/* events.c. The first returns false for a message that raft must not see. */
 bool quorate_before_message(struct raft *raft, const struct raft_message *message);
 void quorate_after_message(struct raft *raft);
-void quorate_before_tick(struct raft *raft);
 void quorate_after_tick(struct raft *raft);
+/* lease.c */
+void quorate_before_tick(struct raft *raft);
 /* `stream` is the usual connection to the node, or NULL. */
 bool quorate_takes_side_channel(struct raft_io *io, const struct raft_message *message, struct uv_stream_s *stream, bool sends_snapshot);
 

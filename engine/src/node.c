@@ -10,9 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The most milliseconds for which a statement waits for another that rebuilds the index of the WAL. */
-#define RECOVERY_WAIT 5000
-
 EXPORTED struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bool has_exact_values);
 EXPORTED void quorate_engine_detach(struct patches *patches);
 EXPORTED uint64_t quorate_engine_last_heard(struct patches *patches);
@@ -22,8 +19,6 @@ EXPORTED int quorate_engine_pages(struct patches *patches);
 WRAPPED(uv_loop_close);
 WRAPPED(uv_loop_init);
 
-/* For old_readers.inc. */
-bool quorate_waits_for_reader(int attempts);
 /* thread-pool.change */
 void quorate_count_loop(int is_open);
 
@@ -98,7 +93,7 @@ struct patches *quorate_engine_attach(dqlite_node *node, const char *version, bo
 	node->config.heartbeat_timeout = ENDS_STATEMENTS;
 	node->loop.data = node->raft.patches = node->config.vfs.patches = patches;
 	quorate_threads_begin(patches, &quorate_job_steps);
-	quorate_lease_begin(patches);
+	quorate_events_begin(patches);
 	quorate_quota_begin(patches);
 	return patches;
 }
@@ -148,18 +143,6 @@ void quorate_engine_advance_unless_heard(struct patches *patches, uint64_t heard
 {
 	patches->advance.heard = heard;
 	patches->advance.milliseconds = milliseconds;
-}
-
-/* A leader that was heard after the other thread's decision may have a new lease, which lasts only while the election timer does. One
- * that is heard after this restarts the timer. */
-void quorate_take_advance(struct patches *patches)
-{
-	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
-	struct raft *raft = &patches->node->raft;
-	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !quorate_owes_lease(patches) &&
-	    !quorate_awaits_election(raft)) {
-		patches->lead += milliseconds;
-	}
 }
 
 /* For a node that is not started. `tell` is called on its loop, and `context` must be valid for as long as that runs. */
@@ -235,29 +218,6 @@ static void free_client(void *argument)
 	free(client);
 }
 
-/* The queue of writers.c keeps writers apart, so SQLite meets only the locks of a recovery. */
-static int wait_for_recovery(void *argument, int attempts)
-{
-	(void)argument;
-	if (attempts >= RECOVERY_WAIT || !quorate_may_wait()) {
-		return false;
-	}
-	/* The lock is not why such a statement ends. */
-	if (quorate_must_abort(quorate_running)) {
-		quorate_explain(quorate_running, SQLITE_BUSY, SQLITE_INTERRUPT, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
-		return false;
-	}
-	return !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
-}
-
-/* For the owner of the queue's lock. SQLite calls no busy handler for a transaction that has read, since it takes whoever has the WAL's
- * write lock for a writer. Here that is a reader, which looks at the header of the index again. */
-bool quorate_waits_for_reader(int attempts)
-{
-	return quorate_running != NULL && sqlite3_txn_state(quorate_running->db, "main") == SQLITE_TXN_READ &&
-	       wait_for_recovery(NULL, attempts);
-}
-
 /* Opens the database of a client. */
 int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 {
@@ -296,6 +256,6 @@ int quorate_open_client(struct leader *leader, struct db *db, struct raft *raft)
 				NULL);
 	sqlite3_commit_hook(leader->conn, quorate_on_commit, leader->conn);
 	sqlite3_rollback_hook(leader->conn, quorate_on_rollback, leader->conn);
-	sqlite3_busy_handler(leader->conn, wait_for_recovery, NULL);
+	sqlite3_busy_handler(leader->conn, quorate_wait_for_recovery, NULL);
 	return 0;
 }

@@ -88,7 +88,4 @@ struct patches {
 	raft_time said_busy;
 };
 
-/* For the loop. Advances raft's clock, if another thread has asked for that and its reason still holds. */
-void quorate_take_advance(struct patches *patches);
-
 #endif

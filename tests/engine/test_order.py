@@ -9,7 +9,7 @@ FOLDER = Path(__file__).resolve().parents[2] / "engine/src/requests"
 # From the bottom up.
 ORDER = [
     *("text", "repeats", "request", "errors", "words", "stops", "turns", "gaps"),
-    *("threads", "writers", "sessions", "outbox", "answers"),
+    *("write_lock", "threads", "writers", "sessions", "outbox", "answers"),
     *("statements", "memory", "schema", "writes", "native_rows", "rows", "closing"),
     *("nameless", "temporary", "spool", "results", "conflicts", "parked"),
     *("loadable", "authorizer", "native", "shared_commits"),

@@ -207,7 +207,7 @@ static int random_between(struct raft_io *io, int least, int end)
 static void boot(struct process *process, void *argument)
 {
 	struct raft *raft = &process->node.raft;
-	quorate_lease_begin(&process->patches);
+	quorate_events_begin(&process->patches);
 	quorate_engine_set_filter(&process->patches, library->calls, process->rust);
 	if (raft_start(raft) != 0) {
 		if (!process->machine->disk.is_full) {

@@ -7,12 +7,10 @@
  * Raft's answers do not tell which heartbeat they belong to, and one that is late would prove nothing. So the question is a
  * heartbeat of its own, whose previous index is NO_ENTRY plus the time. No follower has that entry. Each version of dqlite then
  * restarts its election timer, and refuses the heartbeat with that index and its term. */
-#include "chores.h"
 #include "node.h"
 #include "raft/raft.h"
 #include "readers/readers.h"
 #include "requests/requests.h"
-#include "storage/storage.h"
 
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -113,6 +111,20 @@ static bool is_confirmed(struct lease *lease, const struct raft *raft, uint64_t 
 static bool is_promised(struct lease *lease, const struct raft *raft, uint64_t time)
 {
 	return has_majority(lease, raft, time, lease->transfer_index == 0 ? 0 : lease->transfer_index + 1);
+}
+
+static void free_request(struct raft_io_send *request, int status)
+{
+	(void)status;
+	free(request);
+}
+
+void quorate_send(struct raft *raft, const struct raft_message *message)
+{
+	struct raft_io_send *request = calloc(1, sizeof *request);
+	if (request != NULL && raft->io->send(raft->io, request, message, free_request) != 0) {
+		free(request);
+	}
 }
 
 /* Asks each voter that was not asked after `time`. One that owes an answer is asked again only with `repeats`, so that the
@@ -251,20 +263,6 @@ static int send_after_publishing(struct raft_io *io, struct raft_io_send *reques
 	return patches->lease.send(io, request, message, sent);
 }
 
-/* Statements see an entry before raft counts it as applied. */
-static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *entry)
-{
-	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
-	raft_index index = patches->lease.visible = patches->node->raft.last_applied + 1;
-	quorate_before_apply(patches, index, entry);
-	int code = patches->lease.apply(fsm, entry);
-	if (code == 0 && patches->arena != NULL) {
-		((struct shared_node *)quorate_arena_at(patches->arena, 0))->applied = index;
-	}
-	quorate_after_apply(patches, entry, code == 0);
-	return code;
-}
-
 /* A transaction keeps the snapshot that it has. That of a parked result counts as new for each statement beside it. */
 bool quorate_may_begin_reading(sqlite3 *db)
 {
@@ -354,21 +352,22 @@ void quorate_lease_forget(struct patches *patches, struct gateway *gateway)
 	}
 }
 
-/* Passes on the requests that are confirmed, or all if the node does not lead: dqlite then refuses them itself. */
-static void release(struct lease *lease, struct raft *raft, bool repeats)
+bool quorate_lease_release(struct raft *raft, bool repeats, struct request_call *call, uint64_t *waited)
 {
-	while (lease->first != NULL &&
-	       (!leads(lease, raft) || (is_confirmed(lease, raft, lease->first->arrived) && !is_early_change(raft, &lease->first->call)))) {
-		struct held_request held = *lease->first;
-		free(lease->first);
-		lease->first = held.next;
-		if (quorate_handle_request(&held.call, (now(lease) - held.arrived) / MILLISECOND) != 0) {
-			conn__stop(CONTAINER_OF(held.call.gateway, struct conn, gateway));
-		}
+	struct lease *lease = &raft->patches->lease;
+	struct held_request *held = lease->first;
+	if (held == NULL) {
+		return false;
 	}
-	if (lease->first != NULL) {
+	if (leads(lease, raft) && (!is_confirmed(lease, raft, held->arrived) || is_early_change(raft, &held->call))) {
 		ask(lease, raft, lease->last->arrived, repeats);
+		return false;
 	}
+	*call = held->call;
+	*waited = (now(lease) - held->arrived) / MILLISECOND;
+	lease->first = held->next;
+	free(held);
+	return true;
 }
 
 /* Takes an answer to a question, unless raft has to learn of a later term from it. */
@@ -403,11 +402,23 @@ static bool lacks_vote(const struct raft *raft)
 
 /* A follower without a vote names no leader, so the thread that starts early elections may still judge an earlier one. Its leader may
  * already count it as a voter, and the node may have become one since that thread decided. */
-bool quorate_owes_lease(struct patches *patches)
+static bool owes_lease(struct patches *patches)
 {
 	const struct raft *raft = &patches->node->raft;
 	return raft->state == RAFT_FOLLOWER && (lacks_vote(raft) || patches->lease.has_heard_without_vote) &&
 	       now(&patches->lease) < patches->lease.heard + duration(raft);
+}
+
+/* A leader that was heard after the other thread's decision may have a new lease, which lasts only while the election timer does. One
+ * that is heard after this restarts the timer. */
+void quorate_take_advance(struct patches *patches)
+{
+	uint64_t milliseconds = atomic_exchange(&patches->advance.milliseconds, 0);
+	struct raft *raft = &patches->node->raft;
+	if (milliseconds != 0 && patches->advance.heard == patches->lease.heard && !owes_lease(patches) &&
+	    !quorate_awaits_election(raft)) {
+		patches->lead += milliseconds;
+	}
 }
 
 void quorate_note_heard(struct raft *raft)
@@ -422,21 +433,9 @@ void quorate_note_heard(struct raft *raft)
 	}
 }
 
-bool quorate_before_message(struct raft *raft, const struct raft_message *message)
+bool quorate_lease_hear(struct raft *raft, const struct raft_message *message)
 {
-	if (raft->patches == NULL) {
-		return true;
-	}
 	struct lease *lease = &raft->patches->lease;
-	quorate_take_advance(raft->patches);
-	if (message->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
-		quorate_promotions_hear(raft->patches, message->server_id);
-		quorate_quota_hear(raft->patches, message->server_id, message->append_entries_result.features);
-		quorate_takers_hear(raft->patches, message->server_id, message->append_entries_result.features);
-	}
-	/* An earlier error is not the cause if raft gives up now. */
-	raft->errmsg[0] = '\0';
-	quorate_watch_message(raft->patches, message);
 	/* Raft does not follow the leader of an earlier term, so that one keeps no node from voting. */
 	if (message->type == RAFT_IO_APPEND_ENTRIES && message->append_entries.term >= raft->current_term) {
 		quorate_note_heard(raft);
@@ -447,16 +446,6 @@ bool quorate_before_message(struct raft *raft, const struct raft_message *messag
 	return message->type != RAFT_IO_APPEND_ENTRIES_RESULT || !take_answer(lease, raft, message);
 }
 
-void quorate_after_message(struct raft *raft)
-{
-	if (raft->patches != NULL) {
-		quorate_announce_applied(raft->patches);
-		quorate_claim_backlog(raft->patches);
-		release(&raft->patches->lease, raft, false);
-		quorate_watch_changes(raft->patches);
-	}
-}
-
 void quorate_before_tick(struct raft *raft)
 {
 	if (raft->patches != NULL) {
@@ -464,33 +453,6 @@ void quorate_before_tick(struct raft *raft)
 		/* This notes a transfer before the tick ends it. */
 		leads(&raft->patches->lease, raft);
 		raft->errmsg[0] = '\0';
-	}
-}
-
-void quorate_after_tick(struct raft *raft)
-{
-	quorate_replication_tick(raft);
-	if (raft->patches != NULL) {
-		quorate_lease_publish(raft->patches);
-		quorate_promotions_tick(raft->patches);
-		release(&raft->patches->lease, raft, true);
-		quorate_free_versions(&raft->patches->node->vfs);
-		quorate_tidy_up(raft->patches);
-		/* A simulated node has neither databases nor connections. */
-		if (raft->patches->node->initialized) {
-			quorate_views_tick(raft->patches);
-			quorate_disk_tick(raft->patches);
-			quorate_log_size_tick(raft->patches);
-			quorate_sender_tick(raft->patches);
-			quorate_takers_tick(raft->patches);
-			quorate_quota_tick(raft->patches, quorate_largest_intake(raft->patches));
-			quorate_claim_backlog(raft->patches);
-			quorate_relief_tick(raft->patches);
-			quorate_watch_silence(raft->patches);
-			/* For an entry of an earlier leader, which has no callback. */
-			quorate_wake_waiters(raft->patches);
-		}
-		quorate_watch_tick(raft);
 	}
 }
 
@@ -515,9 +477,7 @@ void quorate_lease_begin(struct patches *patches)
 	struct lease *lease = &patches->lease;
 	lease->started = now(lease);
 	lease->send = patches->node->raft_io.send;
-	lease->apply = patches->node->raft_fsm.apply;
 	patches->node->raft_io.send = send_after_publishing;
-	patches->node->raft_fsm.apply = apply_and_publish;
 }
 
 /* No request is held: each connection has been closed. */

@@ -73,12 +73,18 @@ bool quorate_verifies_peers(const struct raft_io *io);
 /* resources.c. Gives the program a warning. */
 __attribute__((format(printf, 1, 2))) void quorate_tell(const char *format, ...);
 
-/* lease.c. A request that is held is passed to quorate_handle_request later, unless its connection is forgotten first. */
+/* lease.c. A request that is held is released later, unless its connection is forgotten first. */
 enum hold { RUN, HELD, NO_MEMORY };
 enum hold quorate_lease_hold(struct patches *patches, const struct request_call *call);
+/* Gives out the first request that is held, with the milliseconds that it has waited, if it is confirmed or the node does not lead: dqlite
+ * then refuses it itself. Otherwise this asks the voters, with `repeats` also those that owe an answer. */
+bool quorate_lease_release(struct raft *raft, bool repeats, struct request_call *call, uint64_t *waited);
 void quorate_lease_forget(struct patches *patches, struct gateway *gateway);
+/* Returns false for a message that raft must not see. */
+bool quorate_lease_hear(struct raft *raft, const struct raft_message *message);
 void quorate_note_heard(struct raft *raft);
-bool quorate_owes_lease(struct patches *patches);
+/* For the loop. Advances raft's clock, if another thread has asked for that and its reason still holds. */
+void quorate_take_advance(struct patches *patches);
 /* For the thread of a statement. Reports whether the client may begin a read that the loop does not see. */
 bool quorate_lease_is_fresh(const struct client *client);
 /* Reports whether the next statement of a connection needs the lease. */
@@ -87,13 +93,16 @@ bool quorate_may_begin_reading(sqlite3 *db);
 void quorate_lease_publish(struct patches *patches);
 /* Does that, and tells the followers that wait for it of the last commit. */
 void quorate_announce_applied(struct patches *patches);
+/* Sends a message without entries, which may be lost. */
+void quorate_send(struct raft *raft, const struct raft_message *message);
 void quorate_lease_begin(struct patches *patches);
 void quorate_lease_end(struct patches *patches);
 
+/* events.c. Begins the lease, and has it told of each entry that is applied, until quorate_lease_end. */
+void quorate_events_begin(struct patches *patches);
+
 /* replication.c. The bytes of entries in one message of a backlog, which only a simulation changes. */
 extern size_t quorate_part_size;
-/* Sends a message without entries, which may be lost. */
-void quorate_send(struct raft *raft, const struct raft_message *message);
 void quorate_replication_tick(struct raft *raft);
 
 /* resources.c. As quorate_warn, with another cause. */

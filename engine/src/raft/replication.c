@@ -161,20 +161,6 @@ bool quorate_trim_part(struct raft *raft, struct raft_append_entries *part)
 	return true;
 }
 
-static void free_request(struct raft_io_send *request, int status)
-{
-	(void)status;
-	free(request);
-}
-
-void quorate_send(struct raft *raft, const struct raft_message *message)
-{
-	struct raft_io_send *request = calloc(1, sizeof *request);
-	if (request != NULL && raft->io->send(raft->io, request, message, free_request) != 0) {
-		free(request);
-	}
-}
-
 /* The answer confirms no entry. A leader of any version counts it as a sign of life. */
 static void report_busy(struct raft *raft)
 {

@@ -71,6 +71,8 @@ bool quorate_interrupt(void);
 bool quorate_await_commits(struct client *client);
 /* For SQLite, before it sleeps for one of its locks. The loop may not: its statement fails, and begins again on a thread. */
 bool quorate_may_wait(void);
+/* The busy handler of a client's connection. */
+int quorate_wait_for_recovery(void *argument, int attempts);
 
 /* admission.c. The request has arrived `waited` milliseconds ago. The second begins it too, and reports whether it may run on this thread.
  * If not, on the loop it has its error. */

@@ -15,6 +15,8 @@
 #define PAUSE 200
 /* The milliseconds between two looks at the socket. */
 #define LOOK_INTERVAL 20
+/* The most milliseconds for which a statement waits for another that rebuilds the index of the WAL. */
+#define RECOVERY_WAIT 5000
 
 EXPORTED bool quorate_engine_must_stop(void);
 
@@ -96,4 +98,27 @@ bool quorate_may_wait(void)
 	}
 	client->job.needs_thread = quorate_is_on_loop(client);
 	return !client->job.needs_thread;
+}
+
+/* The queue of writers.c keeps writers apart, so SQLite meets only the locks of a recovery. */
+int quorate_wait_for_recovery(void *argument, int attempts)
+{
+	(void)argument;
+	if (attempts >= RECOVERY_WAIT || !quorate_may_wait()) {
+		return false;
+	}
+	/* The lock is not why such a statement ends. */
+	if (quorate_must_abort(quorate_running)) {
+		quorate_explain(quorate_running, SQLITE_BUSY, SQLITE_INTERRUPT, "%s", sqlite3_errstr(SQLITE_INTERRUPT));
+		return false;
+	}
+	return !quorate_must_stop(quorate_running) && sqlite3_sleep(1) > 0;
+}
+
+/* For the owner of the queue's lock. SQLite calls no busy handler for a transaction that has read, since it takes whoever has the WAL's
+ * write lock for a writer. Here that is a reader, which looks at the header of the index again. */
+bool quorate_waits_for_reader(int attempts)
+{
+	return quorate_running != NULL && sqlite3_txn_state(quorate_running->db, "main") == SQLITE_TXN_READ &&
+	       quorate_wait_for_recovery(NULL, attempts);
 }

@@ -55,16 +55,10 @@ struct commit_totals {
 	uint64_t lost;
 };
 
-/* writers.c, for the loop. The first returns false if there is no memory. */
-bool quorate_join_writers(struct client *client, struct leader *leader);
-/* Reports whether a statement would get the lock now, and see only what is applied. */
+/* write_lock.c, for the loop. Reports whether a statement would get the lock now, and see only what is applied. */
 bool quorate_is_lock_free(struct writers *writers);
 /* Reports whether a statement waits for the lock, or has found it taken since that time. */
 bool quorate_is_lock_wanted(struct writers *writers, uint64_t since);
-/* Reports whether the statement has the lock. If not, it is later given to a thread, or finished with a failure. */
-bool quorate_ask_for_lock(struct client *client, bool has_read);
-/* For the timer of struct threads. */
-void quorate_review_waiting(uv_timer_t *timer);
 /* Gives the lock to `heir`, if `leader` has it. */
 void quorate_bequeath_lock(struct leader *leader, struct leader *heir);
 /* Returns the milliseconds for which the lock has been held, by `leader` unless that is NULL, or else SESSION_HAS_NONE. */
@@ -75,6 +69,13 @@ bool quorate_may_answer(struct client *client);
 bool quorate_may_answer_early(const struct client *client);
 void quorate_enter(struct writers *writers);
 void quorate_leave(struct writers *writers);
+
+/* writers.c, for the loop. The first returns false if there is no memory. */
+bool quorate_join_writers(struct client *client, struct leader *leader);
+/* Reports whether the statement has the lock. If not, it is later given to a thread, or finished with a failure. */
+bool quorate_ask_for_lock(struct client *client, bool has_read);
+/* For the timer of struct threads. */
+void quorate_review_waiting(uv_timer_t *timer);
 /* These need the mutex. The last finishes a job with a VERDICT. */
 void quorate_release_lock(struct client *client);
 void quorate_admit_next(struct writers *writers);

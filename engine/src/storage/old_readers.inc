@@ -399,9 +399,6 @@ static int try_behind_gate(sqlite3_file *base, int first, int count, int flags)
 	return code;
 }
 
-/* node.c */
-bool quorate_waits_for_reader(int attempts);
-
 static int lock_behind_gate(sqlite3_file *base, int first, int count, int flags)
 {
 	struct vfsMainFile *file = (struct vfsMainFile *)base;
