@@ -57,8 +57,7 @@ struct patches {
 	const void *failure_context;
 	/* pins.c: the copies that clients read. */
 	struct pin *pins;
-	/* copies.c: the functions of raft_fsm that were replaced. */
-	__typeof__(((struct raft_fsm *)0)->apply) copies_apply;
+	/* copies.c: the function of raft_fsm that was replaced. */
 	__typeof__(((struct raft_fsm *)0)->restore) copies_restore;
 	struct dump *dumps;
 	struct feed feed;

@@ -2,9 +2,7 @@
 #include "disk/disk.h"
 #include "node.h"
 #include "raft/raft.h"
-#include "requests/requests.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "src/raft/log.h"

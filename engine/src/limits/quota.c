@@ -316,10 +316,7 @@ int quorate_put_limits(struct patches *patches, struct buffer *answer)
 	quorate_count_pages(&patches->node->vfs, &pages);
 	uint64_t own = quorate_quota_features(patches) | (quota->takes_all_room ? TAKES_ALL_ROOM : 0);
 	const uint64_t words[] = { pages.data_size, quota->limit, quota->is_full, patches->node->raft.id, own };
-	int code = SQLITE_OK;
-	for (unsigned i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
-		code = quorate_put_word(answer, words[i]);
-	}
+	int code = quorate_put_words(answer, words, sizeof words / sizeof *words);
 	for (unsigned i = 0; code == SQLITE_OK && i < quota->member_count; i++) {
 		code = quorate_put_word(answer, quota->members[i].id);
 		code = code != SQLITE_OK ? code : quorate_put_word(answer, quota->members[i].features);

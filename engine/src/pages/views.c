@@ -178,15 +178,6 @@ bool quorate_end_oldest_view(struct patches *patches, uint64_t before)
 	return oldest != NULL;
 }
 
-static int put_words(struct buffer *answer, const uint64_t *words, size_t count)
-{
-	int code = SQLITE_OK;
-	for (size_t i = 0; code == SQLITE_OK && i < count; i++) {
-		code = quorate_put_word(answer, words[i]);
-	}
-	return code;
-}
-
 static int put_page(void *answer, uint32_t number, const void *page)
 {
 	int code = quorate_put_word(answer, number);
@@ -327,8 +318,8 @@ static int put_word(struct gateway *gateway, const char *name, struct buffer *an
 		return SQLITE_NOMEM;
 	}
 	uint64_t slot = quorate_arena_slot_of(patches->arena, view->word);
-	return put_words(answer,
-			 (uint64_t[]){ slot * SLOT_SIZE + view->word_number % WORDS_IN_SLOT * sizeof *view->word, view->word->ticket }, 2);
+	return quorate_put_words(
+		answer, (uint64_t[]){ slot * SLOT_SIZE + view->word_number % WORDS_IN_SLOT * sizeof *view->word, view->word->ticket }, 2);
 }
 
 static int put_outcome(struct client *client, uint64_t id, uint64_t after, struct buffer *answer)
@@ -336,7 +327,7 @@ static int put_outcome(struct client *client, uint64_t id, uint64_t after, struc
 	const struct raft *raft = client->gateway->raft;
 	uint64_t outcome = quorate_may_answer(client) ? quorate_find_outcome(client->patches, id, after) : OUTCOME_PENDING;
 	uint64_t changed = quorate_table_changed(quorate_table_of(client->file));
-	return put_words(answer, (uint64_t[]){ outcome, raft->current_term, changed, raft->last_applied }, 4);
+	return quorate_put_words(answer, (uint64_t[]){ outcome, raft->current_term, changed, raft->last_applied }, 4);
 }
 
 int quorate_serve_view(const struct request_call *call, uint64_t action, uint64_t first, uint64_t second, const char *name)

@@ -4,6 +4,9 @@
 #include "readers/readers.h"
 #include "requests/requests.h"
 
+/* The milliseconds after which a pin that is not used is dropped. Its client may hang for ever. */
+#define PIN_TIMEOUT 120000
+
 static void release(struct raft *raft, bool repeats)
 {
 	struct request_call call;
@@ -74,6 +77,7 @@ static int apply_and_publish(struct raft_fsm *fsm, const struct raft_buffer *ent
 	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
 	raft_index index = patches->lease.visible = patches->node->raft.last_applied + 1;
 	quorate_before_apply(patches, index, entry);
+	quorate_drop_idle_pins(patches, PIN_TIMEOUT);
 	int code = patches->lease.apply(fsm, entry);
 	if (code == 0 && patches->arena != NULL) {
 		((struct shared_node *)quorate_arena_at(patches->arena, 0))->applied = index;

@@ -54,6 +54,7 @@ void quorate_answer_copy(const struct request_call *call, int code);
 /* These append whole words, which are zeros if `bytes` is NULL, and return a code of SQLite. */
 int quorate_put(struct buffer *answer, const void *bytes, size_t size);
 int quorate_put_word(struct buffer *answer, uint64_t word);
+int quorate_put_words(struct buffer *answer, const uint64_t *words, size_t count);
 
 /* gaps.c. The first is for each answer that is a failure, the second for a commit that has failed and left its transaction open. */
 void quorate_note_failure(struct client *client, uint64_t code);

@@ -124,10 +124,7 @@ static int put_session(struct conn *connection, bool with_certificate, struct bu
 	pthread_mutex_unlock(&session->lock);
 	const char *certificate = connection->origin.certificate;
 	const char *const texts[] = { client, leader->db->filename, text, certificate == NULL ? "" : certificate };
-	int code = SQLITE_OK;
-	for (size_t i = 0; code == SQLITE_OK && i < sizeof words / sizeof *words; i++) {
-		code = quorate_put_word(answer, words[i]);
-	}
+	int code = quorate_put_words(answer, words, sizeof words / sizeof *words);
 	for (size_t i = 0; code == SQLITE_OK && i < sizeof texts / sizeof *texts - !with_certificate; i++) {
 		code = quorate_put(answer, texts[i], strlen(texts[i]) + 1);
 	}

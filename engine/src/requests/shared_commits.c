@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "src/db.h"
-#include "src/protocol.h"
 
 static void fail(struct client *client, int status, bool is_proposed)
 {

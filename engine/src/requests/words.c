@@ -22,6 +22,15 @@ int quorate_put_word(struct buffer *answer, uint64_t word)
 	return quorate_put(answer, &word, sizeof word);
 }
 
+int quorate_put_words(struct buffer *answer, const uint64_t *words, size_t count)
+{
+	int code = SQLITE_OK;
+	for (size_t i = 0; code == SQLITE_OK && i < count; i++) {
+		code = quorate_put_word(answer, words[i]);
+	}
+	return code;
+}
+
 static const char *message_of(const struct gateway *gateway, int code)
 {
 	switch (code) {

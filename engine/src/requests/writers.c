@@ -74,7 +74,7 @@ void quorate_release_lock(struct client *client)
 	vacate(client->writers);
 }
 
-void quorate_turn_away(struct client *client, int code, const char *message)
+static void turn_away(struct client *client, int code, const char *message)
 {
 	quorate_fail(client, VERDICT, code, message);
 	quorate_threads_finish(client);
@@ -92,11 +92,10 @@ static void refuse(struct client *client)
 	}
 	if (!quorate_role_writes(client->gateway)) {
 		char message[REFUSAL_SIZE];
-		return quorate_turn_away(client, SQLITE_AUTH,
-					 quorate_refuse_role(client->gateway, "write, or take the write lock", message));
+		return turn_away(client, SQLITE_AUTH, quorate_refuse_role(client->gateway, "write, or take the write lock", message));
 	}
 	bool is_amid_text = client->is_native && client->request.earlier != NOTHING_RAN;
-	quorate_turn_away(client, is_amid_text ? BUSY_AMID_TEXT : SQLITE_BUSY, sqlite3_errstr(SQLITE_BUSY));
+	turn_away(client, is_amid_text ? BUSY_AMID_TEXT : SQLITE_BUSY, sqlite3_errstr(SQLITE_BUSY));
 }
 
 void quorate_admit_next(struct writers *writers)
@@ -168,9 +167,9 @@ static bool gives_up(struct writers *writers, struct client *client, short event
 		quorate_hang_up(client);
 	}
 	if (client->is_gone || client->gateway->req->cancellation_requested) {
-		quorate_turn_away(client, SQLITE_IOERR, EXEC_FAILED);
+		turn_away(client, SQLITE_IOERR, EXEC_FAILED);
 	} else if (events != 0 && client->is_native && quorate_stops_at_start(client, client->statement)) {
-		quorate_turn_away(client, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
+		turn_away(client, STATEMENT_STOPPED, sqlite3_errstr(SQLITE_INTERRUPT));
 	} else if (has_expired(writers, &client->job, now)) {
 		refuse(client);
 	} else {

@@ -76,10 +76,9 @@ bool quorate_join_writers(struct client *client, struct leader *leader);
 bool quorate_ask_for_lock(struct client *client, bool has_read);
 /* For the timer of struct threads. */
 void quorate_review_waiting(uv_timer_t *timer);
-/* These need the mutex. The last finishes a job with a VERDICT. */
+/* These need the mutex. */
 void quorate_release_lock(struct client *client);
 void quorate_admit_next(struct writers *writers);
-void quorate_turn_away(struct client *client, int code, const char *message);
 
 /* shared_commits.c. A job that had the lock has run: this seals its commit, passes on the lock, and finishes the job once all that it may
  * have seen is applied. */

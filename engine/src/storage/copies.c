@@ -2,11 +2,6 @@
 #include "node.h"
 #include "requests/requests.h"
 
-#include "src/protocol.h"
-
-/* The milliseconds after which a pin that is not used is dropped. Its client may hang for ever. */
-#define PIN_TIMEOUT 120000
-
 static int without_database(const struct gateway *gateway)
 {
 	return gateway->raft->state == RAFT_LEADER ? CONNECT_AGAIN : SQLITE_IOERR_NOT_LEADER;
@@ -117,22 +112,10 @@ void quorate_copies_forget(struct patches *patches, struct gateway *gateway)
 	quorate_feed_forget(patches, gateway);
 }
 
-static struct patches *patches_of_fsm(struct raft_fsm *fsm)
-{
-	return CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
-}
-
-static int apply(struct raft_fsm *fsm, const struct raft_buffer *entry)
-{
-	struct patches *patches = patches_of_fsm(fsm);
-	quorate_drop_idle_pins(patches, PIN_TIMEOUT);
-	return patches->copies_apply(fsm, entry);
-}
-
 /* A follower could not install the leader's snapshot over a pinned database. */
 static int restore(struct raft_fsm *fsm, struct raft_buffer *snapshot)
 {
-	struct patches *patches = patches_of_fsm(fsm);
+	struct patches *patches = CONTAINER_OF(fsm, struct dqlite_node, raft_fsm)->raft.patches;
 	quorate_drop_pins(patches, NULL, UINT64_MAX);
 	quorate_dumps_drop(patches, NULL);
 	quorate_drop_parts(patches);
@@ -142,15 +125,12 @@ static int restore(struct raft_fsm *fsm, struct raft_buffer *snapshot)
 void quorate_copies_begin(struct patches *patches)
 {
 	struct raft_fsm *fsm = &patches->node->raft_fsm;
-	patches->copies_apply = fsm->apply;
 	patches->copies_restore = fsm->restore;
-	fsm->apply = apply;
 	fsm->restore = restore;
 }
 
 void quorate_copies_end(struct patches *patches)
 {
 	quorate_drop_pins(patches, NULL, UINT64_MAX);
-	patches->node->raft_fsm.apply = patches->copies_apply;
 	patches->node->raft_fsm.restore = patches->copies_restore;
 }

@@ -10,7 +10,6 @@
 #include <time.h>
 #include <xxhash.h>
 
-#include "src/command.h"
 #include "src/raft/log.h"
 
 /* The bytes of entries in one answer. */
@@ -63,15 +62,6 @@ static bool find_time(struct raft *raft, raft_index index, int step, uint64_t *t
 		}
 	}
 	return logGet(raft->log, index) == NULL;
-}
-
-static int put_all(struct buffer *answer, const uint64_t *words, size_t count)
-{
-	int code = SQLITE_OK;
-	for (size_t i = 0; i < count && code == SQLITE_OK; i++) {
-		code = quorate_put_word(answer, words[i]);
-	}
-	return code;
 }
 
 static bool can_answer(struct raft *raft, raft_index after)
@@ -138,7 +128,7 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 	uint64_t head[] = {
 		raft->current_term, raft->last_applied, now, next_time - 1, is_applied ? logTermOf(raft->log, after) : 0, own_time
 	};
-	int code = put_all(answer, head, sizeof head / sizeof *head);
+	int code = quorate_put_words(answer, head, sizeof head / sizeof *head);
 	size_t end = answer->offset + ANSWER_SIZE;
 	for (const struct raft_entry *entry;
 	     code == SQLITE_OK && after < raft->last_applied && answer->offset < end && (entry = entry_at(raft, after + 1)) != NULL;) {
@@ -147,7 +137,7 @@ int quorate_put_log(struct gateway *gateway, raft_index after, uint64_t offset, 
 			return SQLITE_RANGE;
 		}
 		uint64_t part = size - offset < ANSWER_SIZE ? size - offset : ANSWER_SIZE;
-		code = put_all(answer, (uint64_t[]){ entry->term, size, part }, 3);
+		code = quorate_put_words(answer, (uint64_t[]){ entry->term, size, part }, 3);
 		code = code != SQLITE_OK || part == 0 ? code : quorate_put(answer, (char *)entry->buf.base + offset, part);
 		after += offset + part == size;
 		offset = 0;

@@ -91,17 +91,11 @@ static bool is_listed(struct db *db)
 	return !quorate_is_absent(db) && sqlite3_strglob("*-wal", db->filename) != 0 && sqlite3_strglob("*-journal", db->filename) != 0;
 }
 
-static int put_words(struct buffer *answer, uint64_t first, uint64_t second)
-{
-	int code = quorate_put_word(answer, first);
-	return code != SQLITE_OK ? code : quorate_put_word(answer, second);
-}
-
 /* The last entry that is applied, the last one on disk, the term, and the names. */
 int quorate_put_state(struct gateway *gateway, bool has_names, struct buffer *answer)
 {
-	int code = put_words(answer, gateway->raft->last_applied, gateway->raft->last_stored);
-	code = code != SQLITE_OK ? code : quorate_put_word(answer, gateway->raft->current_term);
+	const struct raft *raft = gateway->raft;
+	int code = quorate_put_words(answer, (uint64_t[]){ raft->last_applied, raft->last_stored, raft->current_term }, 3);
 	if (!has_names) {
 		return code;
 	}
@@ -133,7 +127,7 @@ static int add_pin(struct patches *patches, struct gateway *gateway, struct db *
 
 static int put_size(struct buffer *answer, const struct pin *pin)
 {
-	return put_words(answer, pin->pinned.snapshot.page_count, pin->pinned.snapshot.page_size);
+	return quorate_put_words(answer, (uint64_t[]){ pin->pinned.snapshot.page_count, pin->pinned.snapshot.page_size }, 2);
 }
 
 /* The number of pages, and their size. A database that the node does not have has none. */
@@ -142,7 +136,7 @@ int quorate_pin_database(struct patches *patches, struct gateway *gateway, const
 	quorate_drop_pins(patches, gateway, 0);
 	struct db *db = registry__get(gateway->registry, name);
 	if (db == NULL || quorate_is_absent(db)) {
-		return put_words(answer, 0, 0);
+		return quorate_put_words(answer, (uint64_t[]){ 0, 0 }, 2);
 	}
 	int code = add_pin(patches, gateway, db);
 	return code != SQLITE_OK ? code : put_size(answer, patches->pins);
