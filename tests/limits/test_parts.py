@@ -2,18 +2,20 @@
 
 import os
 import random
+import re
 import signal
 import sqlite3
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing, suppress
+from pathlib import Path
 
 import pytest
 import quorate
 from disks import FREQUENT, RARE, DiskNodes, count_right, fill, mounted
 from dqlite_testing import STOCK_NODE, wire
 from owners import MIB, ROWS
-from support import PATIENCE, cli, until
+from support import PATIENCE, cli, preloading, until
 
 SEED = int(os.environ.get("SEED", "1"))
 EVERYTHING = "SELECT id, body FROM t ORDER BY id"
@@ -152,6 +154,19 @@ def test_a_migration_is_larger_than_the_memory(tmp_path, limit, request):
             assert count_right(db) == size * 1024
             assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
         nodes.check()
+
+
+def test_parts_wait_for_a_slow_disk(tmp_path):
+    slow = preloading("slow_reads.c", tmp_path / "reads")
+    with DiskNodes(tmp_path, ["disk"], limits=[slow]) as nodes, nodes.connect() as db, ThreadPoolExecutor() as threads:
+        db.execute("CREATE TABLE t (body)")
+        (tmp_path / "reads").touch()
+        load, most = threads.submit(db.execute, f"{ROWS.format(300_000)} INSERT INTO t SELECT printf('%0950d', i) FROM n"), 0
+        while not wait([load], 0.05).done:
+            status = Path(f"/proc/{nodes.running(0).pid}/status").read_text()
+            most = max(most, sum(int(size) for size in re.findall(r"Rss(?:Anon|Shmem):\s*(\d+)", status)) * 1024)
+        load.result()
+        assert 16 * MIB < most < 128 * MIB
 
 
 def await_snapshot(nodes, index, db):

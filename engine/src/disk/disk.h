@@ -163,6 +163,8 @@ void quorate_segments_end(struct patches *patches);
 
 /* settling.c. Reports whether more memory will be free in a moment. */
 bool quorate_settle_log(struct patches *patches, bool is_urgent);
+/* Reports whether pages pile up in memory behind a segment that a thread is closing or reading. */
+bool quorate_is_settling_late(struct patches *patches);
 
 /* old_pages.c. Reports whether a thread is writing some. */
 bool quorate_store_old_pages(struct patches *patches, bool is_urgent);

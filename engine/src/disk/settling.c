@@ -24,6 +24,11 @@ static raft_index last_closed(const struct raft *raft)
 	return least(((const struct uv *)raft->io->impl)->last_closed, raft->last_stored);
 }
 
+static bool is_closing(const struct raft *raft)
+{
+	return ((const struct uv *)raft->io->impl)->finalize_work.data != NULL;
+}
+
 /* Returns the last entry that so many bytes follow, up to `last`; or 0. */
 static raft_index entry_before(const struct raft *raft, raft_index last, size_t bytes)
 {
@@ -129,8 +134,15 @@ bool quorate_settle_log(struct patches *patches, bool is_urgent)
 	if (is_urgent && disk->is_short) {
 		quorate_take_early_snapshot(patches);
 	}
-	bool is_closing = ((const struct uv *)raft->io->impl)->finalize_work.data != NULL;
-	return has_freed || is_closing || (disk->loading[FOR_PAGES] != NULL && !disk->is_short) || raft->snapshot.put.data != NULL;
+	return has_freed || is_closing(raft) || (disk->loading[FOR_PAGES] != NULL && !disk->is_short) || raft->snapshot.put.data != NULL;
+}
+
+bool quorate_is_settling_late(struct patches *patches)
+{
+	const struct raft *raft = &patches->node->raft;
+	const struct on_disk *disk = &patches->disk;
+	return (is_closing(raft) || (disk->loading[FOR_PAGES] != NULL && !disk->is_short)) &&
+	       entry_before(raft, logLastIndex(raft->log), 2 * KEPT_LOG) > most(disk->settled, logSnapshotIndex(raft->log));
 }
 
 /* A large entry would otherwise stay in memory until the next one. */

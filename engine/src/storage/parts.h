@@ -34,6 +34,7 @@ struct sender {
 	struct raft_buffer part;
 	/* The first frame that is not in a part, of those with bytes and of those without. */
 	uint32_t next_stored, next_blank;
+	/* Since when it has lacked the memory for a part, or 0. */
 	uint64_t waits_since;
 	/* The slot of the last part, once that is proposed. */
 	struct slot *last;

@@ -131,9 +131,11 @@ static void on_read(struct chore *chore);
 static void begin_part(struct sender *sender, struct slot *slot)
 {
 	struct patches *patches = sender->spill->patches;
-	/* Unlike LARGE_COMMIT, this counts addresses: under a ulimit, nothing else keeps the parts from outrunning disk/settling.c. */
-	bool fits = quorate_claim(&slot->claim, MORE_DATA, COPIES_OF_PART * LARGE_WORK);
-	sender->waits_since = fits ? 0 : sender->waits_since == 0 ? quorate_now() : sender->waits_since;
+	/* Parts that outran their own settling would fill the memory, and under a ulimit leave the heap in pieces. */
+	bool is_early = quorate_is_settling_late(patches);
+	/* Unlike LARGE_COMMIT, this demand counts addresses. */
+	bool fits = !is_early && quorate_claim(&slot->claim, MORE_DATA, COPIES_OF_PART * LARGE_WORK);
+	sender->waits_since = fits || is_early ? 0 : sender->waits_since == 0 ? quorate_now() : sender->waits_since;
 	sender->slot = fits ? slot : NULL;
 	sender->is_reading = true;
 	sender->chore = (struct chore){ .run = read_part, .done = on_read };
@@ -188,7 +190,7 @@ static void on_read(struct chore *chore)
 	struct sender *sender = (struct sender *)chore;
 	struct patches *patches = sender->spill->patches;
 	struct slot *slot = sender->slot;
-	if (slot == NULL && goes_on(sender)) {
+	if (slot == NULL && sender->waits_since != 0 && goes_on(sender)) {
 		quorate_relieve(patches, URGENT);
 		sender->error = quorate_now() - sender->waits_since > PATIENCE ? ENOMEM : 0;
 	} else if (slot != NULL && goes_on(sender)) {
