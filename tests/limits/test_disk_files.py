@@ -15,7 +15,7 @@ import quorate
 from disks import FREQUENT, RARE, DiskNodes, count_right, fill, mounted
 from dqlite_testing import NotReady
 from owners import MIB
-from support import cli, until
+from support import PATIENCE, cli, until
 
 SAMPLES = sorted((Path(__file__).parents[1] / "data/released").glob("directories-*.tar.xz"))
 PAGED = bytes.fromhex("04224d187840")
@@ -140,6 +140,20 @@ def test_a_single_node_heals_only_what_loses_nothing(tmp_path, mode, damaged):
             assert db.execute("SELECT count(*) FROM t WHERE id > 0").fetchone() == (rows,)
             assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
         assert not any(path.exists() for path in files[damaged]) and not any(nodes.folder(0).glob("quorate-copy-*"))
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_node_whose_files_are_deleted_acknowledges_nothing(tmp_path, count):
+    with DiskNodes(tmp_path, ["disk"] * count) as nodes:
+        with nodes.connect() as db:
+            db.execute("CREATE TABLE t (n)")
+        wiped = (nodes.leader() + 1) % count
+        if count == 3:
+            nodes.kill((wiped + 1) % count)
+        shutil.rmtree(nodes.folder(wiped))
+        cli("sql", nodes.url(), "--timeout", "3s", "INSERT INTO t VALUES (1)", status=1)
+        assert nodes.running(wiped).wait(PATIENCE) == 1
+        assert "its files were deleted" in nodes.running(wiped).output()
 
 
 @pytest.mark.parametrize("deletion", ["DELETE FROM secret", "DELETE FROM secret WHERE n > 0", "DROP TABLE secret"])

@@ -1,4 +1,5 @@
 /* What a node does when it runs out of descriptors, or cannot keep the files of its log in order. */
+#include "node.h"
 #include "raft/raft.h"
 
 #include <errno.h>
@@ -8,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "src/raft/configuration.h"
@@ -146,13 +148,25 @@ static void report_append(struct raft_io_async_work *work, int status)
 	free(failed);
 }
 
+/* Linux goes on writing to an open file that was deleted. The lock stands for all files of the directory. */
+static int check_files(struct raft_io *io)
+{
+	struct stat lock;
+	if (io->raft == NULL || io->raft->patches == NULL || fstat(io->raft->patches->node->lock_fd, &lock) != 0 || lock.st_nlink > 0) {
+		return 0;
+	}
+	snprintf(io->errmsg, sizeof io->errmsg, "its files were deleted");
+	return RAFT_IOERR;
+}
+
 /* A leader aborts if an append fails at once, for want of a descriptor or of memory. Here it fails later, and stops the node. */
 int quorate_append(struct raft_io *io, struct raft_io_append *request, const struct raft_entry *entries, unsigned count,
 		   raft_io_append_cb done)
 {
 	struct uv *files = io->impl;
 	raft_index next = files->append_next_index;
-	int code = UvAppend(io, request, entries, count, done);
+	int code = check_files(io);
+	code = code != 0 ? code : UvAppend(io, request, entries, count, done);
 	struct failed_append *failed = code == 0 ? NULL : malloc(sizeof *failed);
 	if (failed == NULL) {
 		return code;

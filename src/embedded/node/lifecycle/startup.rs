@@ -294,6 +294,9 @@ fn stop_after_failure(node: Arc<Running>, directory: &Path, cause: &str) {
         cause if cause.contains("open files") => {
             "raise its limit of open files (ulimit -n)".to_owned()
         }
+        cause if cause.contains("were deleted") => {
+            "restore a backup, unless the node can join its cluster anew".to_owned()
+        }
         cause if cause.contains("memory") => "give it more memory".to_owned(),
         _ => format!(
             "make room on the disk of {}, or repair it",
