@@ -35,7 +35,7 @@ class Uncaused(Exception):
 
 
 def is_symptom(code: int, message: str) -> bool:
-    return code in SYMPTOMS or "leader exec failed" in message or "nonempty statement tail" in message
+    return code in SYMPTOMS or any(text in message for text in ("leader exec failed", "add a commit", "nonempty statement tail"))
 
 
 def _append(moment: float, kind: str, number: float, text: str) -> None:

@@ -77,6 +77,8 @@ const NO_MEMORY: &str = "out of memory";
 /// The error of 1.18 for a statement that was about to run on a connection whose database is being closed, which the
 /// loss of the leadership does. It affects the later ones of several statements in one text.
 const CLOSING: (u64, &str) = (SQLITE_IOERR, "leader exec failed");
+/// How the engine's text begins for a commit that it had no memory or disk for. Its connection is closed, and another node may lead.
+const NOT_LOGGED: &str = "the node could not add a commit to its log";
 /// How dqlite's texts for code 12 begin. The engine has a client connect again by that code for other causes too.
 const CLOSED: [&str; 2] = ["no database", "no statement"];
 /// The server's text for a statement without content, which it sends with code 0.
@@ -110,6 +112,7 @@ pub(super) fn statement_error(code: u64, mut message: &str) -> Error {
             (ErrorKind::NotLeader, Outcome::Rejected)
         }
         code if (code, message) == CLOSING => (ErrorKind::NotLeader, Outcome::Unknown),
+        SQLITE_IOERR if message.starts_with(NOT_LOGGED) => (ErrorKind::NotLeader, Outcome::Unknown),
         0 if message == EMPTY_STATEMENT => (ErrorKind::Misuse, Outcome::Rejected),
         _ if message == ROWS_YIELDED => (ErrorKind::Database, Outcome::Unknown),
         code => match i32::try_from(code) {
@@ -124,7 +127,9 @@ pub(super) fn statement_error(code: u64, mut message: &str) -> Error {
     };
     if (code, message) == CLOSING {
         error.and("the node no longer leads, or lacks memory or disk space, as its log tells")
-    } else if code == ERROR_NOT_FOUND && !CLOSED.iter().any(|text| message.starts_with(text)) {
+    } else if message.starts_with(NOT_LOGGED)
+        || code == ERROR_NOT_FOUND && !CLOSED.iter().any(|text| message.starts_with(text))
+    {
         error.with_own_cause()
     } else {
         error
@@ -276,6 +281,7 @@ mod tests {
             ),
             (12, "no database opened", "not leader: no database opened"),
             (12, "out of memory", "out of memory"),
+            (10, NOT_LOGGED, &format!("{NOT_LOGGED} (outcome unknown)")),
         ] {
             assert_eq!(statement_error(code, message).to_string(), text);
         }
