@@ -43,9 +43,12 @@ def test_a_list_of_nodes_may_change(tmp_path, lists, old, is_one):
 
 
 @pytest.mark.parametrize("other", ["cluster", "databases", "directory", "moved copy", "stale address"])
-def test_another_source_is_neither_expired_nor_chosen(node, tmp_path, other):
-    folder, first, second, options = (tmp_path / "backups", node.address(0), node.address(0), ())
-    with Nodes(tmp_path / "other") as nodes, ExitStack() as stack:
+def test_another_source_is_neither_expired_nor_chosen(tmp_path, other):
+    # Beside a silent address, a cluster that has never had a second node is not used.
+    size = 2 if other == "stale address" else 1
+    with Nodes(tmp_path / "nodes", size) as node, Nodes(tmp_path / "other", size) as nodes, ExitStack() as stack:
+        folder, first, second, options = (tmp_path / "backups", node.address(0), node.address(0), ())
+        run("sql", node.url(), TABLE)
         run("sql", nodes.url(), TABLE)
         if other == "cluster":
             second = nodes.address(0)
@@ -90,8 +93,9 @@ def test_a_wiped_directory_leaves_the_last_backup_with_the_data(tmp_path):
     assert left(folder) == [2, 4, 5]
 
 
-def test_a_list_that_has_led_to_two_clusters_does_not_join_them(node, tmp_path):
-    with Nodes(tmp_path / "other") as other:
+def test_a_list_that_has_led_to_two_clusters_does_not_join_them(tmp_path):
+    with Nodes(tmp_path / "nodes", 2) as node, Nodes(tmp_path / "other", 2) as other:
+        run("sql", node.url(), TABLE)
         run("sql", other.url(), TABLE)
         folder, both = tmp_path / "backups", (node.address(0), other.address(0))
         back_up(folder, node.address(0))

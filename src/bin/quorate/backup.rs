@@ -161,14 +161,11 @@ pub(crate) fn run(options: Options) -> Result<(), Stop> {
         let message = "the source has no database with a table, so no backup is made";
         return Err(place::refused(message));
     }
-    let is_directory = source.config.directory().is_some();
-    let cluster = cluster.map(|one| {
-        if is_directory {
-            one.of_directory()
-        } else {
-            one
-        }
-    });
+    let cluster = match (source.config.directory(), cluster) {
+        (None, cluster) => cluster,
+        (Some(_), Some(cluster)) => Some(cluster.of_directory()),
+        (Some(path), None) => copy::private_number(path)?.map(|id| Cluster::new(id, &[])),
+    };
     let source = Source::new(&source.label()?, &chosen, cluster);
     let manifest = Manifest::new(&source.to_string(), entries, damaged);
     let made = partial.complete(&manifest)?;

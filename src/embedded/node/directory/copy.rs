@@ -19,6 +19,7 @@ use crate::embedded::node::storage::replay::replay;
 pub(crate) use crate::embedded::node::storage::replay::replay_as_any_file;
 use crate::embedded::node::storage::survey::Survey;
 use crate::embedded::node::storage::terms;
+use crate::embedded::node::transport::address::PRIVATE;
 use crate::embedded::node::transport::socket::dial_shared;
 use crate::error::{Error, ErrorKind, Result};
 
@@ -71,6 +72,12 @@ pub fn are_of_two_histories((one, other): (u64, u64)) -> bool {
 /// Returns the history of a node with this term, which is the ID of its cluster, if it has one.
 pub fn history_of(term: u64) -> Option<terms::History> {
     terms::History::of(term)
+}
+
+/// Returns the random number in the address of a database without a port. It has no history, so only that tells it from a new one.
+pub fn private_number(directory: &Path) -> Result<Option<u64>> {
+    let number = |address: &str| u64::from_str_radix(address.strip_prefix(PRIVATE)?, 16).ok();
+    Ok(identity::recorded(directory)?.and_then(|node| number(&node.address)))
 }
 
 /// What was copied.

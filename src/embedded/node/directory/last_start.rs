@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::embedded::node::directory::stand_in::rand_suffix;
@@ -47,7 +48,12 @@ impl LastStart<'_> {
         let next = self.directory.join(format!("{NAME}{:08x}", rand_suffix()));
         let renewed = match self.file {
             Some(last) => fs::rename(last, next),
-            None => File::create(next).map(drop),
+            None => File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(next)
+                .map(drop),
         };
         renewed.map_err(unusable(self.directory))
     }
