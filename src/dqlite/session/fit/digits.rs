@@ -60,7 +60,7 @@ pub(super) fn check(value: &ValueRef<'_>, meeting: &Meeting) -> Result<()> {
     let (affinity, (table, column)) = (Affinity::of(&meeting.declared), &meeting.place);
     let is_rounded = match (value, meeting.usage) {
         // A string is how a program leaves the rounding to a column of floats.
-        (ValueRef::Text(_), Use::Stored) => affinity == Affinity::Numeric,
+        (ValueRef::Text(_) | ValueRef::Json(_), Use::Stored) => affinity == Affinity::Numeric,
         (ValueRef::Decimal(text), Use::Stored | Use::Computed) if text.parse::<i64>().is_ok() => {
             affinity == Affinity::Real
         }

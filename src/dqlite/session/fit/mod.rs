@@ -40,6 +40,7 @@ impl DqliteSession {
             ValueRef::Decimal(text) => digits::may_be_rounded(text),
             _ if self.has_sqlite_values() => false,
             ValueRef::Text(text) => digits::is_long_number(text),
+            ValueRef::Json(text) if digits::is_long_number(text) => true,
             other => is_local(other) || is_local_list(other),
         }
     }
