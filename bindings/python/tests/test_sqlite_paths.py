@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 import quorate
+import sqlalchemy
 from quorate import sqlite3
 
 import programs
@@ -128,12 +129,32 @@ def test_a_folder_that_is_copied_over_a_used_copy_is_refused(tmp_path):
         add(second)
 
 
+@pytest.mark.parametrize("copy", ["new/scratch.db", "scratch.db"])
+@pytest.mark.parametrize("move", [os.rename, shutil.copytree])
+def test_a_copy_does_not_take_over_after_a_move(tmp_path, move, copy):
+    (tmp_path / "old").mkdir()
+    add(tmp_path / "old/shop.db")
+    move(tmp_path / "old", tmp_path / "new")
+    shutil.copy(tmp_path / "new/shop.db", tmp_path / copy)
+    with pytest.raises(sqlite3.OperationalError, match=r"a copy|is gone"):
+        add(tmp_path / copy)
+    assert add(tmp_path / "new/shop.db") == 2
+
+
+def test_a_misspelt_option_of_sqlalchemy_makes_no_cluster(tmp_path):
+    engine = sqlalchemy.create_engine(f"sqlite+quorate:///{tmp_path}/shop.db?node_linger=0&joim=127.0.0.1:1")
+    with pytest.raises(sqlalchemy.exc.OperationalError) as caught:
+        engine.connect()
+    assert 'did you mean "join"' in caught.value.orig.__notes__[0]
+    assert not list(tmp_path.iterdir())
+
+
 def test_a_backup_has_no_deleted_rows(tmp_path):
     with closing(sqlite3.connect(tmp_path / "shop.db", autocommit=True)) as db:
         db.execute("CREATE TABLE t (n, name)")
         db.execute("INSERT INTO t VALUES (1, 'kept'), (2, 'forgotten'), (3, 'kept')")
         db.execute("DELETE FROM t WHERE n = 2")
-        subprocess.run([ROOT / "target/debug/quorate", "backup", tmp_path / "shop.db", tmp_path / "backups"], check=True)
+        cli("backup", tmp_path / "shop.db", tmp_path / "backups")
     (file,) = tmp_path.glob("backups/*/main.sqlite")
     assert (b"kept" in file.read_bytes(), b"forgotten" in file.read_bytes()) == (True, False)
 
@@ -160,6 +181,20 @@ def test_a_member_starts_with_its_connect_args(tmp_path):
                 print(db.exec_driver_sql("SELECT * FROM t").scalar())
         """
         assert programs.run(program, timeout=120) == "7\n"
+
+
+def test_a_copy_of_a_member_needs_its_address(tmp_path):
+    first, second = programs.address(), programs.address()
+    with quorate.Pool(f"dqlite://{tmp_path}/first/main?node_linger=0&address={first}") as pool:
+        pool.exec("CREATE TABLE t (n)")
+        add_by_driver(tmp_path / "first")
+        with quorate.Pool(f"dqlite://{tmp_path}/second/main?node_linger=0&address={second}&join={first}") as member:
+            member.exec("INSERT INTO t VALUES (1)")
+        shutil.copytree(tmp_path / "second", tmp_path / "staging")
+        with pytest.raises(sqlite3.OperationalError, match="would write to its cluster"):
+            add(tmp_path / "staging")
+        with quorate.Pool(f"dqlite://{tmp_path}/staging/main?node_linger=0&address={second}") as member:
+            assert member.query_row("SELECT count(*) FROM t") == (2,)
 
 
 def test_reading_leaves_the_file_as_it_is(tmp_path):

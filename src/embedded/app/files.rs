@@ -15,7 +15,7 @@ use std::{fs, io};
 use crate::embedded::node::directory::identity::forget;
 pub(super) use crate::embedded::node::private_address;
 use crate::embedded::node::{
-    Address, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, JOIN, PRIVATE, SOCKET, check_records,
+    Address, BOOTSTRAP_ID_HASHED, CLUSTER, Directory, JOIN, PRIVATE, Record, SOCKET, check_records,
     has_log, is_empty_file, is_first, is_socket, members, reconfigure_in, recorded, refuse,
 };
 use crate::error::{Error, ErrorKind, Result};
@@ -283,6 +283,18 @@ fn identify_known(
         // A copy of the directory is in use.
         None if is_alone && known.address.starts_with(PRIVATE) && !is_free(&known.address) => {
             private_address()?
+        }
+        // Such as a project's folder on its way to a test.
+        None if !is_alone
+            && wanted.must_join
+            && Record::read(path).is_some_and(|record| record.is_copy) =>
+        {
+            let (path, address) = (path.display(), &known.address);
+            let message = format!(
+                "the data directory {path} is a copy of that of the member {address}, and would write to its cluster. If it \
+                 replaces the original, give address={address}; for a database of its own, restore a backup"
+            );
+            return Err(Error::new(ErrorKind::Config, message));
         }
         None => known.address.clone(),
     };

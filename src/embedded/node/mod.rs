@@ -106,6 +106,7 @@ pub(crate) use crate::embedded::node::monitor::confirm_spare;
 pub(crate) use crate::embedded::node::options::{OptionValue, check_environment};
 #[cfg(any(test, fuzzing))]
 pub(crate) use crate::embedded::node::storage::format::read_as_any_file;
+pub(crate) use crate::embedded::node::storage::progress::Record;
 pub(crate) use crate::embedded::node::transport::address::{
     Address, Bindable, PRIVATE, dial_local, interface_address, private_address,
 };

@@ -122,10 +122,12 @@ impl Directory {
         let path = &stand_in::directory_of(path)?;
         check_not_nested(path)?;
         if path.exists() && !path.is_dir() {
+            let text =
+                "not a directory; to import an SQLite file, run `quorate restore FILE NEW_PATH`";
             return Err(failed(
                 "cannot use",
                 path,
-                io::Error::from(io::ErrorKind::NotADirectory),
+                io::Error::new(io::ErrorKind::NotADirectory, text),
             ));
         }
         DirBuilder::new()

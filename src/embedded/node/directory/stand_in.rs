@@ -8,7 +8,7 @@
 //! | --- | --- |
 //! | has an earlier generation than the record | a copy from before later writes |
 //! | is another one than that of the record, which still exists | a copy |
-//! | is another one, and that of the record is gone | moved, and the record follows it |
+//! | is another one, and that of the record is gone | moved, and the record follows it, unless [`rival`] finds a further one |
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Seek};
@@ -192,6 +192,12 @@ fn follow(file: &Path, directory: &Path) -> io::Result<Option<String>> {
             let original = known.other.display();
             return Ok(Some(format!("is a copy of the file {original}, {cure}")));
         }
+        if let Some(rival) = rival(file, &known.other, directory) {
+            return Ok(Some(format!(
+                "stands for the same directory as {}, so one of them is a copy, {cure}. Delete that one",
+                rival.display()
+            )));
+        }
         if generation < known.generation {
             return Ok(Some(format!(
                 "is an earlier copy of the file that stands for {}, {cure}. To open the data that is there now, delete {}",
@@ -202,6 +208,23 @@ fn follow(file: &Path, directory: &Path) -> io::Result<Option<String>> {
     }
     let other = file.to_owned();
     (Note { generation, other }.write(&record.0, RECORD_HEAD)).map(|()| None)
+}
+
+/// Returns another file that may be the one which was moved from `recorded`. One that has kept its name beside the directory has none.
+fn rival(file: &Path, recorded: &Path, directory: &Path) -> Option<PathBuf> {
+    if file == recorded || are_one(file, &directory.with_file_name(recorded.file_name()?)) {
+        return None;
+    }
+    let folders = [file, directory, recorded]
+        .map(Path::parent)
+        .into_iter()
+        .flatten();
+    // What cannot be read cannot be opened as a database either.
+    let entries = folders.flat_map(fs::read_dir).flatten().flatten();
+    let is_rival = |other: &PathBuf| {
+        !are_one(other, file) && matches!(note_for(other, directory), Ok(Some(_)))
+    };
+    entries.map(|entry| entry.path()).find(is_rival)
 }
 
 /// Gives the path a new data directory, if it is missing or an empty file, as `mkstemp` leaves it.

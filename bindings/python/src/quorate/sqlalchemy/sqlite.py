@@ -74,9 +74,9 @@ class SqliteDialect(SQLiteDialect_pysqlite):
                 "Flask-SQLAlchemy would not put this database into the instance folder, so it would depend on the working "
                 f"directory: give an absolute path, such as os.path.join(app.instance_path, {path!r})"
             )
-        known = Options.__annotations__.keys() - set(_ARGUMENTS) | {"database"}
-        own = {name: value for name, value in url.query.items() if name in known}
-        if not own or is_uri:
+        # Beside an option of ours, the library refuses a misspelt one, of which SQLAlchemy would only warn.
+        own = {name: value for name, value in url.query.items() if name not in _ARGUMENTS}
+        if own.keys().isdisjoint([*Options.__annotations__, "database"]) or is_uri:
             return super().create_connect_args(url)
         (name,), arguments = super().create_connect_args(url.difference_update_query(own))
         query = urlencode(own, doseq=True, quote_via=quote)
