@@ -204,6 +204,9 @@ fn obstacle(path: &Path, may_create: bool) -> Option<String> {
             return None;
         }
         Err(_) if path.is_file() => {
+            if let Err(error) = rustix::fs::access(path, rustix::fs::Access::READ_OK) {
+                return Some(format!("{shown}: {error}"));
+            }
             return Some(format!(
                 "{shown} is no database of quorate. Name a path that does not exist yet; to copy an SQLite file there, run \
                  `quorate restore FILE NEW_PATH`; to open the file itself, give vfs=unix"

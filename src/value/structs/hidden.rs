@@ -30,7 +30,7 @@ impl Cover {
                  be stored"
             }
             _ => {
-                "its type hides from serde what it holds; remove `serde(transparent)` or `serde(untagged)`, or give the field the type \
+                "its type hides from serde what it holds; remove any `serde(transparent)` or `serde(untagged)`, or give the field the type \
                  that is to be stored"
             }
         };
