@@ -79,13 +79,6 @@ func closedResults() error {
 	return WithOutcome(Errorf(KindClosed, "the results were closed"), Unknown)
 }
 
-// Left returns the number of results that have not been requested.
-func (r *Results) Left() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return int(C.quorate_results_left(r.handle))
-}
-
 // Exec returns the counts of the next statement. Its rows, if any, are discarded.
 func (r *Results) Exec() (Result, error) {
 	r.endRows()

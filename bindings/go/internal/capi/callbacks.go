@@ -20,36 +20,6 @@ import (
 // DialFunc connects to the node at address.
 type DialFunc func(ctx context.Context, address string) (net.Conn, error)
 
-// Event is a change that a pool has noticed. Fields that do not apply to its kind are empty. See quorate_event in
-// quorate.h.
-type Event struct {
-	Kind       EventKind
-	Count      uint64
-	Address    string
-	Name       string
-	UUID       string
-	Replicaset string
-	Tier       string
-	State      string
-	Before     string
-	IsMaster   bool
-	IsLeader   bool
-}
-
-// EventKind is the kind of a change.
-type EventKind int32
-
-// The kinds of events; see quorate_event_kind in quorate.h.
-const (
-	EventLeader        EventKind = C.QUORATE_EVENT_KIND_LEADER
-	EventNodes         EventKind = C.QUORATE_EVENT_KIND_NODES
-	EventInstanceCame  EventKind = C.QUORATE_EVENT_KIND_INSTANCE_CAME
-	EventInstanceWent  EventKind = C.QUORATE_EVENT_KIND_INSTANCE_WENT
-	EventInstanceMoved EventKind = C.QUORATE_EVENT_KIND_INSTANCE_MOVED
-	EventInstanceState EventKind = C.QUORATE_EVENT_KIND_INSTANCE_STATE
-	EventInstanceRole  EventKind = C.QUORATE_EVENT_KIND_INSTANCE_ROLE
-)
-
 // Candidate is an instance that may serve a call, with its current state.
 type Candidate struct {
 	// Address is host:port.
@@ -93,26 +63,6 @@ func quorateGoForget(handle C.uintptr_t) {
 func quorateGoLog(handle C.uintptr_t, level C.int32_t, message *C.char, length C.size_t) {
 	f := cgo.Handle(handle).Value().(func(level int, message string))
 	guard("the log function", func() { f(int(level), goString(message, length)) })
-}
-
-//export quorateGoEvent
-func quorateGoEvent(handle C.uintptr_t, event *C.quorate_event) {
-	f := cgo.Handle(handle).Value().(func(Event))
-	guard("the event function", func() {
-		f(Event{
-			Kind:       EventKind(event.kind),
-			Count:      uint64(event.count),
-			Address:    bytesText(event.address),
-			Name:       bytesText(event.name),
-			UUID:       bytesText(event.uuid),
-			Replicaset: bytesText(event.replicaset),
-			Tier:       bytesText(event.tier),
-			State:      bytesText(event.state),
-			Before:     bytesText(event.before),
-			IsMaster:   bool(event.is_master),
-			IsLeader:   bool(event.is_leader),
-		})
-	})
 }
 
 //export quorateGoBalance

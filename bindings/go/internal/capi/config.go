@@ -108,14 +108,6 @@ func (c *Config) SetLog(f func(level int, message string)) error {
 	})
 }
 
-// SetEvent sets the function that is called when the cluster changes. It is called by several threads at once, and
-// must not make a call that takes a connection.
-func (c *Config) SetEvent(f func(Event)) error {
-	return c.setFunction(f, func(handle C.uintptr_t, native **C.quorate_error) C.quorate_status {
-		return C.qg_config_set_event(c.handle, handle, native)
-	})
-}
-
 // SetBalance sets the function that chooses among the instances of Picodata. f returns the index of a candidate. It
 // is called by several goroutines at once, should return within microseconds, and must not use the pool.
 func (c *Config) SetBalance(f func([]Candidate) int) error {

@@ -43,9 +43,6 @@ static int64_t call(const qg_callback *c)
 	case QG_CLOSE_SOCKET:
 		quorateGoCloseSocket(c->handle);
 		break;
-	case QG_EVENT:
-		quorateGoEvent(c->handle, c->data);
-		break;
 	case QG_FORGET:
 		quorateGoForget(c->handle);
 		break;

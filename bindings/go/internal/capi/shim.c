@@ -14,11 +14,6 @@ static void log_message(void *user_data, int32_t level, const char *message, siz
     qg_call_go(QG_LOG, user_data, message, message_len, level);
 }
 
-static void tell_event(void *user_data, const quorate_event *event)
-{
-    qg_call_go(QG_EVENT, user_data, event, 0, 0);
-}
-
 static size_t balance(void *user_data, const quorate_candidate *candidates, size_t candidates_len)
 {
     return (size_t)qg_call_go(QG_BALANCE, user_data, candidates, candidates_len, 0);
@@ -57,11 +52,6 @@ quorate_status qg_connection_set_socket(const quorate_connection *connection, ui
 quorate_status qg_config_set_log(const quorate_config *config, uintptr_t handle, quorate_error **error)
 {
     return quorate_config_set_log(config, log_message, (void *)handle, qg_forget, error);
-}
-
-quorate_status qg_config_set_event(const quorate_config *config, uintptr_t handle, quorate_error **error)
-{
-    return quorate_config_set_event(config, tell_event, (void *)handle, qg_forget, error);
 }
 
 quorate_status qg_config_set_balance(const quorate_config *config, uintptr_t handle, quorate_error **error)

@@ -568,7 +568,6 @@ static inline void qg_rows_buffer_free(qg_rows_buffer *memory)
 
 // Functions that pass Go functions and objects to the library, by the numbers of their handles.
 quorate_status qg_config_set_log(const quorate_config *config, uintptr_t handle, quorate_error **error);
-quorate_status qg_config_set_event(const quorate_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_config_set_balance(const quorate_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_config_set_dial(const quorate_config *config, uintptr_t handle, quorate_error **error);
 quorate_status qg_config_set_credentials(const quorate_config *config, uintptr_t handle, quorate_error **error);

@@ -8,23 +8,13 @@ import "time"
 // Stat identifies a statistic of a pool.
 type Stat int32
 
-// The statistics of a pool; see quorate_stat in quorate.h.
+// The statistics of a pool that the packages show; see quorate_stat in quorate.h.
 const (
 	StatMaxConns        Stat = C.QUORATE_STAT_MAX_CONNS
-	StatConnections     Stat = C.QUORATE_STAT_CONNECTIONS
 	StatIdle            Stat = C.QUORATE_STAT_IDLE
 	StatInUse           Stat = C.QUORATE_STAT_IN_USE
-	StatWaiting         Stat = C.QUORATE_STAT_WAITING
 	StatAcquires        Stat = C.QUORATE_STAT_ACQUIRES
-	StatWaits           Stat = C.QUORATE_STAT_WAITS
-	StatWaitNanoseconds Stat = C.QUORATE_STAT_WAIT_NANOSECONDS
 	StatConnects        Stat = C.QUORATE_STAT_CONNECTS
-	StatConnectFailures Stat = C.QUORATE_STAT_CONNECT_FAILURES
-	StatFailures        Stat = C.QUORATE_STAT_FAILURES
-	StatLeaderChanges   Stat = C.QUORATE_STAT_LEADER_CHANGES
-	StatRefreshes       Stat = C.QUORATE_STAT_REFRESHES
-	StatRefreshFailures Stat = C.QUORATE_STAT_REFRESH_FAILURES
-	StatInstances       Stat = C.QUORATE_STAT_INSTANCES
 	StatUsableInstances Stat = C.QUORATE_STAT_USABLE_INSTANCES
 	StatGroups          Stat = C.QUORATE_STAT_GROUPS
 	StatGroupedWrites   Stat = C.QUORATE_STAT_GROUPED_WRITES
