@@ -1,4 +1,5 @@
 /* COPY, LISTEN and notices: the calls in a wrong order, and who owns what. */
+#include "../bindings/go/internal/capi/private.h"
 #include "test.h"
 #include <poll.h>
 

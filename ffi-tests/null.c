@@ -1,4 +1,5 @@
 /* Calls every function with every pointer NULL: it returns a status, and never crashes. null.py makes the calls. */
+#include "../bindings/go/internal/capi/private.h"
 #include "test.h"
 
 struct valid {

@@ -1,6 +1,6 @@
-"""Makes the calls of the NULL test from the header: every function, with each pointer parameter NULL in turn.
+"""Makes the calls of the NULL test from the headers: every function, with each pointer parameter NULL in turn.
 
-    null.py HEADER SYMBOLS
+    null.py SYMBOLS HEADER...
 
 Writes C to standard output: a function `null_calls` that makes the calls, and the number of functions that it covers.
 Fails if that is not the number of exported symbols.
@@ -10,8 +10,8 @@ import re
 import sys
 from pathlib import Path
 
-header = Path(sys.argv[1]).read_text()
-symbols = Path(sys.argv[2]).read_text().split()
+symbols = Path(sys.argv[1]).read_text().split()
+header = "".join(Path(name).read_text() for name in sys.argv[2:])
 
 # The types of handles. `struct valid` in null.c has a member for each.
 HANDLES = {
@@ -27,12 +27,10 @@ VALUES = {
     "batch_rows": "1", "id": "77", "mode": "0", "role": "0", "stat": "0", "weight": "1", "value": "0",
     "days": "0", "index": "0", "column": "0", "parameter": "0", "status": "0",
 }
-# Objects that a function makes and that are no handles, each with the part before `_free` in
-# the name of the function that frees it.
-FREED_BY = {"ArrowArrayStream": "quorate_arrow_stream"}
-# Other tests pass NULL to these, since a valid call would end an object that later calls need, or change the cluster.
+# Other tests pass NULL to these, since a valid call would end an object that later calls need, change the cluster, or make
+# what only Python can free.
 DESTRUCTIVE = re.compile(
-    r"_(free|close|discard|stop|commit|rollback|reset|fire|revoke|export_arrow)$|^quorate_cluster_|^quorate_(node|app)_"
+    r"_(free|close|discard|stop|commit|rollback|reset|fire|revoke|export_arrow|stream_new)$|^quorate_cluster_|^quorate_(node|app)_"
 )
 
 comments = {}
@@ -89,7 +87,7 @@ for name in symbols:
             return "valid->place"
         if own.startswith("out_"):
             made = type_name.replace("struct", "").replace("*", "").strip()
-            return f"&made_{made}" if type_name.count("*") and made in [*HANDLES, *FREED_BY] else "(void *)valid->place"
+            return f"&made_{made}" if type_name.count("*") and made in HANDLES else "(void *)valid->place"
         if name == "quorate_cancel_wait":
             # It returns when the handle is fired, and the other calls need one that is not.
             return "valid->fired"
@@ -127,8 +125,7 @@ for name in symbols:
             continue
         handles = list(dict.fromkeys(v.removeprefix("&made_") for v in words if v.startswith("&made_")))
         for handle in handles:
-            kind = f"struct {handle}" if handle in FREED_BY else handle
-            print(f"    {{\n    {kind} *made_{handle} = NULL;")
+            print(f"    {{\n    {handle} *made_{handle} = NULL;")
         status = result.split()[-1] == "quorate_status" and name != "quorate_error_status"
         if not status:
             print(f"    (void){call};" if result != "void" else f"    {call};")
@@ -139,7 +136,7 @@ for name in symbols:
             print(f"    (void){call};")
             print("    quorate_error_free(error), error = NULL;")
         for handle in reversed(handles):
-            print(f"    {FREED_BY.get(handle, handle)}_free(made_{handle});\n    }}")
+            print(f"    {handle}_free(made_{handle});\n    }}")
         calls += 1
 print("}")
 print(f"enum {{ NULL_FUNCTIONS = {len(symbols)}, NULL_CALLS = {calls}, NULL_CHECKS = {checks} }};")

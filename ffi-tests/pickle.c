@@ -1,5 +1,6 @@
 /* Rows and parameters as pickles: the exact bytes, rows that arrive in parts or do not fit, rows that are read again,
  * and malformed parameters. The tests in Python cover what Python reads from the pickles. */
+#include "../bindings/go/internal/capi/private.h"
 #include "test.h"
 
 enum { SIZE = 4096 };

@@ -87,7 +87,7 @@ cluster=$(sed -n 's/^ready [a-z]*//p' "$work/servers.out")
 first="$(echo "$cluster" | sed 's/,[^/]*//')?topology=off"
 postgres="postgres$first&placeholders=question"
 
-python3 ffi-tests/null.py include/quorate.h include/symbols.txt >"$work/null_calls.h"
+python3 ffi-tests/null.py include/symbols.txt include/quorate.h bindings/go/internal/capi/private.h >"$work/null_calls.h"
 
 build() { # program, output, flags…
     program=$1 output=$2

@@ -1,4 +1,5 @@
 /* Rows in memory, and the steps for loops that retry a transaction or write many rows. */
+#include "../bindings/go/internal/capi/private.h"
 #include "test.h"
 
 #define COUNT "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 3000) SELECT n FROM c"

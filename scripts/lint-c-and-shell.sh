@@ -13,8 +13,8 @@ checked() {
 }
 sed -n 's/^[a-z]* //p' scripts/older-files.txt | xargs ls >/dev/null
 checked shellcheck '*.sh' .ci/run | xargs -d '\n' shellcheck --external-sources --source-path=engine
-# cbindgen writes the header, and quorate-client has only links.
-checked format '*.[ch]' '*.inc' ':!include' ':!quorate-client' | xargs -d '\n' clang-format-19 --dry-run --Werror
+# cbindgen writes the headers, and quorate-client has only links.
+checked format '*.[ch]' '*.inc' ':!include' ':!bindings/go/internal/capi/private.h' ':!quorate-client' | xargs -d '\n' clang-format-19 --dry-run --Werror
 
 here=$root/engine
 # shellcheck source=engine/common.sh

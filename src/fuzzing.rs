@@ -19,7 +19,7 @@ use crate::dqlite::wire::response::{Context, Response};
 use crate::dqlite::wire::rows::{DecodedRows, RowStep};
 use crate::dqlite::wire::{VERSION, VERSION_LEGACY, rows};
 use crate::error::Result;
-use crate::ffi::pickle;
+use crate::ffi::bindings::pickle;
 use crate::net::address::Address;
 use crate::net::call::Call;
 use crate::net::deadline::Deadline;

@@ -298,8 +298,7 @@ static void export_arrow(struct rows *rows)
     struct ArrowArray array;
     const int32_t types[3] = {one_in(4) ? 55 : QUORATE_TYPE_INT64, QUORATE_TYPE_TEXT, QUORATE_TYPE_NULL};
     size_t len = one_in(2) ? 3 : 0, columns = ASK(quorate_rows_columns, rows->handle);
-    bool library = one_in(2), all_of_them = one_in(2);
-    if (library) CHECK(WORKS(quorate_arrow_stream_new, &stream));
+    bool all_of_them = one_in(2);
     if (rows->id == rows->line->rows) read_past(rows->line);
     if (len != 0 && (types[0] == 55 || columns != len)) must(S(MISUSE));
     reading(rows);
@@ -324,9 +323,8 @@ static void export_arrow(struct rows *rows)
         DEMAND(left >= 0, "%d rows too many", -left);
         rows->streamed = true;
         if (rows->id == rows->line->rows) rows->line->rows = 0;
-        if (!library) here.release(&here);
+        here.release(&here);
     }
-    if (library) FREE(quorate_arrow_stream_free, stream);
 }
 
 static void close_rows(struct rows *rows)

@@ -2,6 +2,7 @@
 #ifndef RANDOM_WATCH_H
 #define RANDOM_WATCH_H
 
+#include "../../bindings/go/internal/capi/private.h"
 #include "../test.h"
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 //! The boundary of the C ABI: every exported function is one call of [`boundary`], [`answer`], [`answer_text`] or
-//! [`free`], or of [`completable`](crate::ffi::suspended::completable), which calls the first.
+//! [`free`], or of [`completable`](crate::ffi::bindings::suspended::completable), which calls the first.
 //!
 //! The call clears the outputs, catches a panic, and writes the outputs or the error. The body returns the values
 //! of the outputs, so it cannot forget one. A test (`tests/source/header.rs`) reads the sources and fails if an exported

@@ -5,14 +5,11 @@
 //! it is set to NULL. The strings of an error are valid until the error is freed, are NUL-terminated, and contain no
 //! passwords or keys. Any thread may read an error.
 
-mod python;
-
 use std::ffi::c_char;
-use std::ptr::{null, null_mut};
+use std::ptr::null;
 
 use crate::error::{Error, ErrorField};
 use crate::ffi::boundary::{answer, answer_text, free};
-use crate::ffi::buffer::quorate_buffer;
 use crate::ffi::status::{Failure, quorate_outcome, quorate_status};
 use crate::ffi::view::put;
 use crate::value::terminated::Terminated;
@@ -53,12 +50,12 @@ pub enum quorate_field {
 
 /// An error: what went wrong, what became of the statement, and which server reported it.
 pub struct quorate_error {
-    status: quorate_status,
+    pub(super) status: quorate_status,
     error: Error,
     // The texts of the error for C, which end with a NUL.
     /// The complete text, for a log.
-    text: Terminated,
-    message: Terminated,
+    pub(super) text: Terminated,
+    pub(super) message: Terminated,
     code_message: Option<Terminated>,
     detail: Option<Terminated>,
     hint: Option<Terminated>,
@@ -66,7 +63,7 @@ pub struct quorate_error {
     token: Option<Terminated>,
     fields: Vec<(ErrorField, Terminated)>,
     node: Option<Terminated>,
-    causes: Vec<(Terminated, quorate_error)>,
+    pub(super) causes: Vec<(Terminated, quorate_error)>,
 }
 
 impl quorate_error {
@@ -271,19 +268,6 @@ pub unsafe extern "C" fn quorate_error_field(
         let mut fields = error.fields.iter();
         let found = fields.find(|(known, _)| *known as i32 == field);
         found.map(|(_, text)| text)
-    })
-}
-
-/// Returns all of an error as a JSON object, for Python: `class` is its class in PEP 249, `text` its text in Python's words, and
-/// the others are the attributes of the package's exceptions. Free the buffer. Returns NULL for NULL.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_error_for_python(
-    error: *const quorate_error,
-) -> *mut quorate_buffer {
-    answer(null_mut(), || {
-        Some(quorate_buffer::give(
-            &python::describe(error.as_ref()?).to_string(),
-        ))
     })
 }
 

@@ -4,21 +4,17 @@
 //! completes, however the statement was run. A pool without a hook has no overhead for it.
 
 use std::cell::OnceCell;
-use std::ffi::{c_char, c_void};
+use std::ffi::c_void;
 use std::ptr::{null, null_mut};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::error::{Error, ErrorKind};
 use crate::ffi::boundary::{answer, borrow, boundary};
 use crate::ffi::callback::{UserData, quorate_destroy_fn};
-use crate::ffi::cancel::quorate_cancel;
 use crate::ffi::config::quorate_config;
 use crate::ffi::error::quorate_error;
-use crate::ffi::pool::quorate_pool;
 use crate::ffi::status::{Failure, quorate_status};
 use crate::ffi::value::{quorate_bytes, quorate_value};
-use crate::ffi::view::text;
 use crate::hook::report::Report;
 use crate::hook::span::{Span, SpanAttribute};
 use crate::value::ValueRef;
@@ -152,46 +148,6 @@ pub unsafe extern "C" fn quorate_report_span(
         let source = unsafe { report.as_ref()?.internal.cast::<Source<'_>>().as_ref()? };
         let own = source.span.get_or_init(|| OwnedSpan::of(source.report));
         Some(&raw const own.span)
-    })
-}
-
-/// For a binding whose callers wait for a connection outside of the library: adds `waited_ns` to the reported duration
-/// and wait time of the next call on a pool that uses this cancel handle. Never blocks.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_cancel_set_waited(
-    cancel: *const quorate_cancel,
-    waited_ns: u64,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        borrow(cancel, "cancel")?.handle.set_waited(waited_ns);
-        Ok(())
-    })
-}
-
-/// For a binding whose callers wait for a connection outside of the library: reports a statement that was abandoned
-/// after waiting for `waited_ns`, and was never passed to the library. `status` is the `quorate_status` of its error,
-/// such as `QUORATE_STATUS_POOL_TIMEOUT`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_pool_report_unsent(
-    pool: *const quorate_pool,
-    sql: *const c_char,
-    sql_len: usize,
-    status: i32,
-    waited_ns: u64,
-    out_error: *mut *mut quorate_error,
-) -> quorate_status {
-    boundary(out_error, (), || {
-        let pool = borrow(pool, "pool")?.pool().inner();
-        let sql = text(sql, sql_len, "sql")?;
-        let wrong = || Failure::misuse(format!("{status} is not the status of an error"));
-        let kind = ErrorKind::of_number(status).ok_or_else(wrong)?;
-        let error = Error::new(
-            kind,
-            "the call was abandoned while it waited for a connection",
-        );
-        pool.report_unsent(sql, &error, Duration::from_nanos(waited_ns));
-        Ok(())
     })
 }
 

@@ -3,7 +3,7 @@
 //! The shared machinery comes first: [`boundary`] wraps the body of every exported function, gives objects to C and
 //! takes them back; [`view`] passes texts and arrays; [`status`] numbers the errors; and
 //! [`shared_connection`] is a connection that several handles share without Rust's borrows. Then there is one file for
-//! each C object and what belongs to it.
+//! each C object and what belongs to it. [`bindings`] has the functions that are only for our Go and Python packages.
 //!
 //! The comment at the top of such a file becomes the heading of its group in the header, and the comments of its
 //! functions are all that a C programmer reads. A further group in the same file begins with a comment whose first line
@@ -30,13 +30,11 @@
 //!   struct in an array has reserved room.
 //! - **A bulk call checks the process and the clock once**, which makes it nearly as fast as a loop in Rust.
 //!   `quorate_rows_fetch_values` gives each value its own type, because SQLite's values have one.
-//! - **Python gets rows as pickles**, which compiled code of the interpreter reads. For a binding that uses ctypes
-//!   each call is expensive, and so is each step in Python for each value.
 //! - **Any statement may be queried.** `quorate_rows_result` returns what a statement without rows has done, so a
 //!   binding need not read the text to choose a function. A binding that must know what a text does calls
 //!   `quorate_sql_read`, so that there is one scanner: Go's `picodata` uses it for its command tags, Python to see
 //!   where a transaction begins.
-//! - **A test writes the header** (`tests/source/header.rs`) and compares it, not the build: a build changes no tracked
+//! - **A test writes the headers** (`tests/source/header.rs`) and compares them, not the build: a build changes no tracked
 //!   file, and cbindgen is not a dependency of users who only build.
 //! - **The libraries export nothing but these functions**; `build.rs` and `scripts/stage.sh` explain how, and
 //!   `include/symbols.txt` is the list. So the SQLite and the Rust runtime inside them do not clash with those of the
@@ -50,7 +48,6 @@
 mod boundary;
 mod shared_connection;
 mod status;
-mod suspended;
 mod view;
 
 mod app;
@@ -60,7 +57,6 @@ mod buffer;
 mod bulk;
 mod callback;
 mod cancel;
-mod capsule;
 mod cluster;
 mod config;
 mod connection;
@@ -74,13 +70,11 @@ mod notice;
 mod notification;
 mod params;
 mod pending;
-pub(crate) mod pickle;
 mod pool;
 mod raw;
 mod read_ahead;
 mod row_outcomes;
 mod rows;
-mod session;
 mod sharding;
 mod sql;
 mod statement;
@@ -91,6 +85,8 @@ mod value;
 mod version;
 mod vfs;
 mod watch;
+
+pub(crate) mod bindings;
 
 #[cfg(test)]
 mod checked_allocator;

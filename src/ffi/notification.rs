@@ -6,12 +6,12 @@
 use std::ffi::c_char;
 use std::ptr::null_mut;
 
+use crate::ffi::bindings::suspended::completable;
 use crate::ffi::boundary::{Out, answer, answer_text, borrow, boundary, free, give};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::quorate_status;
-use crate::ffi::suspended::completable;
 use crate::ffi::view::text;
 use crate::value::terminated::Terminated;
 

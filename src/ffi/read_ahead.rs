@@ -10,7 +10,6 @@ use std::ptr::{null, null_mut};
 use crate::error::ErrorKind;
 use crate::ffi::boundary::{Out, answer, borrow, boundary, give};
 use crate::ffi::cancel::{bounds, quorate_cancel};
-use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
 use crate::ffi::pool::quorate_pool;
 use crate::ffi::rows::quorate_rows;
@@ -26,16 +25,6 @@ use crate::pool::capabilities::Wanted;
 pub unsafe extern "C" fn quorate_rows_outcome(rows: *const quorate_rows) -> quorate_outcome {
     answer(quorate_outcome::Unknown, || {
         Some(rows.as_ref()?.outcome().into())
-    })
-}
-
-/// Like `quorate_rows_outcome`, for the last `quorate_session_query`, which may return no handle.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_connection_rows_outcome(
-    connection: *const quorate_connection,
-) -> quorate_outcome {
-    answer(quorate_outcome::Unknown, || {
-        Some(connection.as_ref()?.enter().ok()?.rows_outcome().into())
     })
 }
 
@@ -122,14 +111,6 @@ pub unsafe extern "C" fn quorate_rows_set_aside(
 ) -> quorate_status {
     boundary(out_error, (), || {
         borrow(rows, "rows")?.set_aside(&bounds(timeout_ms, cancel)?)
-    })
-}
-
-/// Returns whether rows that were set aside use their connection for the next row. Returns false for NULL.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_rows_needs_connection(rows: *const quorate_rows) -> bool {
-    answer(false, || {
-        Some(rows.as_ref()?.enter().ok()?.needs_connection())
     })
 }
 

@@ -12,7 +12,6 @@ mod aside;
 mod kept;
 mod overflow;
 mod rows;
-pub(super) mod session;
 
 use std::cell::UnsafeCell;
 use std::marker::PhantomData;
@@ -25,11 +24,11 @@ use crate::api::pool::Pool;
 use crate::connection::Connection;
 use crate::connection::batch::BatchProgress;
 use crate::error::{Error, ErrorKind, Outcome};
+use crate::ffi::bindings::session::turn::Session;
 use crate::ffi::cancel::Bounds;
 use crate::ffi::shared_connection::aside::Rest;
 use crate::ffi::shared_connection::kept::KeptRows;
 use crate::ffi::shared_connection::rows::{Cursor, Place};
-use crate::ffi::shared_connection::session::Session;
 use crate::ffi::status::{Failure, FfiResult};
 use crate::lock::Mutex;
 use crate::net::cancel::CancelHandle;
@@ -50,10 +49,10 @@ pub(super) struct SharedConnection {
 #[derive(Default)]
 pub(super) struct State {
     /// `None` once it is closed, and for rows that have left their connection.
-    connection: Option<Connection>,
+    pub(super) connection: Option<Connection>,
     last_handle_id: HandleId,
-    rows: HandleId,
-    cursor: Cursor,
+    pub(super) rows: HandleId,
+    pub(super) cursor: Cursor,
     /// The first rows of the current result set, if they were returned together with the query.
     kept: KeptRows,
     /// What follows them, for rows that were set aside.
@@ -63,7 +62,7 @@ pub(super) struct State {
     batch: Option<(HandleId, BatchProgress)>,
     transaction: HandleId,
     savepoints: u32,
-    session: Option<Box<Session>>,
+    pub(super) session: Option<Box<Session>>,
     /// The address of the structure of the last `quorate_session_query`.
     pub(super) last_query: usize,
     /// The bounds of all calls together, if they are parts of one call.
@@ -321,7 +320,7 @@ impl State {
 
     /// Ends reading of rows and results.
     #[inline(always)]
-    fn finish_reading(&mut self) {
+    pub(super) fn finish_reading(&mut self) {
         if self.rows != 0 || self.batch.is_some() {
             self.end_reading();
         }

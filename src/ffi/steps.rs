@@ -104,8 +104,7 @@ pub struct quorate_many {
     /// Input: whether you roll the transaction back after any error. If not, the outcome of an error is also unknown if
     /// other rows are in the transaction and it can still be committed.
     pub rolls_back: bool,
-    /// Input of `quorate_session_write` for a pickle: whether each parameter set runs as an independent statement, as
-    /// in a batch. If not, an error on PostgreSQL undoes all sets of the call.
+    /// Reserved for the library's Python package. Set it to false.
     pub separately: bool,
 }
 

@@ -65,6 +65,8 @@ def declarations(header: str) -> dict[str, str]:
 def c(old: Path, new: Path) -> Found:
     before, now = (declarations((root / "include/quorate.h").read_text("utf-8")) for root in (old, new))
     missed = set((old / "include/symbols.txt").read_text("utf-8").split()) - before.keys()
+    if (private := old / "bindings/go/internal/capi/private.h").exists():
+        missed -= declarations(private.read_text("utf-8")).keys()
     assert not missed, f"the declarations of {missed} were not understood"
     return compare(before, now)
 

@@ -1,7 +1,7 @@
-//! The C header and the list of exported symbols: generated from the sources, and compared with the checked-in files.
+//! The C headers and the list of exported symbols: generated from the sources, and compared with the checked-in files.
 //! Also the rules for the sources of the exported functions that the compiler does not check.
 //!
-//! `QUORATE_UPDATE_HEADER=1 cargo test --test source header` writes both.
+//! `QUORATE_UPDATE_HEADER=1 cargo test --test source header` writes them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,10 +27,7 @@ const SOURCES: &[&str] = &[
     "read_ahead",
     "bulk",
     "raw",
-    "pickle",
-    "session",
     "arrow",
-    "capsule",
     "batch",
     "steps",
     "pending",
@@ -51,6 +48,20 @@ const SOURCES: &[&str] = &[
     "version",
 ];
 
+/// The sources of the groups of the private header.
+const PRIVATE_SOURCES: &[&str] = &[
+    "bindings/pickle",
+    "bindings/session",
+    "bindings/exception",
+    "bindings/capsule",
+    "bindings/signals",
+    "bindings/database_sql",
+    "bindings/roles",
+];
+
+/// The header of our own bindings. It lies among Go's sources, and so reaches every build of those without being installed.
+const PRIVATE_HEADER: &str = "bindings/go/internal/capi/private.h";
+
 /// Definitions that can only be written in C.
 const NUL_TERMINATED: &str = "/**\n * Pass this as the length of a NUL-terminated string, wherever a \
     function takes a string and its length.\n */\n#define QUORATE_NUL_TERMINATED SIZE_MAX\n\n\
@@ -63,9 +74,6 @@ const NUL_TERMINATED: &str = "/**\n * Pass this as the length of a NUL-terminate
     (quorate_sqlite_function)sqlite3_filename_journal, (quorate_sqlite_function)sqlite3_filename_wal, \\\n    \
     (quorate_sqlite_function)sqlite3_db_filename, (quorate_sqlite_function)sqlite3_malloc";
 
-/// The sources that have names in the header but no group.
-const MACHINERY: [&str; 2] = ["view", "session/types"];
-
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -74,17 +82,18 @@ fn source(name: &str) -> PathBuf {
     root().join(format!("src/ffi/{name}.rs"))
 }
 
-fn header() -> String {
+fn config(introduction: &str, includes: String) -> cbindgen::Config {
     let mut config = cbindgen::Config::from_file(root().join("cbindgen.toml")).unwrap();
-    config.after_includes = Some(after_includes());
-    config.header = Some(
-        fs::read_to_string(root().join("src/ffi/header.h"))
-            .unwrap()
-            .trim_end()
-            .into(),
-    );
+    let introduction = fs::read_to_string(root().join(introduction)).unwrap();
+    config.header = Some(introduction.trim_end().into());
+    config.after_includes = Some(includes);
+    config
+}
+
+/// Returns the declarations of `groups` under their headings. `machinery` is a source that has names but no group.
+fn generate(config: cbindgen::Config, machinery: &str, groups: &[&str]) -> String {
     let mut builder = cbindgen::Builder::new().with_config(config);
-    for name in MACHINERY.iter().chain(SOURCES) {
+    for name in [machinery].iter().chain(groups) {
         builder = builder.with_src(source(name));
     }
     let mut bytes = Vec::new();
@@ -98,21 +107,39 @@ fn header() -> String {
     ] {
         text = text.replace(plain, &format!("struct {plain}"));
     }
-    for name in SOURCES {
+    for name in groups {
         let source = fs::read_to_string(source(name)).unwrap();
         // The first group begins with the opening comment of the file, and each other one with a comment of this form.
         for group in source.split("\n// # ") {
             text = with_heading(&text, group);
         }
     }
+    text
+}
+
+fn private_header() -> String {
+    let mut config = config("src/ffi/bindings/header.h", "#include <quorate.h>".into());
+    config.include_guard = Some("QUORATE_PRIVATE_H".into());
+    trimmed(&generate(config, "bindings/session/types", PRIVATE_SOURCES))
+}
+
+fn header() -> String {
+    let text = generate(
+        config("src/ffi/header.h", after_includes()),
+        "view",
+        SOURCES,
+    );
     let text = with_versions(&with_options(&text));
     // The inline functions belong between the types and the functions.
     let inline = fs::read_to_string(root().join("src/ffi/inline.h")).unwrap();
     let heading = heading(&fs::read_to_string(source("value")).unwrap());
     let functions = "#ifdef __cplusplus\nextern \"C\" {";
     assert_eq!(text.matches(functions).count(), 1);
-    let text = text.replace(functions, &format!("{heading}{inline}\n{functions}"));
-    // Not every comment fits cbindgen's line width.
+    trimmed(&text.replace(functions, &format!("{heading}{inline}\n{functions}")))
+}
+
+/// Removes the spaces that cbindgen leaves at the ends of lines.
+fn trimmed(text: &str) -> String {
     text.lines()
         .map(str::trim_end)
         .collect::<Vec<_>>()
@@ -263,10 +290,12 @@ fn compare(path: &str, made: &str) {
 }
 
 #[test]
-fn the_header_and_the_symbols_are_those_of_the_sources() {
+fn the_headers_and_the_symbols_are_those_of_the_sources() {
     let header = header();
     compare("include/quorate.h", &header);
-    let symbols = functions(&header).join("\n") + "\n";
+    let private = private_header();
+    compare(PRIVATE_HEADER, &private);
+    let symbols = functions(&(header + &private)).join("\n") + "\n";
     compare("include/symbols.txt", &symbols);
 
     let exported: usize = sources()
@@ -276,8 +305,17 @@ fn the_header_and_the_symbols_are_those_of_the_sources() {
     assert_eq!(
         symbols.lines().count(),
         exported,
-        "every exported function is in the header"
+        "every exported function is in one header"
     );
+}
+
+#[test]
+fn the_public_header_names_nothing_of_the_private_one() {
+    let (public, private) = (header(), private_header());
+    let named = functions(&private)
+        .into_iter()
+        .filter(|name| public.contains(name));
+    assert_eq!(named.collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]
@@ -549,6 +587,14 @@ const NOT_AT_RANDOM: &[(&str, &str)] = &[
     (
         "quorate_sharding_key_",
         "needs tables of Picodata: instances.c",
+    ),
+    (
+        "quorate_roles_change",
+        "has no state: bindings/go/dqlite/app",
+    ),
+    (
+        "quorate_arrow_stream_new",
+        "a capsule of Python's alone frees it: bindings/python/tests",
     ),
     (
         "quorate_arrow_schema_new",

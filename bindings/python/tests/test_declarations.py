@@ -13,6 +13,8 @@ from quorate import _declarations
 
 from clusters import ROOT
 
+PRIVATE_HEADER = ROOT / "bindings/go/internal/capi/private.h"
+
 
 def test_the_declarations_match_the_header() -> None:
     script = ROOT / "bindings/python/tools/declare.py"
@@ -38,7 +40,7 @@ STRUCTURES = {
 
 
 def test_structures_have_the_layout_of_the_compiler(tmp_path: Path) -> None:
-    source = ["#include <stdio.h>", "#include <stddef.h>", '#include "quorate.h"', "int main(void) {"]
+    source = ["#include <stdio.h>", "#include <stddef.h>", f'#include "{PRIVATE_HEADER}"', "int main(void) {"]
     expected = []
     for name, structure in STRUCTURES.items():
         source.append(f'printf("{name} %zu\\n", sizeof({name}));')

@@ -31,7 +31,7 @@ const UNBOUNDED: Bounds<'_> = Bounds {
 };
 
 /// The rest of rows that have left their connection. Dropping it tells the server.
-pub(super) struct Rest {
+pub(in crate::ffi) struct Rest {
     source: Arc<SharedConnection>,
     handle_id: HandleId,
 }
@@ -130,7 +130,7 @@ impl State {
     }
 
     /// Drops what was received of rows that a cancel has ended, so that the next read fails.
-    pub(super) fn skip_to_cancel(
+    pub(in crate::ffi) fn skip_to_cancel(
         &mut self,
         columns: &Columns,
         bounds: &Bounds<'_>,
@@ -202,6 +202,11 @@ impl State {
         )
     }
 
+    /// Reports whether some of the rows wait on the server.
+    pub(in crate::ffi) fn has_rest(&self) -> bool {
+        self.rest.is_some()
+    }
+
     /// Reports whether the next row has to be received over the connection that the rows have left.
     pub(in crate::ffi) fn needs_connection(&self) -> bool {
         self.rest.is_some() && self.kept.is_finished()
@@ -209,7 +214,11 @@ impl State {
 
     /// Receives rows of the rest until it ends or they take another `max_bytes`. An error that ends them is kept for the
     /// call that reaches it.
-    pub(super) fn receive_rest(&mut self, max_bytes: usize, bounds: &Bounds<'_>) -> FfiResult<()> {
+    pub(in crate::ffi) fn receive_rest(
+        &mut self,
+        max_bytes: usize,
+        bounds: &Bounds<'_>,
+    ) -> FfiResult<()> {
         self.kept.forget_if_read();
         let limit = self.kept.size().saturating_add(max_bytes);
         while let Some(rest) = self.rest.as_ref().filter(|_| self.kept.size() < limit) {

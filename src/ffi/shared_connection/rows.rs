@@ -70,6 +70,11 @@ enum Taken {
 }
 
 impl State {
+    /// Returns the columns of the rows that are kept in memory.
+    pub(in crate::ffi) fn kept_columns(&self) -> &Columns {
+        self.kept.columns()
+    }
+
     /// Starts reading the rows of a query.
     pub(in crate::ffi) fn start_rows(&mut self) -> HandleId {
         self.rows = self.next_handle_id();
@@ -457,7 +462,7 @@ impl Inside<'_> {
     }
 
     /// Takes the rows, whose answer has ended, away from the connection. They keep the id of their handle.
-    pub(super) fn detach_rows(&mut self, rest: Option<Rest>) -> Arc<SharedConnection> {
+    pub(in crate::ffi) fn detach_rows(&mut self, rest: Option<Rest>) -> Arc<SharedConnection> {
         let state = State {
             rest,
             rows: std::mem::take(&mut self.rows),

@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "private.h"
+
 // The cancel handle of the call that this thread makes; NULL outside of calls, and in those that cannot be cancelled.
 // The dial function and the store find their context by it.
 extern _Thread_local const quorate_cancel *qg_current;

@@ -74,7 +74,7 @@ MAKERS: Makers = {
     ("uuid", "UUID.is_safe.__set__"): vars(uuid.UUID)["is_safe"].__set__,
     ("uuid", "SafeUUID"): uuid.SafeUUID,
 }
-"""What a pickle may name; see src/ffi/pickle/answer.rs."""
+"""What a pickle may name; see src/ffi/bindings/pickle/answer.rs."""
 
 
 class Decoder(pickle.Unpickler):
@@ -106,7 +106,7 @@ class Buffer:
         self._file: Any = SimpleNamespace(peek=partial(self._unread.pop, None), read=self._unread.get, readline=bytes)
 
     def load(self, is_tolerant: bool = False) -> Any:
-        """Return the items of a result; see src/ffi/pickle.rs. With `is_tolerant`, its rows are for `runs`."""
+        """Return the items of a result; see src/ffi/bindings/pickle.rs. With `is_tolerant`, its rows are for `runs`."""
         if self.memory[0] == MARSHALLED:
             return marshal.loads(self.memory)
         self._unread[None] = self.memory

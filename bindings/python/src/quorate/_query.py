@@ -29,7 +29,7 @@ _NO_VALUES = (c.Value * 1)()
 _LARGE = 1 << 14
 _MOST_LOCAL = 256
 PLAIN = frozenset((type(None), bool, int, float, str, bytes))
-"""The types that the library reads from marshal and pickle (src/ffi/pickle.rs)."""
+"""The types that the library reads from marshal and pickle (src/ffi/bindings/pickle.rs)."""
 
 
 def marshalled(operation: object, parameters: object) -> bytes | None:

@@ -1,7 +1,7 @@
 """What a connection shares with its cursors, their COPY and its pool: the turn of the threads, and the deadline of a call.
 
-The library owns the transaction and the unread rows, and makes each decision about them within one call: src/ffi/session.rs.
-So a signal handler or a finalizer may use the connection between any two steps of this code.
+The library owns the transaction and the unread rows, and makes each decision about them within one call:
+src/ffi/bindings/session.rs. So a signal handler or a finalizer may use the connection between any two steps of this code.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 //!
 //! For one row, `marshal.loads` takes a quarter of the instructions of an unpickler that restricts its classes.
 
-use crate::ffi::pickle::answer::{END_SIZE, Output};
+use crate::ffi::bindings::pickle::answer::{END_SIZE, Output};
 use crate::ffi::view::is_ascii;
 use crate::pool::driver::ExecResult;
 use crate::value::row::{Cell, Columns, Row};

@@ -1,4 +1,4 @@
-//! The state and the rules of a connection of Python's DB-API; see [`crate::ffi::session`].
+//! The state and the rules of a connection of Python's DB-API; see [`crate::ffi::bindings::session`].
 
 mod attempt;
 mod rows;
@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use crate::connection::Connection;
 use crate::error::Result;
+use crate::ffi::bindings::session::turn::rows::Open;
+pub(in crate::ffi) use crate::ffi::bindings::session::turn::rows::Unread;
+use crate::ffi::bindings::session::turn::transactions::Transaction;
+use crate::ffi::bindings::session::types::{quorate_session_state, quorate_step};
 use crate::ffi::cancel::Bounds;
-use crate::ffi::session::types::{quorate_session_state, quorate_step};
-use crate::ffi::shared_connection::session::rows::Open;
-pub(in crate::ffi) use crate::ffi::shared_connection::session::rows::Unread;
-use crate::ffi::shared_connection::session::transactions::Transaction;
 use crate::ffi::shared_connection::{Inside, State};
 use crate::ffi::status::{Failure, FfiResult};
 use crate::net::cancel::CancelHandle;
@@ -26,7 +26,7 @@ const SOON: Duration = Duration::from_millis(10);
 const CLEAN_UP: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct Session {
+pub(in crate::ffi) struct Session {
     transaction: Transaction,
     /// How many transactions calls have begun.
     begun: u64,
@@ -47,7 +47,7 @@ pub(super) struct Session {
 
 impl Session {
     /// Makes dqlite enforce foreign keys again, as on a new connection, for the next user of this one.
-    pub(super) fn end(&self, connection: &mut Connection) {
+    pub(in crate::ffi) fn end(&self, connection: &mut Connection) {
         if self.transaction.is_own() || self.has_set_foreign_keys {
             connection.roll_back();
         }
@@ -82,7 +82,7 @@ impl<'a> Inside<'a> {
         let deadline = (bounds.deadline).unwrap_or_else(|| connection.default_deadline());
         let mut session = self.session.take().unwrap_or_default();
         let mut turn = Turn {
-            is_dqlite: !self.shared.pool.config().dialect().is_postgres(),
+            is_dqlite: !self.shared().pool.config().dialect().is_postgres(),
             inside: self,
             session: &mut session,
             cancel: bounds.cancel,

@@ -2,10 +2,10 @@
 
 use crate::connection::Connection;
 use crate::error::{Error, ErrorField, ErrorKind, Outcome, Result};
-use crate::ffi::session::types::quorate_begin;
-use crate::ffi::shared_connection::session::Turn;
-use crate::ffi::shared_connection::session::rows::Started;
-use crate::ffi::shared_connection::session::transactions::not_applied;
+use crate::ffi::bindings::session::turn::Turn;
+use crate::ffi::bindings::session::turn::rows::Started;
+use crate::ffi::bindings::session::turn::transactions::not_applied;
+use crate::ffi::bindings::session::types::quorate_begin;
 use crate::sql::{self, TransactionMode};
 use crate::value::params::ParamsRef;
 
@@ -43,12 +43,12 @@ struct Kind {
 
 impl Turn<'_, '_> {
     fn kind_of(&mut self, text: &str) -> Result<Kind> {
-        self.inside.shared.pool.check_process()?;
+        self.inside.shared().pool.check_process()?;
         let facts = self.connection().facts_of(text);
         let changes_rows = facts.verb.is_dml();
         let command = match changes_rows || facts.is_select() {
             true => String::new(),
-            false => sql::command(text, self.inside.shared.pool.config().dialect()),
+            false => sql::command(text, self.inside.shared().pool.config().dialect()),
         };
         Ok(Kind {
             only_reads: !changes_rows && (facts.has_rows() || WRITE_NOTHING.contains(&&*command)),

@@ -31,15 +31,15 @@
 
 use std::ffi::c_char;
 
+use crate::ffi::bindings::pickle::answer::Pickle;
+use crate::ffi::bindings::pickle::answer::postgres::are_usual;
+use crate::ffi::bindings::pickle::marshal::with_statement;
+use crate::ffi::bindings::pickle::plain::Plain;
+use crate::ffi::bindings::pickle::sets::Sets;
 use crate::ffi::boundary::{Out, borrow, boundary};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
-use crate::ffi::pickle::answer::Pickle;
-use crate::ffi::pickle::answer::postgres::are_usual;
-use crate::ffi::pickle::marshal::with_statement;
-use crate::ffi::pickle::plain::Plain;
-use crate::ffi::pickle::sets::Sets;
 use crate::ffi::rows::quorate_rows;
 use crate::ffi::shared_connection::{HandleId, Inside};
 use crate::ffi::status::{Failure, FfiResult, quorate_status};

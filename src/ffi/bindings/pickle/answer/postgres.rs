@@ -4,8 +4,8 @@ use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, NaiveTime, Timelike};
 use postgres_types::{Kind, Type};
 
 use crate::error::Result;
-use crate::ffi::pickle::answer::real::as_printed;
-use crate::ffi::pickle::answer::{
+use crate::ffi::bindings::pickle::answer::real::as_printed;
+use crate::ffi::bindings::pickle::answer::{
     APPENDS, BINGET, BINPUT, BYTES, Class, EMPTY_LIST, EMPTY_TUPLE, FALSE, LONG1, MARK, NAMES,
     NONE, POP, Pickle, REDUCE, TEXT, TRUE, TUPLE, TUPLE1, TUPLE2, TUPLE3,
 };
@@ -90,7 +90,7 @@ impl Reading {
 
 /// Reports whether the cells of these columns say all about their values.
 #[inline]
-pub(in crate::ffi::pickle) fn are_usual(columns: &Columns) -> bool {
+pub(in crate::ffi::bindings::pickle) fn are_usual(columns: &Columns) -> bool {
     columns.session_zone().is_none()
         || (0..columns.len()).all(|index| Reading::of(columns, index) == Reading::Usual)
 }

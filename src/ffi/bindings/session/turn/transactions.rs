@@ -2,8 +2,8 @@
 
 use crate::connection::transaction;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::ffi::session::types::quorate_begin;
-use crate::ffi::shared_connection::session::Turn;
+use crate::ffi::bindings::session::turn::Turn;
+use crate::ffi::bindings::session::types::quorate_begin;
 use crate::sql::TransactionMode;
 
 /// What is known of the open transaction.

@@ -1,8 +1,14 @@
+//! Exceptions for Python
+//!
 //! An error as an exception of Python's DB-API (PEP 249).
+
+use std::ptr::null_mut;
 
 use serde_json::{Value, json};
 
 use crate::error::ErrorField;
+use crate::ffi::boundary::answer;
+use crate::ffi::buffer::quorate_buffer;
 use crate::ffi::error::quorate_error;
 use crate::ffi::row_outcomes::quorate_row_outcome;
 use crate::ffi::status::{quorate_outcome, quorate_status};
@@ -26,8 +32,19 @@ const REPLACEMENTS: [(&str, &str); 6] = [
     ("insert rows with a batch", "insert rows with executemany"),
 ];
 
-pub(super) fn describe(whole: &quorate_error) -> Value {
-    let error = &whole.error;
+/// Returns all of an error as a JSON object, for Python: `class` is its class in PEP 249, `text` its text in Python's words, and
+/// the others are the attributes of the package's exceptions. Free the buffer. Returns NULL for NULL.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_error_for_python(
+    error: *const quorate_error,
+) -> *mut quorate_buffer {
+    answer(null_mut(), || {
+        Some(quorate_buffer::give(&describe(error.as_ref()?).to_string()))
+    })
+}
+
+fn describe(whole: &quorate_error) -> Value {
+    let error = whole.error();
     // The message of an error with a code comes from the server, and stays as it is.
     let is_own = error.code().is_none() && error.sqlstate().is_none();
     let words = |text: &str| {
@@ -110,12 +127,12 @@ fn class_of_sqlstate(sqlstate: &str) -> &'static str {
 
 fn class(whole: &quorate_error) -> &'static str {
     use quorate_status::*;
-    let field = |field| whole.error.field(field);
+    let field = |field| whole.error().field(field);
     // Picodata uses this code for nearly everything, and names no routine.
     let says_nothing = |code: &&str| *code == "XX000" && field(ErrorField::Routine).is_none();
-    let sqlstate = whole.error.sqlstate().filter(|code| !says_nothing(code));
+    let sqlstate = whole.error().sqlstate().filter(|code| !says_nothing(code));
     let is_fatal = field(ErrorField::Severity) == Some("FATAL");
-    match (whole.status, sqlstate, whole.error.code()) {
+    match (whole.status, sqlstate, whole.error().code()) {
         // A login that is refused, as for an unknown database. Class 25 has the timeouts of a transaction.
         (Database, Some(code), _) if is_fatal && !code.starts_with("25") => "OperationalError",
         (
@@ -134,7 +151,7 @@ fn class(whole: &quorate_error) -> &'static str {
         (Database, ..) => "DatabaseError",
         (Config | Misuse, ..) => "ProgrammingError",
         (Conversion | NoRows, ..) => "DataError",
-        (Closed, ..) if whole.error.is_of_lost_session() => "OperationalError",
+        (Closed, ..) if whole.error().is_of_lost_session() => "OperationalError",
         (Closed | Forked, ..) => "InterfaceError",
         (Constraint, ..) => "IntegrityError",
         (Unsupported, ..) => "NotSupportedError",

@@ -4,11 +4,11 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use crate::error::{Error, ErrorKind, Outcome, Result};
+use crate::ffi::bindings::session::turn::Turn;
+use crate::ffi::bindings::suspended::is_awaited;
 use crate::ffi::cancel::Bounds;
-use crate::ffi::shared_connection::session::Turn;
 use crate::ffi::shared_connection::{HandleId, Inside, SharedConnection, State};
 use crate::ffi::status::{Failure, FfiResult};
-use crate::ffi::suspended::is_awaited;
 use crate::net::cancel::CancelHandle;
 use crate::net::deadline::Deadline;
 use crate::sql::selects_from_target;
@@ -116,7 +116,7 @@ impl<'a> Turn<'_, 'a> {
         is_stream: bool,
     ) -> FfiResult<Arc<Unread>> {
         let unread = Arc::new(Unread {
-            columns: self.inside.kept.columns().clone(),
+            columns: self.inside.kept_columns().clone(),
             outcome: self.inside.rows_outcome(),
             aside: OnceLock::new(),
             counts: OnceLock::new(),
@@ -223,7 +223,7 @@ impl<'a> Turn<'_, 'a> {
             -1
         };
         (unread.counts).get_or_init(|| (total, self.connection().written().last_insert_id));
-        if aside.rest.is_some() {
+        if aside.has_rest() {
             self.session
                 .parked
                 .retain(|(one, _)| one.strong_count() > 0);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, NaiveDateTime, Timelike};
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::ffi::pickle::answer::postgres::Reading;
+use crate::ffi::bindings::pickle::answer::postgres::Reading;
 use crate::ffi::status::{Failure, FfiResult};
 use crate::ffi::value::{quorate_type, value_or_bytes};
 use crate::ffi::view::is_ascii;

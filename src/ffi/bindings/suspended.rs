@@ -53,7 +53,7 @@ thread_local! {
 /// # Safety
 ///
 /// As for [`boundary`]. `cancel` is NULL or a valid handle.
-pub(super) unsafe fn completable<O: Outputs + 'static>(
+pub(in crate::ffi) unsafe fn completable<O: Outputs + 'static>(
     cancel: *const quorate_cancel,
     out_error: *mut *mut quorate_error,
     outputs: O,
@@ -158,7 +158,7 @@ fn pause(reason: impl FnOnce() -> Pause) -> bool {
 }
 
 /// Has a handle asked on the thread's own stack. Returns false if this is that stack.
-pub(super) fn pause_to_ask(handle: &CancelHandle, is_requested: bool) -> bool {
+pub(in crate::ffi) fn pause_to_ask(handle: &CancelHandle, is_requested: bool) -> bool {
     pause(|| Pause::Ask(handle.clone(), is_requested))
 }
 

@@ -5,8 +5,8 @@
 use crate::connection::Connection;
 use crate::connection::resting::OWN_COUNTERS;
 use crate::error::{Error, ErrorKind, Outcome, Result};
-use crate::ffi::shared_connection::session::Turn;
-use crate::ffi::shared_connection::session::statement::is_of_statement;
+use crate::ffi::bindings::session::turn::Turn;
+use crate::ffi::bindings::session::turn::statement::is_of_statement;
 
 /// What a rollback does not restore: `last_insert_rowid()` and `total_changes()`.
 type Counters = (i64, i64);

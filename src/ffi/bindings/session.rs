@@ -5,7 +5,8 @@
 //! finalizer may use the connection between any two, and after `quorate_cancel_complete` also during one. Do not mix them with
 //! `quorate_connection_begin`.
 
-pub(super) mod types;
+pub(in crate::ffi) mod turn;
+mod types;
 
 use std::ffi::c_char;
 use std::ptr::{null, null_mut};
@@ -14,18 +15,18 @@ use std::sync::Arc;
 use crate::connection::Connection;
 use crate::error::{Error, ErrorKind};
 use crate::ffi::batch::quorate_batch;
+use crate::ffi::bindings::pickle::answer::Pickle;
+use crate::ffi::bindings::pickle::sets::Sets;
+use crate::ffi::bindings::pickle::{quorate_pickled_query, whole, with_query, write_first_rows};
+use crate::ffi::bindings::session::turn::Unread;
+use crate::ffi::bindings::session::types::{quorate_session_state, quorate_step};
+use crate::ffi::bindings::suspended::completable;
 use crate::ffi::boundary::{Out, answer, borrow, boundary, free, give};
 use crate::ffi::cancel::{bounds, quorate_cancel};
 use crate::ffi::connection::quorate_connection;
 use crate::ffi::error::quorate_error;
-use crate::ffi::pickle::answer::Pickle;
-use crate::ffi::pickle::sets::Sets;
-use crate::ffi::pickle::{quorate_pickled_query, whole, with_query, write_first_rows};
-use crate::ffi::session::types::{quorate_session_state, quorate_step};
-use crate::ffi::shared_connection::session::Unread;
 use crate::ffi::status::{Failure, FfiResult, quorate_outcome, quorate_status};
 use crate::ffi::steps::quorate_many;
-use crate::ffi::suspended::completable;
 use crate::ffi::view::{put, slice, slice_mut, text};
 use crate::pool::driver::ExecResult;
 use crate::value::row::Columns;
@@ -198,6 +199,9 @@ pub unsafe extern "C" fn quorate_session_query_local(
 /// Runs `sql` with many sets of parameters: as `quorate_connection_exec_many` does. If `batch` is NULL, `sets` is the pickle
 /// of a list of tuples, whose values are None, bool, int, float, str or bytes. `begin` is a `quorate_begin`. `batch` and `cancel`
 /// may be NULL.
+///
+/// With `many->separately`, each set of a pickle runs as an independent statement, as in a batch. Otherwise an error on
+/// PostgreSQL undoes all sets of the call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_session_write(
     connection: *const quorate_connection,
@@ -280,6 +284,16 @@ pub unsafe extern "C" fn quorate_cursor_close(
         inside.turn(&bounds(timeout_ms, cancel)?, |turn| {
             Ok(turn.discard(unread)?)
         })
+    })
+}
+
+/// Like `quorate_rows_outcome`, for the last `quorate_session_query`, which may return no handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_connection_rows_outcome(
+    connection: *const quorate_connection,
+) -> quorate_outcome {
+    answer(quorate_outcome::Unknown, || {
+        Some(connection.as_ref()?.enter().ok()?.rows_outcome().into())
     })
 }
 

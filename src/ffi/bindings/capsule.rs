@@ -11,8 +11,8 @@ use crate::ffi::boundary::{Out, answer, boundary, free, give};
 use crate::ffi::error::quorate_error;
 use crate::ffi::status::quorate_status;
 
-/// Allocates an empty stream, in the released state, for `quorate_rows_export_arrow` to fill. Free it with
-/// `quorate_arrow_stream_free`, or put it into a capsule, which then frees it.
+/// Allocates an empty stream, in the released state, for `quorate_rows_export_arrow` to fill. The capsule that it is
+/// put into frees it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_arrow_stream_new(
     out_stream: *mut *mut ArrowArrayStream,
@@ -20,15 +20,6 @@ pub unsafe extern "C" fn quorate_arrow_stream_new(
 ) -> quorate_status {
     boundary(out_error, Out(out_stream, "out_stream"), || {
         Ok(give(ArrowArrayStream::default()))
-    })
-}
-
-/// Frees a stream made by `quorate_arrow_stream_new`, and releases it if that has not been done. NULL is allowed.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_arrow_stream_free(stream: *mut ArrowArrayStream) {
-    answer((), || {
-        free_stream(stream);
-        Some(())
     })
 }
 
@@ -128,7 +119,7 @@ mod tests {
         unsafe {
             let status = quorate_arrow_stream_new(&raw mut stream, null_mut());
             assert_eq!(status, quorate_status::Ok);
-            quorate_arrow_stream_free(stream);
+            free_stream(stream);
         }
     }
 }
