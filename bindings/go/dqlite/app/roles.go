@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/quorate/quorate/bindings/go/dqlite/client"
+	"github.com/quorate/quorate/bindings/go/internal/capi"
 )
 
 // MinVoters is the minimum size of a cluster with several voters: two voters are no safer than one, because the cluster
@@ -21,7 +22,7 @@ type RolesConfig struct {
 }
 
 // RolesChanges determines which nodes of a cluster should change their roles. An App does that automatically; this type
-// is for programs that run nodes without one. The rules are the same.
+// is for programs that run nodes without one. Assume, Handover and Adjust ask the library for the rules of an App.
 type RolesChanges struct {
 	Config RolesConfig
 	// State has the metadata of each node of the cluster, or nil for a node that does not reply.
@@ -30,85 +31,28 @@ type RolesChanges struct {
 
 // Assume returns the role that the node id should take after it has started, or -1 if it should keep its own.
 func (c *RolesChanges) Assume(id uint64) client.NodeRole {
-	own := c.Get(id)
-	switch {
-	case own == nil, len(c.State) < MinVoters, own.Role != client.Spare:
-		return noRole
-	case len(c.online(client.Voter)) < c.Config.Voters:
-		return client.Voter
-	case len(c.online(client.StandBy)) < c.Config.StandBys:
-		return client.StandBy
-	}
-	return noRole
+	role, _ := c.change(capi.OnStart, id)
+	return role
 }
 
 // Handover returns the role of the node id, which is about to stop, and the candidates to take it over, best first. The
 // role is -1 if there is none.
 func (c *RolesChanges) Handover(id uint64) (client.NodeRole, []client.NodeInfo) {
-	own := c.Get(id)
-	if own == nil || own.Role == client.Spare {
-		return noRole, nil
-	}
-	candidates := c.online(client.Spare)
-	if own.Role == client.Voter {
-		candidates = append(c.online(client.StandBy), candidates...)
-	}
-	return change(own.Role, c.byPreference(candidates, c.FailureDomains(without(c.online(own.Role), id))))
+	return c.change(capi.OnHandover, id)
 }
 
 // Adjust returns the next role change that the leader should make: a role, and the candidates for it, best first.
 // leader is the leader's id. The role is -1 if no change is needed.
 func (c *RolesChanges) Adjust(leader uint64) (client.NodeRole, []client.NodeInfo) {
-	voters, standbys, spares := c.online(client.Voter), c.online(client.StandBy), c.online(client.Spare)
-	lostVoters, lostStandbys := c.offline(client.Voter), c.offline(client.StandBy)
-	if len(c.State) < MinVoters {
-		return change(client.Spare, without(append(voters, lostVoters...), leader))
-	}
-	covered := c.FailureDomains(voters)
-	idle := append(append([]client.NodeInfo(nil), standbys...), spares...)
-
-	// A domain has no voter, while another one has several. Add a voter there; the next change removes one elsewhere.
-	if len(covered) < len(voters) {
-		var elsewhere []client.NodeInfo
-		for _, node := range idle {
-			if !covered[c.State[node].FailureDomain] {
-				elsewhere = append(elsewhere, node)
-			}
-		}
-		if len(elsewhere) > 0 {
-			return change(client.Voter, c.byPreference(elsewhere, covered))
-		}
-	}
-	switch {
-	case len(voters) < c.Config.Voters:
-		return change(client.Voter, c.byPreference(idle, covered))
-	case len(voters) > c.Config.Voters:
-		return change(client.Spare, c.SortVoterCandidatesToDemote(without(voters, leader)))
-	case len(lostVoters) > 0:
-		return change(client.Spare, lostVoters)
-	case len(standbys) < c.Config.StandBys:
-		return change(client.StandBy, c.byPreference(spares, c.FailureDomains(standbys)))
-	case len(standbys) > c.Config.StandBys:
-		return change(client.Spare, without(standbys, leader))
-	}
-	return change(client.Spare, lostStandbys)
+	return c.change(capi.OnAdjustment, leader)
 }
 
-func change(role client.NodeRole, candidates []client.NodeInfo) (client.NodeRole, []client.NodeInfo) {
+func (c *RolesChanges) change(occasion capi.Occasion, id uint64) (client.NodeRole, []client.NodeInfo) {
+	role, candidates := capi.RoleChange(c.State, c.Config.Voters, c.Config.StandBys, occasion, id)
 	if len(candidates) == 0 {
 		return noRole, nil
 	}
 	return role, candidates
-}
-
-func without(nodes []client.NodeInfo, id uint64) []client.NodeInfo {
-	var others []client.NodeInfo
-	for _, node := range nodes {
-		if node.ID != id {
-			others = append(others, node)
-		}
-	}
-	return others
 }
 
 // Size returns the number of nodes.
@@ -126,11 +70,6 @@ func (c *RolesChanges) Get(id uint64) *client.NodeInfo {
 
 // Metadata returns the metadata of a node, or nil if it is offline or unknown.
 func (c *RolesChanges) Metadata(node client.NodeInfo) *client.NodeMetadata { return c.State[node] }
-
-func (c *RolesChanges) online(role client.NodeRole) []client.NodeInfo { return c.List(role, true, nil) }
-func (c *RolesChanges) offline(role client.NodeRole) []client.NodeInfo {
-	return c.List(role, false, nil)
-}
 
 // List returns the nodes that have the given role and online state, sorted by id. Unless domains is nil, it returns only
 // those that are known to be in one of these failure domains.
@@ -198,11 +137,6 @@ func (c *RolesChanges) SortCandidates(candidates []client.NodeInfo, domains map[
 		}
 		return c.metadata(candidates[i]).Weight < c.metadata(candidates[j]).Weight
 	})
-}
-
-func (c *RolesChanges) byPreference(nodes []client.NodeInfo, covered map[uint64]bool) []client.NodeInfo {
-	c.SortCandidates(nodes, covered)
-	return nodes
 }
 
 // SortVoterCandidatesToDemote returns a sorted copy of candidates: first those in the failure domain with the most
