@@ -2185,12 +2185,8 @@ quorate_status quorate_config_new(const char *url,
  * - `network_latency`: the one-way latency to the other nodes, 1ms to 1h; a follower that hears nothing for 15 to 30 times as long starts an election. Without it, that is 3 to 6 s
  * - `fast_election`: whether a follower starts an election as soon as the leader accepts no connections or hangs. Without it: on in a directory that quorate has set up, unless `network_latency` is given
  * - `snapshot_params`: the snapshot threshold, which is the number of log entries between two snapshots, and the number of trailing entries kept after one, as in `1024,8192`. Without it, the log follows the size of the data
- * - `dynamic_trailing`: whether libdqlite keeps fewer entries in memory if they are larger than the snapshot, in place of the driver's own limit
- * - `snapshot_compression`: whether the snapshots of `storage=memory` are compressed, as they are without it
- * - `block_size`: the size of the blocks in which the log is written: a power of two from 512 to 262144
  * - `auto_recovery`: whether the node starts with what is left of a corrupt log; by default only if that loses nothing, or its cluster has other voters
  * - `pool_threads`: the number of threads for SQLite's work; 4 without it
- * - `node_busy_timeout`: how long a write waits in the node for another connection's lock; the node's option `busy_timeout`
  * - `stop_timeout`: how long the node may take to stop; 10s without it
  * - `initial_cluster`: in place of `join`, all nodes that [start a cluster together](cluster.md#the-same-command-on-every-node), separated by commas; it needs `address`
  * - `voters`, `standbys`: how many of each the cluster should have; 3 without them
