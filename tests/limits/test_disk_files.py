@@ -153,7 +153,7 @@ def test_a_node_whose_files_are_deleted_acknowledges_nothing(tmp_path, count):
         shutil.rmtree(nodes.folder(wiped))
         cli("sql", nodes.url(), "--timeout", "3s", "INSERT INTO t VALUES (1)", status=1)
         assert nodes.running(wiped).wait(PATIENCE) == 1
-        assert "its files were deleted" in nodes.running(wiped).output()
+        assert "dqlite-lock was deleted" in nodes.running(wiped).output()
 
 
 @pytest.mark.parametrize("deletion", ["DELETE FROM secret", "DELETE FROM secret WHERE n > 0", "DROP TABLE secret"])

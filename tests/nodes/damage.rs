@@ -246,8 +246,18 @@ fn a_backup_that_is_copied_over_its_directory_is_refused() {
     let directory = write(&backup);
     assert_eq!(rows(directory.path()).unwrap(), ROWS);
     let mixed: Files = read(directory.path()).into_iter().chain(backup).collect();
-    let error = rows(write(&mixed).path()).unwrap_err().to_string();
-    assert!(error.contains("several copies"), "{error}");
+    let mixed = write(&mixed);
+    let path = mixed.path();
+    for refused in [
+        rows(path).map(drop),
+        inspect(path).map(drop),
+        salvage(path).map(drop),
+        quorate::dqlite::node::recover(path, None).map(drop),
+        quorate::dqlite::node::copy::databases(path, |_| None, drop).map(drop),
+    ] {
+        let error = refused.unwrap_err().to_string();
+        assert!(error.contains("several copies"), "{error}");
+    }
 }
 
 #[test]

@@ -113,8 +113,9 @@ bool is_from_fault(struct faults before, const struct answer *answer)
 	if (IN(answer->code, SQLITE_IOERR_NOT_LEADER, SQLITE_IOERR_LEADERSHIP_LOST, SQLITE_INTERRUPT)) {
 		return has_lost_leader;
 	}
+	bool is_known = strcmp(answer->message, EXEC_FAILED) == 0 || strncmp(answer->message, NOT_LOGGED, strlen(NOT_LOGGED)) == 0;
 	return (has_lost_leader || faults.of_log > before.of_log) &&
-	       (IN(answer->code, CLOSED, CONNECT_AGAIN) || (answer->code == SQLITE_IOERR && strcmp(answer->message, EXEC_FAILED) == 0));
+	       (IN(answer->code, CLOSED, CONNECT_AGAIN) || (answer->code == SQLITE_IOERR && is_known));
 }
 
 static void require_cause(bool has_cause, const struct answer *answer)

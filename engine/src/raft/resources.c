@@ -155,7 +155,7 @@ static int check_files(struct raft_io *io)
 	if (io->raft == NULL || io->raft->patches == NULL || fstat(io->raft->patches->node->lock_fd, &lock) != 0 || lock.st_nlink > 0) {
 		return 0;
 	}
-	snprintf(io->errmsg, sizeof io->errmsg, "its files were deleted");
+	snprintf(io->errmsg, sizeof io->errmsg, "its file dqlite-lock was deleted");
 	return RAFT_IOERR;
 }
 

@@ -63,10 +63,9 @@ void quorate_fail_lost_commit(struct client *client, int status, bool is_propose
 {
 	bool is_unknown = is_proposed || client->request.earlier == SOME_COMMITTED;
 	if (!IN(status, RAFT_NOTLEADER, RAFT_LEADERSHIPLOST)) {
-		/* src/dqlite/outcome.rs knows how this text begins. */
 		char text[sizeof client->request.error.message];
-		snprintf(text, sizeof text, "the node could not add a commit to its log%s: %s",
-			 is_unknown ? "" : ", so this statement was not applied", raft_strerror(status));
+		snprintf(text, sizeof text, NOT_LOGGED "%s: %s", is_unknown ? "" : ", so this statement was not applied",
+			 raft_strerror(status));
 		quorate_fail(client, VERDICT, is_unknown ? SQLITE_IOERR : CONNECT_AGAIN, text);
 	} else if (is_unknown) {
 		quorate_fail(client, VERDICT, SQLITE_IOERR_LEADERSHIP_LOST, "leadership lost");

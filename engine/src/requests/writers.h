@@ -46,6 +46,8 @@ static inline bool quorate_has_mutex(const struct writers *writers)
 
 /* dqlite's message for SQLITE_IOERR. Drivers know it for an unknown outcome, after which they connect anew. */
 #define EXEC_FAILED "leader exec failed"
+/* How ours begins if the cause is known. src/dqlite/outcome.rs has it too. */
+#define NOT_LOGGED "the node could not add a commit to its log"
 
 /* What this node has done as a leader. */
 struct commit_totals {

@@ -135,7 +135,7 @@ static void begin_part(struct sender *sender, struct slot *slot)
 	bool is_early = quorate_is_settling_late(patches);
 	/* Unlike LARGE_COMMIT, this demand counts addresses. */
 	bool fits = !is_early && quorate_claim(&slot->claim, MORE_DATA, COPIES_OF_PART * LARGE_WORK);
-	sender->waits_since = fits || is_early ? 0 : sender->waits_since == 0 ? quorate_now() : sender->waits_since;
+	sender->waits_since = fits ? 0 : is_early || sender->waits_since != 0 ? sender->waits_since : quorate_now();
 	sender->slot = fits ? slot : NULL;
 	sender->is_reading = true;
 	sender->chore = (struct chore){ .run = read_part, .done = on_read };

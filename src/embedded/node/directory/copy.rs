@@ -10,6 +10,7 @@ use crate::dqlite::copies::image::Images;
 use crate::dqlite::copies::parts::Change;
 use crate::embedded::node::directory::files::{is_written_by_node, names, unreadable};
 use crate::embedded::node::directory::holder;
+use crate::embedded::node::directory::last_start::LastStart;
 use crate::embedded::node::directory::marks::{Mark, Marks};
 use crate::embedded::node::directory::{identity, salvage};
 use crate::embedded::node::storage::format::Metadata;
@@ -103,6 +104,7 @@ pub fn databases(
     progress: impl FnMut(u64),
 ) -> Result<Copied> {
     identity::check_directory(directory)?;
+    LastStart::find(directory)?;
     let before = stamps(directory)?;
     let copied = copy(directory, path_of, progress);
     if stamps(directory)? != before {

@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorKind, Result};
 /// A random number follows.
 const NAME: &str = "quorate-start-";
 
-/// The file of the last start, in a directory that the caller has locked.
+/// The file of the last start.
 pub(crate) struct LastStart<'a> {
     directory: &'a Path,
     file: Option<PathBuf>,
@@ -44,6 +44,7 @@ impl LastStart<'_> {
         Ok(LastStart { directory, file })
     }
 
+    /// The caller has had the lock of the directory since it found this.
     pub(crate) fn renew(self) -> Result<()> {
         let next = self.directory.join(format!("{NAME}{:08x}", rand_suffix()));
         let renewed = match self.file {

@@ -8,6 +8,7 @@ use crate::embedded::node::consensus::behind::BEHIND;
 use crate::embedded::node::consensus::history;
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::identity::{self, BOOTSTRAP_ID};
+use crate::embedded::node::directory::last_start::LastStart;
 use crate::embedded::node::directory::salvage::{self, Inspection, LastEntry};
 use crate::embedded::node::directory::{files, unjoined};
 use crate::embedded::node::engine::calls;
@@ -184,6 +185,7 @@ fn existing(directory: &Path) -> Result<Directory> {
     }
     let directory = Directory::take_over(&Directory::make(directory)?)?;
     files::check(directory.path())?;
+    LastStart::find(directory.path())?;
     Ok(directory)
 }
 

@@ -6,6 +6,7 @@ use crate::embedded::node::consensus::behind::{BEHIND, Behind};
 use crate::embedded::node::consensus::{election, history};
 use crate::embedded::node::directory::Directory;
 use crate::embedded::node::directory::identity;
+use crate::embedded::node::directory::last_start::LastStart;
 use crate::embedded::node::storage::repair;
 use crate::embedded::node::storage::survey::{Damage, Survey, voters};
 use crate::embedded::node::storage::terms::{self, Beginning, History};
@@ -85,6 +86,7 @@ impl Inspection {
 pub fn inspect(directory: impl AsRef<Path>) -> Result<Inspection> {
     let directory = &super::stand_in::directory_of(directory)?;
     identity::check_directory(directory)?;
+    LastStart::find(directory)?;
     Inspection::new(directory, &Survey::of(directory)?)
 }
 
@@ -103,6 +105,7 @@ pub fn salvage(directory: impl AsRef<Path>) -> Result<Option<PathBuf>> {
     identity::check_directory(directory.as_ref())?;
     let directory = Directory::take_over(directory.as_ref())?;
     let path = directory.path();
+    LastStart::find(path)?;
     let survey = Survey::of(path)?;
     let records = identity::damaged_records(path, &survey.newest_members);
     if survey.damage.is_empty() && records.is_empty() {

@@ -221,8 +221,12 @@ fn rival(file: &Path, recorded: &Path, directory: &Path) -> Option<PathBuf> {
         .flatten();
     // What cannot be read cannot be opened as a database either.
     let entries = folders.flat_map(fs::read_dir).flatten().flatten();
+    // A copy has the same size. Closing any other file would end the process's locks on it.
+    let size = |path: &Path| fs::metadata(path).map(|file| file.len()).ok();
     let is_rival = |other: &PathBuf| {
-        !are_one(other, file) && matches!(note_for(other, directory), Ok(Some(_)))
+        size(other) == size(file)
+            && !are_one(other, file)
+            && matches!(note_for(other, directory), Ok(Some(_)))
     };
     entries.map(|entry| entry.path()).find(is_rival)
 }

@@ -294,8 +294,8 @@ fn stop_after_failure(node: Arc<Running>, directory: &Path, cause: &str) {
         cause if cause.contains("open files") => {
             "raise its limit of open files (ulimit -n)".to_owned()
         }
-        cause if cause.contains("were deleted") => {
-            "restore a backup, unless the node can join its cluster anew".to_owned()
+        cause if cause.contains("was deleted") => {
+            "if its log is gone too, let it join its cluster anew, or restore a backup".to_owned()
         }
         cause if cause.contains("memory") => "give it more memory".to_owned(),
         _ => format!(
