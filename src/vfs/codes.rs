@@ -16,7 +16,6 @@ pub(super) const FULL: c_int = 13;
 pub(super) const CANNOT_OPEN: c_int = 14;
 const NOT_AUTHORIZED: c_int = 23;
 pub(super) const SHORT_READ: c_int = IO_ERROR | 2 << 8;
-/// Unlike [`BUSY`], this makes SQLite roll back a commit that has failed.
 pub(super) const OLD_SNAPSHOT: c_int = BUSY | 2 << 8;
 
 /// Returns the error of a transaction that cannot go on, and has applied nothing.

@@ -9,7 +9,8 @@ use ring::rand::{SystemRandom, generate};
 use crate::error::{Error, ErrorKind, Result};
 use crate::net::replica::{PAGE_SIZE, Page};
 use crate::vfs::codes::{
-    has_failed, invites_retry, keeps_lock, lost_snapshot, other_format, partly_committed,
+    BUSY, OLD_SNAPSHOT, code_of, has_failed, invites_retry, keeps_lock, lost_snapshot,
+    other_format, partly_committed,
 };
 use crate::vfs::database::Database;
 use crate::vfs::overlay::Overlay;
@@ -45,6 +46,8 @@ enum Phase {
     Ended,
     /// Each write and sync fails until the lock ends. So nothing is committed, and a rollback that writes makes SQLite drop its cache.
     Failed,
+    /// As `Failed`, after a commit that has left SQLite's transaction open. Its pages are gone, so each read fails too.
+    Refused,
 }
 
 /// What has happened on this thread since SQLite was refused a lock that is kept for it.
@@ -216,9 +219,10 @@ impl File {
                 .snapshot
                 .as_ref()
                 .map_or(0, |snapshot| snapshot.pages);
-            if std::mem::replace(&mut self.phase, Phase::Writes) == Phase::Failed {
+            if self.has_failed() {
                 self.forget_shown();
             }
+            self.phase = Phase::Writes;
             released = self.database.unlock();
         }
         if self.level > Level::None && level == Level::None {
@@ -231,18 +235,21 @@ impl File {
 
     /// After most codes, SQLite would keep the half of a statement that it has run, and commit that.
     pub(super) fn note_failure(&mut self) {
-        if self.level == Level::Reserved {
+        if self.level == Level::Reserved && !self.has_failed() {
             self.phase = Phase::Failed;
         }
     }
 
     /// Reports whether SQLite has had the cause of each further error of this transaction.
     pub(super) fn has_failed(&self) -> bool {
-        self.phase == Phase::Failed
+        matches!(self.phase, Phase::Failed | Phase::Refused)
     }
 
     /// Reports whether the file has those bytes, which are zeros otherwise. Without a lock, it is empty.
     pub(super) fn read(&mut self, offset: u64, bytes: &mut [u8]) -> Result<bool> {
+        if self.phase == Phase::Refused {
+            return Err(has_failed());
+        }
         let (index, start) = (
             offset / PAGE_SIZE as u64,
             (offset % PAGE_SIZE as u64) as usize,
@@ -306,7 +313,7 @@ impl File {
         match self.phase {
             Phase::Writes => {}
             Phase::Ended => return Err(keeps_lock()),
-            Phase::Failed => return Err(has_failed()),
+            Phase::Failed | Phase::Refused => return Err(has_failed()),
             // SQLite rolls back, since another database of the transaction has failed.
             Phase::Committed => {
                 (self.database.snapshot.iter_mut()).for_each(|snapshot| snapshot.is_lost = true);
@@ -349,6 +356,11 @@ impl File {
             true => self.commit().map_err(|error| {
                 match HAS_COMMITTED.get() || (self.is_attached && invites_retry(&error)) {
                     true => partly_committed(error),
+                    // After any other code SQLite rolls back by itself. JDBC and Python then fail to, and begin no transaction again.
+                    false if matches!(code_of(&error), BUSY | OLD_SNAPSHOT) => {
+                        self.phase = Phase::Refused;
+                        error.with_code(BUSY)
+                    }
                     false => error,
                 }
             }),

@@ -39,6 +39,23 @@ def test_a_transaction_goes_on_if_nothing_else_has_committed(nodes, uri, fault):
         assert driver.execute("SELECT sum(n) FROM t UNION ALL SELECT sum(n) FROM u").fetchall() == [(9,), (400,)]
 
 
+@pytest.mark.parametrize("then", ["SELECT 1", "COMMIT", "SELECT count(*) FROM log", "INSERT INTO log VALUES (2)"])
+@pytest.mark.parametrize("where", ["client"])
+def test_a_refused_commit_can_only_be_rolled_back(nodes, uri, then):
+    with connect(uri) as db, nodes.driver() as driver:
+        db.executescript("PRAGMA cache_size = 1; BEGIN; INSERT INTO log SELECT t.id FROM t, u LIMIT 20000")
+        nodes.kill(nodes.leader())
+        driver.execute("UPDATE t SET n = 5")
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            db.execute("COMMIT")
+        with pytest.raises(sqlite3.OperationalError, match="I/O"):
+            assert db.execute(then).fetchall() in ([], [(1,)], [(20000,)])
+            db.execute("COMMIT")
+        assert not db.in_transaction
+        db.execute("INSERT INTO log VALUES (3)")
+        assert driver.execute("SELECT * FROM log").fetchall() == db.execute("SELECT * FROM log").fetchall() == [(3,)]
+
+
 @pytest.mark.parametrize("where", ["client", "follower"])
 def test_after_another_commit_it_fails_as_busy_and_a_read_goes_on(nodes, uri, where):
     with connect(uri) as db, connect(uri) as reader:
@@ -50,7 +67,8 @@ def test_after_another_commit_it_fails_as_busy_and_a_read_goes_on(nodes, uri, wh
             driver.execute("UPDATE t SET n = 5")
             with pytest.raises(sqlite3.OperationalError) as refused:
                 db.execute("COMMIT")
-            assert (refused.value.sqlite_errorname, db.in_transaction) == ("SQLITE_BUSY_SNAPSHOT", False)
+            assert (refused.value.sqlite_errorname, db.in_transaction) == ("SQLITE_BUSY", True)
+            db.execute("ROLLBACK")
             assert value(driver, "SELECT count(*) FROM log") == value(db, "SELECT count(*) FROM log") == 0
         assert value(reader, "SELECT sum(n) FROM u") == 0
         if where == "follower":
