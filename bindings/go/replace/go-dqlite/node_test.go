@@ -176,6 +176,23 @@ func TestAnErrorHasOnlyTheMessageOfSQLite(t *testing.T) {
 	}
 }
 
+func TestAnAppStartsOnAnEmbeddedDatabase(t *testing.T) {
+	dir := t.TempDir()
+	embedded, err := sql.Open("quorate", "dqlite://"+dir+"/main?node_linger=0")
+	must(t, err)
+	execute(t, embedded, "CREATE TABLE t (n); INSERT INTO t VALUES (1)")
+	must(t, embedded.Close())
+	started, err := app.New(dir, app.WithAddress(newAddresses()[0]))
+	must(t, err)
+	defer started.Close()
+	db, err := started.Open(patiently(t), "main")
+	must(t, err)
+	defer db.Close()
+	if rows := count(t, db); rows != 1 {
+		t.Fatal(rows)
+	}
+}
+
 func TestAnApp(t *testing.T) {
 	ctx, dir, addresses := patiently(t), t.TempDir(), newAddresses()
 	first, err := app.New(dir, app.WithAddress(addresses[0]))

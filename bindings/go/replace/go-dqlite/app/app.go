@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -67,6 +68,10 @@ func checkAddress(dir, address string) error {
 	var info client.NodeInfo
 	text, err := os.ReadFile(filepath.Join(dir, "info.yaml"))
 	if err != nil || yaml.Unmarshal(text, &info) != nil || address == "" || info.Address == "" || info.Address == address {
+		return nil
+	}
+	// A restored backup, like an embedded database, has a private address until it gets a port.
+	if strings.HasPrefix(info.Address, "@quorate-") {
 		return nil
 	}
 	return fmt.Errorf("address %q in info.yaml does not match %q", info.Address, address)
