@@ -55,7 +55,7 @@
 /* Milliseconds after which a voter that has not answered is taken to be down. */
 #define VOTER_SILENCE 3000
 
-#define MORE_DISK "more disk, which needs five times the data beside other files and quorate-copy-* folders, and memory for a 36th"
+#define MORE_DISK "more disk (five times the data, beside other files and quorate-copy-* folders) and memory (1/36 of the data)"
 
 EXPORTED uint64_t quorate_engine_safe_on_disk(struct patches *patches);
 EXPORTED void quorate_engine_set_quota(struct patches *patches, uint64_t option, bool takes_all_room);
@@ -421,14 +421,13 @@ bool quorate_quota_admits(struct client *client, uint32_t pages, bool is_load)
 	} else if (!fits && client->is_on_disk && quota->option == AUTOMATIC_QUOTA) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
-				"database, shrink another with VACUUM, or give the leader " MORE_DISK "%s",
+				"database, shrink another with VACUUM, set the option quota, or give the leader " MORE_DISK "%s",
 				limit, quota->takes_all_room ? "; or storage=memory, whose snapshots are compressed" : "");
 	} else if (!fits) {
 		quorate_explain(client, OVER_LIMIT, OVER_LIMIT,
 				"database or disk is full: the databases would exceed the quota of %" PRIu64 " bytes; delete rows of this "
-				"database, shrink another with VACUUM, or raise the option quota of the nodes, which needs the memory "
-				"for it or storage=disk",
-				limit);
+				"database, shrink another with VACUUM, or raise the option quota of the nodes%s",
+				limit, client->is_on_disk ? "" : ", which needs the memory for it or storage=disk");
 	}
 	pthread_mutex_unlock(&quota->lock);
 	return fits;

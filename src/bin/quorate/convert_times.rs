@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use clap::Args;
 use quorate::{Connection, ErrorKind, Pool, Result, TransactionMode};
 
-use crate::backup::place::{dqlite_config, refused};
+use crate::backup::place::{dqlite_config_or_path, refused};
 use crate::common::{Stop, check_directory_exists, say, suggestion};
 use crate::sql::output::text::escape;
 use columns::{Catalog, Column, all_rows, as_stored, command, quoted};
@@ -49,7 +49,7 @@ type Change<'a> = (&'a Column, String);
 pub(crate) fn run(options: &Options) -> Result<(), Stop> {
     let otherwise =
         "convert-times is only for dqlite; the other databases compare times by their values";
-    let mut config = as_stored(&dqlite_config(&options.url, otherwise)?)?;
+    let mut config = as_stored(&dqlite_config_or_path(&options.url, otherwise)?)?;
     check_directory_exists(&config)?;
     config.set("timeout", "0")?;
     let pool = Pool::with_config(config)?;

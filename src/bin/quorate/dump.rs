@@ -9,7 +9,7 @@ use clap::{Args, ValueHint};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
-use crate::backup::place::{cannot, dqlite_config, refused, two_arguments};
+use crate::backup::place::{cannot, dqlite_config_or_path, refused, two_arguments};
 use crate::backup::{self, folder};
 use crate::common::{Stop, check_directory_exists, say};
 
@@ -31,7 +31,7 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: Options) -> Result<(), Stop> {
     let [url, directory] = two_arguments(options.places)?;
-    let config = dqlite_config(
+    let config = dqlite_config_or_path(
         &url,
         "dump copies only dqlite databases; for PostgreSQL, use pg_dump; for Picodata, export each table with \
          quorate sql URL '.export FILE TABLE'",

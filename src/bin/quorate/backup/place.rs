@@ -8,7 +8,7 @@ use std::path::Path;
 use quorate::dqlite::node::check_directory;
 use quorate::{Config, Database, Error, ErrorKind};
 
-use crate::common::{Stop, config, tell, url_of};
+use crate::common::{Stop, config, parse, tell, url_of};
 
 /// The database of a connection string that names none. A client opens one to find the leader, and writes nothing to it.
 pub(crate) const UNNAMED: &str = "~backup";
@@ -111,7 +111,15 @@ pub(crate) fn two_arguments(places: Vec<OsString>) -> Result<[OsString; 2], Stop
 
 /// Returns the configuration of a client of a dqlite database. For another database, fails with the message `otherwise`.
 pub(crate) fn dqlite_config(url: &OsStr, otherwise: &str) -> Result<Config, Stop> {
-    let config = config(Some(utf8(url)?.to_owned()))?;
+    only_dqlite(parse(utf8(url)?)?, otherwise)
+}
+
+/// Like [`dqlite_config`], but also takes the path of an embedded database.
+pub(crate) fn dqlite_config_or_path(url: &OsStr, otherwise: &str) -> Result<Config, Stop> {
+    only_dqlite(config(Some(utf8(url)?.to_owned()))?, otherwise)
+}
+
+fn only_dqlite(config: Config, otherwise: &str) -> Result<Config, Stop> {
     if config.database() != Database::Dqlite {
         return Err(Stop::Usage(otherwise.into()));
     }

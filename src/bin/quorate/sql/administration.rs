@@ -226,7 +226,9 @@ pub(super) fn kill(shell: &mut Shell, words: &[&str]) -> Result<(), Fault> {
     })?;
     let result = match ended.state {
         State::Idle => "it had no transaction",
-        State::IdleInTransaction => "its transaction is rolled back",
+        State::IdleInTransaction => {
+            "its transaction is rolled back; one on the VFS only once another has committed"
+        }
         State::Committing => "its commit had begun, and is not undone",
         _ => {
             "its statement is stopped and its transaction rolled back, unless it was about to commit"

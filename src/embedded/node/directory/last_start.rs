@@ -35,8 +35,8 @@ impl LastStart<'_> {
             match &names[..] {
                 [] | [_] => Ok(names.first().map(|name| directory.join(name))),
                 _ => Err(io::Error::other(format!(
-                    "it has files of several copies, whose logs would mix. Delete the directory, and copy it again. If each copy was a \
-                     later state of the one before, as by rsync without --delete, you may delete its files {NAME}* instead"
+                    "it has files of several copies, whose logs would mix. Delete the directory, and copy it again. If you have \
+                     nothing else, delete its files {NAME}*: it may then open, but lack writes or have those of both"
                 ))),
             }
         };
