@@ -353,12 +353,7 @@ impl ClusterClient {
         let request = Request::Transfer { id };
         match id {
             0 => self.change(&request, format_args!("cannot transfer the leadership")),
-            _ => (self.change(&request, format_args!("cannot make node {id} the leader"))).map_err(
-                |error| match error.code_message() {
-                    Some("server ID is not valid") => error.and("it is no voter, or leads already"),
-                    _ => error,
-                },
-            ),
+            _ => self.change(&request, format_args!("cannot make node {id} the leader")),
         }
     }
 

@@ -78,7 +78,7 @@ def _prepare(connection: sqlite3.Connection, place: Place) -> None:
     try:
         if not sqlite3.Cursor(connection).execute("PRAGMA quorate_error").fetchall():
             raise sqlite3.NotSupportedError("the factory has opened a local database: let it pass on `database` and `uri`")
-        # As on a node's own connections. Otherwise, on some builds of SQLite, deleted rows stay in the pages and reach each backup.
+        # As on a node's own connections. By default, some builds of SQLite leave deleted rows in the pages, and so in backups.
         sqlite3.Cursor(connection).execute("PRAGMA main.secure_delete = ON").fetchall()
         if place.on_connect:
             # Some pragmas do nothing in the transaction that `autocommit=False` has begun.
