@@ -35,7 +35,8 @@ class Uncaused(Exception):
 
 
 def is_symptom(code: int, message: str) -> bool:
-    return code in SYMPTOMS or any(text in message for text in ("leader exec failed", "add a commit", "nonempty statement tail"))
+    texts = "leader exec failed", "could not add a commit", "nonempty statement tail"
+    return code in SYMPTOMS or any(text in message for text in texts)
 
 
 def _append(moment: float, kind: str, number: float, text: str) -> None:
