@@ -150,7 +150,9 @@ def test_a_node_whose_files_are_deleted_acknowledges_nothing(tmp_path, count):
         wiped = (nodes.leader() + 1) % count
         if count == 3:
             nodes.kill((wiped + 1) % count)
-        shutil.rmtree(nodes.folder(wiped))
+        # The node may still be allocating segments, so the folder itself cannot always be removed.
+        for file in nodes.folder(wiped).iterdir():
+            file.unlink(missing_ok=True)
         cli("sql", nodes.url(), "--timeout", "3s", "INSERT INTO t VALUES (1)", status=1)
         assert nodes.running(wiped).wait(PATIENCE) == 1
         assert "dqlite-lock was deleted" in nodes.running(wiped).output()

@@ -14,7 +14,8 @@ import (
 // A hundred concurrent transactions read and then write. Each waits for its turn, and none overwrites a value that
 // another has read.
 func TestTransactionsThatWriteWaitForEachOther(t *testing.T) {
-	db := open(t, "")
+	// The last one waits for 99 syncs, which a slow disk does not make within the default of 5 s.
+	db := open(t, "?busy_timeout=25s")
 	ctx := context.Background()
 	for _, statement := range []string{"CREATE TABLE counter (n INTEGER)", "INSERT INTO counter VALUES (0)"} {
 		_, err := db.Exec(statement)
