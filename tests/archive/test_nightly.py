@@ -12,7 +12,7 @@ def back_up(folder, *addresses, options=(), is_old=False):
     made = run("backup", f"dqlite://{','.join(addresses)}", folder, "--keep", "2", *options).strip()
     if is_old:
         manifest = folder / made / "SHA256SUMS"
-        text, count = re.subn(r"source: cluster \d+ of \S+ at ", "source: ", manifest.read_text())
+        text, count = re.subn(r"source: cluster \d+( of \S+)? at ", "source: ", manifest.read_text())
         manifest.write_text(text)
         assert count == 1
 
@@ -27,18 +27,18 @@ def count(folder):
 
 # Releases before 0.6 record no cluster, so only an address that both lists have tells.
 @pytest.mark.parametrize(
-    ("lists", "old", "is_one"),
-    [("0 0 01 01", 0, True), ("0 0 1 2", 0, True), ("0 0 01 01", 2, True), ("0 01 1 2", 2, True), ("0 0 1 1", 2, False)],
+    ("lists", "old", "first"),
+    [("0 0 01 01", 0, 3), ("0 0 1 2", 0, 3), ("0 0 01 01", 2, 2), ("0 01 1 2", 2, 2), ("0 0 1 1", 2, 1)],
 )
-def test_a_list_of_nodes_may_change(tmp_path, lists, old, is_one):
+def test_a_list_of_nodes_may_change(tmp_path, lists, old, first):
     folder = tmp_path / "backups"
     with Nodes(tmp_path / "nodes", 3) as nodes:
         run("sql", nodes.url(), TABLE)
         for night, chosen in enumerate(lists.split()):
             insert(nodes.url(), night)
             back_up(folder, *(nodes.address(int(index)) for index in chosen), is_old=night < old)
-    assert count(folder) == (2 if is_one else 4)
-    if is_one:
+    assert left(folder) == list(range(first, 5))
+    if first > 1:
         assert numbers(folder) == [0, 1, 2, 3]
 
 
@@ -83,13 +83,14 @@ def test_a_new_cluster_at_the_same_address_goes_on(node, tmp_path, more):
     assert (left(tmp_path / "backups"), numbers(tmp_path / "backups")) == ([2, 4, 5], [4])
 
 
-def test_a_wiped_directory_leaves_the_last_backup_with_the_data(tmp_path):
+@pytest.mark.parametrize("old", [0, 2])
+def test_a_wiped_directory_leaves_the_last_backup_with_the_data(tmp_path, old):
     folder, data = tmp_path / "backups", tmp_path / "data"
     for night in range(5):
         if night == 2:
             shutil.rmtree(data)
         run("sql", f"dqlite://{data}/app?node_linger=0", f"CREATE TABLE t{night} (n)")
-        back_up(folder, f"{data}/app")
+        back_up(folder, f"{data}/app", is_old=night < old)
     assert left(folder) == [2, 4, 5]
 
 

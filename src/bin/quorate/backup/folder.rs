@@ -132,14 +132,15 @@ impl Folder {
             let found = names(&path)?;
             // One that lacks a database takes no place of those that are whole.
             let is_whole = found.is_superset(&own) && manifest.left_out.is_empty();
-            let id = Source::parse(&manifest.source).id().filter(|_| is_whole);
-            let is_last_of_cluster = id.is_some_and(|id| clusters.insert(id));
+            // Nothing proves that one without an ID is of the present cluster.
+            let is_last_of_cluster =
+                is_whole && clusters.insert(Source::parse(&manifest.source).id());
             if kept < count {
                 kept += usize::from(is_whole);
             } else if is_last_of_cluster {
                 tell(&format!(
-                    "quorate: warning: {} is kept, because it is the last backup of a former cluster at this place; delete it \
-                     once you know that the present one has your data",
+                    "quorate: warning: {} is kept, because it may be the last backup of a former cluster at this place; delete \
+                     it once you know that the present one has your data",
                     path.display()
                 ));
             } else if let Some(file) = found.difference(&own).next() {
