@@ -193,6 +193,8 @@ func TestScanRefusesWhatDoesNotFit(t *testing.T) {
 		{null, time.Time{}, "cannot scan NULL"},
 		{null, address{}, "cannot scan NULL"},
 		{null, [16]byte{}, "cannot scan NULL"},
+		{arrayOf(1007, `[1,null]`), []int{}, "element 1: cannot scan NULL into *int"},
+		{arrayOf(1009, `[["a"],[null]]`), [][]string{}, "element 0: cannot scan NULL into *string"},
 		{value.FromInt(300), pointer(int8(0)), "out of range"},
 	} {
 		got, err := scanned(c.want, c.v)
