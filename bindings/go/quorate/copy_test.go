@@ -104,6 +104,32 @@ func TestCopyAndListen(t *testing.T) {
 		}
 	})
 
+	t.Run("a transaction whose context has ended takes no rows", func(t *testing.T) {
+		conn, err := db.Conn(ctx)
+		must(t, err)
+		defer conn.Close()
+		load := func() error {
+			_, err := quorate.CopyFrom(ctx, conn, table, nil, quorate.CopyFromRows([][]any{row}))
+			return err
+		}
+		before := count()
+		ended, cancel := context.WithCancel(ctx)
+		_, err = conn.BeginTx(ended, nil)
+		must(t, err)
+		cancel()
+		// database/sql rolls back on a goroutine of its own. Until then, the rows belong to the transaction.
+		for err == nil && count() == before {
+			err = load()
+		}
+		if count() != before || !strings.Contains(err.Error(), "its context ended") {
+			t.Fatal(count(), err)
+		}
+		tx, err := conn.BeginTx(ctx, nil)
+		must(t, err)
+		must(t, load())
+		must(t, tx.Rollback())
+	})
+
 	t.Run("a wait that has ended keeps the session, and closing ends it", func(t *testing.T) {
 		if _, err := db.Exec("LISTEN news"); err == nil || !strings.Contains(err.Error(), "quorate.Listen") {
 			t.Errorf("LISTEN on the pool: %v", err)

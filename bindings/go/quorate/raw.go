@@ -38,7 +38,12 @@ type Target interface{ *sql.DB | *sql.Conn }
 // withTarget is withConn for a Target.
 func withTarget[T Target](ctx context.Context, on T, f func(*sqldriver.Conn) error) error {
 	if conn, ok := any(on).(*sql.Conn); ok {
-		return withConn(conn, f)
+		return withConn(conn, func(own *sqldriver.Conn) error {
+			if err := own.CheckTransaction(); err != nil {
+				return err
+			}
+			return f(own)
+		})
 	}
 	conn, err := any(on).(*sql.DB).Conn(ctx)
 	if err != nil {

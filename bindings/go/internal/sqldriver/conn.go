@@ -27,6 +27,8 @@ type Conn struct {
 	keepsTransactions bool
 	// mayBeLeftOpen reports whether a statement has begun a transaction, and the program may not hold the connection.
 	mayBeLeftOpen bool
+	// isRolledBack reports whether the last transaction of its present user was rolled back after its context had ended.
+	isRolledBack bool
 	// isUsed reports whether a statement has run since database/sql took the connection back.
 	isUsed bool
 	// refusal is the error that a pool has for the only such statement, which has run behind a wrapper.

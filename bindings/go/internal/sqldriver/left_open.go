@@ -121,7 +121,7 @@ func (c *Conn) checkReturn() (lost error) {
 	} else if c.refusal != nil {
 		lost = c.conn.Lose("an earlier statement was of no use: " + c.refusal.Error())
 	}
-	c.mayBeLeftOpen, c.isUsed, c.refusal = false, false, nil
+	c.mayBeLeftOpen, c.isRolledBack, c.isUsed, c.refusal = false, false, false, nil
 	return lost
 }
 

@@ -59,7 +59,7 @@ func (c *Conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, e
 	if err != nil {
 		return nil, c.fail(err)
 	}
-	c.mayBeLeftOpen = false
+	c.mayBeLeftOpen, c.isRolledBack = false, false
 	begun := &Tx{ctx: ctx, tx: tx, conn: c}
 	if settings != "" {
 		_, err = c.conn.Exec(ctx, settings, nil)
@@ -103,7 +103,17 @@ func (t *Tx) Rollback() error {
 	if ctx.Err() != nil {
 		short, cancel := context.WithTimeout(capi.WithoutEnd(ctx), rollbackTimeout)
 		defer cancel()
-		ctx = short
+		ctx, t.conn.isRolledBack = short, true
 	}
 	return t.conn.fail(t.tx.Rollback(ctx))
+}
+
+// CheckTransaction fails if database/sql may have rolled back without the program's knowledge. A call that takes the
+// *sql.Conn in place of its *sql.Tx would then commit by itself.
+func (c *Conn) CheckTransaction() error {
+	if !c.isRolledBack || c.conn.InTransaction() {
+		return nil
+	}
+	return capi.Errorf(capi.KindMisuse, "the transaction of this connection was rolled back when its context ended: begin "+
+		"another, or take another connection")
 }
