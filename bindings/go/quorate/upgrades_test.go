@@ -1,13 +1,11 @@
 package quorate_test
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"encoding/json"
 	"fmt"
-	"log"
 	"reflect"
 	"strings"
 	"testing"
@@ -88,24 +86,6 @@ func TestALostTransactionIsReportedAcrossConnectionsOfOpen(t *testing.T) {
 	must(t, err)
 	if _, err = db.Exec("CREATE TABLE t (n)"); err == nil || !strings.Contains(err.Error(), "left a transaction open") {
 		t.Fatal(err)
-	}
-}
-
-type shortened struct{ Cents int }
-
-func (shortened) String() string { return "order" }
-
-func TestDroppedFieldsGetOneWarning(t *testing.T) {
-	db := openPostgres(t, testcluster.Picodata(t))
-	var logged bytes.Buffer
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
-	for i, kind := range []string{"jsonb", "text", "varchar"} {
-		_, err := db.Exec("SELECT $1::"+kind, shortened{7})
-		must(t, err)
-		if strings.Count(logged.String(), "shortened") != (i+1)/2 {
-			t.Error(kind, logged.String())
-		}
 	}
 }
 

@@ -123,7 +123,7 @@ func (c *Conn) CopyRows(ctx context.Context, target string, source RowSource, co
 		if err != nil {
 			return err
 		}
-		rows := packedRows{pool: c.pool, convert: convert, types: make([]uint32, columns), bytes: make([]byte, 1, copyChunk)}
+		rows := packedRows{convert: convert, types: make([]uint32, columns), bytes: make([]byte, 1, copyChunk)}
 		for i := range rows.types {
 			rows.types[i] = uint32(C.quorate_connection_copy_column_type(c.handle, C.size_t(i)))
 		}
@@ -149,7 +149,6 @@ func (c *Conn) CopyRows(ctx context.Context, target string, source RowSource, co
 
 // packedRows are rows in the form that qg_copy_write_rows expects.
 type packedRows struct {
-	pool    *Pool
 	convert func(any) (value.Value, error)
 	types   []uint32
 	count   int
@@ -182,7 +181,7 @@ func (p *packedRows) add(number int, row []any) error {
 		default:
 			converted, err := p.convert(arg)
 			if err == nil && converted.ForType != nil {
-				converted, err = p.pool.forType(&converted, p.types[i])
+				converted, err = converted.ForType(p.types[i])
 			}
 			if err != nil {
 				return fmt.Errorf("row %d, column %d: %w", number, i+1, err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/quorate/quorate/bindings/go/internal/value"
 )
@@ -72,7 +71,7 @@ func (c *Conn) resolveParams(ctx context.Context, sql string, args []value.Value
 				return nil, err
 			}
 		}
-		if resolved[i], err = c.pool.forType(&args[i], number); err != nil {
+		if resolved[i], err = args[i].ForType(number); err != nil {
 			return nil, err
 		}
 		resolved[i].Name = args[i].Name
@@ -168,19 +167,4 @@ func (p *Pool) resolveAllParams(ctx context.Context, statements []Statement) ([]
 	}
 	defer c.Close()
 	return c.resolveAllParams(ctx, statements)
-}
-
-// warnedTypes has the types of which a pool has said that their fields are dropped.
-var warnedTypes sync.Map
-
-// forType returns the form of a parameter for the server's type with this number.
-func (p *Pool) forType(arg *value.Value, number uint32) (value.Value, error) {
-	v, err := arg.ForType(number)
-	if err == nil && v.Dropped != nil {
-		if _, isKnown := warnedTypes.LoadOrStore(v.Dropped, true); !isKnown {
-			p.warn(fmt.Sprintf("a %v is stored as the result of its method String or Error, without its fields; to store "+
-				"its JSON, give it JSON tags, or pass the result of json.Marshal", v.Dropped))
-		}
-	}
-	return v, err
 }

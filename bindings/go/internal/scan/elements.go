@@ -21,21 +21,7 @@ func withElements(list reflect.Value, usual value.Value) value.Value {
 			return test != nil && test(element)
 		})
 	}
-	each := except(usual, applies, func(number uint32) (value.Value, error) { return listFor(list, number) })
-	if anyElement(list, isLostInJSON) {
-		return each
-	}
-	var dropped reflect.Type
-	anyElement(list, func(kind reflect.Type) bool {
-		if (kind.Kind() == reflect.Struct || kind.Kind() == reflect.Map) && hasText(kind) && hasFields(kind) && !hasJSONTags(kind) {
-			dropped = kind
-		}
-		return dropped != nil
-	})
-	return dropping(each, dropped, func(number uint32) bool {
-		element := elementFor(number)
-		return applies(number) && (isTextual(element) || element == value.TypeBytea)
-	})
+	return except(usual, applies, func(number uint32) (value.Value, error) { return listFor(list, number) })
 }
 
 // unsuited returns a test for the results of elementFor that the JSON of a type does not suit, or nil if it suits all.

@@ -131,7 +131,7 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 		}
 		return number < value.FirstOwnType || needsText || !isDocument
 	}
-	text := except(usual, takesText, func(number uint32) (value.Value, error) {
+	return except(usual, takesText, func(number uint32) (value.Value, error) {
 		pointer := pointerTo(v)
 		// The server parses the text of other types, and MarshalText is made for that.
 		if marshaler, ok := pointer.(encoding.TextMarshaler); ok && !isTextual(number) && number != value.TypeBytea {
@@ -142,31 +142,7 @@ func withText(v reflect.Value, usual value.Value, failure error) (value.Value, e
 			return value.FromText(named.String()), nil
 		}
 		return value.FromText(pointer.(error).Error()), nil
-	})
-	if needsText || !hasFields(kind) {
-		return text, nil
-	}
-	return dropping(text, kind, func(number uint32) bool {
-		return takesText(number) && (isTextual(number) || number == value.TypeBytea || number >= value.FirstOwnType)
 	}), nil
-}
-
-// dropping returns open, which has a ForType. For the server's types for which applies holds, its result has Dropped.
-func dropping(open value.Value, dropped reflect.Type, applies func(number uint32) bool) value.Value {
-	forType := open.ForType
-	open.ForType = func(number uint32) (value.Value, error) {
-		v, err := forType(number)
-		if applies(number) {
-			v.Dropped = dropped
-		}
-		return v, err
-	}
-	return open
-}
-
-// hasFields reports whether encoding/json writes the fields or elements of a type one by one.
-func hasFields(kind reflect.Type) bool {
-	return kind.Size() > 0 && !isOpaque(kind) && !isEncoded(reflect.PointerTo(kind))
 }
 
 // hasJSONTags reports whether a struct, or the elements of a list or a map, have JSON tags.

@@ -99,7 +99,6 @@ func TestSomeValuesDependOnTheirParameter(t *testing.T) {
 			t.Fatalf("%T: %v", c.arg, err)
 		}
 		got, err := open.ForType(c.kind)
-		got.Dropped = nil
 		if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%v for %d: %+v (%s), %v", c.arg, c.kind, got, got.Bytes, err)
 		}

@@ -1,10 +1,7 @@
 // Package value represents an SQL value as it is passed to and from the library.
 package value
 
-import (
-	"reflect"
-	"time"
-)
+import "time"
 
 // Kind is the type of a value. The numbers are those of quorate_type in quorate.h.
 type Kind int32
@@ -47,8 +44,6 @@ type Value struct {
 	ForType func(number uint32) (Value, error)
 	// HasDefault reports whether ForType(0) may be sent if the statement cannot be prepared beforehand.
 	HasDefault bool
-	// Dropped is set in a result of ForType that lacks the exported fields or the elements of this type.
-	Dropped reflect.Type
 }
 
 // String returns the name of the type, as it is used for the column types of database/sql.
