@@ -106,6 +106,14 @@ def test_restores_that_start_at_once_never_split_the_writes(site, option):
     assert sum(written) <= 1
 
 
+def test_a_restored_node_does_not_serve_beside_the_one_that_it_is_to_join(site):
+    site.restore("a1")
+    site.restore("a2")
+    site.start("a", 1)
+    second = site.launch("a", 2, "--join", site.at(1))
+    assert second.wait(PATIENCE) == 1 and "does not serve" in second.output()
+
+
 def test_a_node_that_has_given_way_serves_only_once_its_rival_is_emptied(site):
     listed = ("--initial-cluster", site.at(1, 2, 3))
     site.restore("a1")

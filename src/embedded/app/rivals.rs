@@ -35,8 +35,6 @@ pub(super) struct Rivals {
     own: String,
     /// The listed nodes but this one.
     others: Vec<String>,
-    /// Whether the list has this node too, and so is that of its whole cluster.
-    is_listed: bool,
 }
 
 struct Rival {
@@ -71,7 +69,6 @@ impl Rivals {
         let rivals = Rivals {
             directory: directory.to_owned(),
             own: own.to_owned(),
-            is_listed: others.len() < list.len(),
             others,
         };
         rivals.check(&cluster).map(|()| Some(rivals))
@@ -159,8 +156,7 @@ impl Rivals {
         // Stale DNS may lead to a cluster that has none of these addresses.
         let is_rival = |state: &State| {
             (state.leader.as_ref()).is_some_and(|leader| plain(leader) != plain(&self.own))
-                && (has(state, &self.own)
-                    || self.is_listed && self.others.iter().any(|other| has(state, other)))
+                && (has(state, &self.own) || self.others.iter().any(|other| has(state, other)))
         };
         let mut answers = ask(cluster, &self.others, is_rival)?.into_iter();
         Ok(answers.find_map(|answer| {

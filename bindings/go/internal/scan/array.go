@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -123,7 +124,7 @@ func textOf(text string, element uint32) value.Value {
 }
 
 // scanArray stores an array in a Go slice or array. That holds either the elements of all dimensions in a row, or one
-// slice or array for each further dimension.
+// slice or array for each further dimension. A NULL element becomes the zero value if its type cannot hold NULL.
 func scanArray(dst any, target reflect.Value, v value.Value) error {
 	if _, decodes := dst.(json.Unmarshaler); decodes || target.Kind() != reflect.Slice && target.Kind() != reflect.Array ||
 		target.Type().Elem().Kind() == reflect.Uint8 {
@@ -161,7 +162,7 @@ func (l *list) fill(target reflect.Value, depth int, items []value.Value) error 
 			}
 			continue
 		}
-		if err := Scan(target.Index(i).Addr().Interface(), items[i]); err != nil {
+		if err := Scan(target.Index(i).Addr().Interface(), items[i]); err != nil && !errors.Is(err, errNull) {
 			return fmt.Errorf("element %d: %w", i, err)
 		}
 	}

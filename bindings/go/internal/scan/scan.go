@@ -9,6 +9,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"net"
 	"reflect"
@@ -351,9 +352,12 @@ func scanJSON(dst any, target reflect.Value, v value.Value) error {
 	return nil
 }
 
+// errNull is the error of a type that cannot hold NULL.
+var errNull = errors.New("cannot scan NULL")
+
 func refuse(dst any, v value.Value) error {
 	if v.Kind == value.Null {
-		return fmt.Errorf("cannot scan NULL into %T: scan into a pointer to a pointer, or into an sql.Null type", dst)
+		return fmt.Errorf("%w into %T: scan into a pointer to a pointer, or into an sql.Null type", errNull, dst)
 	}
 	return fmt.Errorf("cannot scan %v into %T", v.Kind, dst)
 }
