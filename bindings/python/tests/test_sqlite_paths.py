@@ -141,6 +141,16 @@ def test_a_copy_does_not_take_over_after_a_move(tmp_path, move, copy):
     assert add(tmp_path / "new/shop.db") == 2
 
 
+def test_an_earlier_copy_does_not_hinder_a_move(tmp_path):
+    add(tmp_path / "shop.db")
+    shutil.copy(tmp_path / "shop.db", tmp_path / "shop.bak")
+    add(tmp_path / "shop.db")
+    os.rename(tmp_path / "shop.db", tmp_path / "store.db")
+    with pytest.raises(sqlite3.OperationalError, match="an earlier copy"):
+        add(tmp_path / "shop.bak")
+    assert add(tmp_path / "store.db") == 3
+
+
 def test_a_misspelt_option_of_sqlalchemy_makes_no_cluster(tmp_path):
     engine = sqlalchemy.create_engine(f"sqlite+quorate:///{tmp_path}/shop.db?node_linger=0&joim=127.0.0.1:1")
     with pytest.raises(sqlalchemy.exc.OperationalError) as caught:

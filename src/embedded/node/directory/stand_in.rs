@@ -192,12 +192,6 @@ fn follow(file: &Path, directory: &Path) -> io::Result<Option<String>> {
             let original = known.other.display();
             return Ok(Some(format!("is a copy of the file {original}, {cure}")));
         }
-        if let Some(rival) = rival(file, &known.other, directory) {
-            return Ok(Some(format!(
-                "stands for the same directory as {}, so one of them is a copy, {cure}. Delete that one",
-                rival.display()
-            )));
-        }
         if generation < known.generation {
             return Ok(Some(format!(
                 "is an earlier copy of the file that stands for {}, {cure}. To open the data that is there now, delete {}",
@@ -205,13 +199,20 @@ fn follow(file: &Path, directory: &Path) -> io::Result<Option<String>> {
                 path.display()
             )));
         }
+        if let Some(rival) = rival(file, &known, directory) {
+            return Ok(Some(format!(
+                "stands for the same directory as {}, so one of them is a copy, {cure}. Delete that one",
+                rival.display()
+            )));
+        }
     }
     let other = file.to_owned();
     (Note { generation, other }.write(&record.0, RECORD_HEAD)).map(|()| None)
 }
 
-/// Returns another file that may be the one which was moved from `recorded`. One that has kept its name beside the directory has none.
-fn rival(file: &Path, recorded: &Path, directory: &Path) -> Option<PathBuf> {
+/// Returns another file that may be the one which was moved since the record. One that has kept its name beside the directory has none.
+fn rival(file: &Path, record: &Note, directory: &Path) -> Option<PathBuf> {
+    let recorded = record.other.as_path();
     if file == recorded || are_one(file, &directory.with_file_name(recorded.file_name()?)) {
         return None;
     }
@@ -226,7 +227,7 @@ fn rival(file: &Path, recorded: &Path, directory: &Path) -> Option<PathBuf> {
     let is_rival = |other: &PathBuf| {
         size(other) == size(file)
             && !are_one(other, file)
-            && matches!(note_for(other, directory), Ok(Some(_)))
+            && matches!(note_for(other, directory), Ok(Some(note)) if note.generation >= record.generation)
     };
     entries.map(|entry| entry.path()).find(is_rival)
 }
