@@ -124,7 +124,7 @@ func textOf(text string, element uint32) value.Value {
 }
 
 // scanArray stores an array in a Go slice or array. That holds either the elements of all dimensions in a row, or one
-// slice or array for each further dimension. A NULL element becomes the zero value if its type cannot hold NULL.
+// slice or array for each further dimension.
 func scanArray(dst any, target reflect.Value, v value.Value) error {
 	if _, decodes := dst.(json.Unmarshaler); decodes || target.Kind() != reflect.Slice && target.Kind() != reflect.Array ||
 		target.Type().Elem().Kind() == reflect.Uint8 {
@@ -162,7 +162,9 @@ func (l *list) fill(target reflect.Value, depth int, items []value.Value) error 
 			}
 			continue
 		}
-		if err := Scan(target.Index(i).Addr().Interface(), items[i]); err != nil && !errors.Is(err, errNull) {
+		// As in pgx, a document that is null leaves the zero value.
+		isDocument := isJSON(items[i].Type) || items[i].Type == value.TypeXML
+		if err := Scan(target.Index(i).Addr().Interface(), items[i]); err != nil && (!isDocument || !errors.Is(err, errNull)) {
 			return fmt.Errorf("element %d: %w", i, err)
 		}
 	}

@@ -43,6 +43,7 @@ func TestAReusedVariableKeepsNothing(t *testing.T) {
 		{new(decoded), inJSON(`{"x":1}`), inJSON(`{"y":2}`)},
 		{new(json.RawMessage), inJSON(`[1,2]`), inJSON(`[3]`)},
 		{new([]string), arrayOf(texts, `["a","b"]`), arrayOf(texts, `["c",""]`)},
+		{new([]int), arrayOf(3807, `[1,2]`), arrayOf(3807, `[3,null]`)},
 		{new([]*string), arrayOf(texts, `["a","b"]`), arrayOf(texts, `["c",null]`)},
 		{new([]int), arrayOf(numbers, `[1,2,3]`), arrayOf(numbers, `[4]`)},
 		{new([][]int), arrayOf(numbers, `[[1,2],[3,4]]`), arrayOf(numbers, `[[5,6]]`)},

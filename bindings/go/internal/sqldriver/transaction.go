@@ -114,6 +114,6 @@ func (c *Conn) CheckTransaction() error {
 	if !c.isRolledBack || c.conn.InTransaction() {
 		return nil
 	}
-	return capi.Errorf(capi.KindMisuse, "the transaction of this connection was rolled back when its context ended: begin "+
-		"another, or take another connection")
+	return capi.Errorf(capi.KindMisuse, "the transaction of this connection was rolled back when its context ended: call "+
+		"BeginTx again, or take another connection")
 }
