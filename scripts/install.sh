@@ -21,11 +21,11 @@ put() {
 
 if [ -e "$stage/libquorate.dylib" ]; then
     link=libquorate.dylib soname=libquorate.$major.dylib file=libquorate.$version.dylib
-    # The linker of macOS has no -l:, and dyld searches only where a program tells it to.
-    system= static='${libdir}/libquorate.a' search=' -Wl,-rpath,${libdir}'
+    # dyld searches only where a program tells it to.
+    system= search=' -Wl,-rpath,${libdir}'
 else
     link=libquorate.so soname=libquorate.so.$major file=libquorate.so.$version
-    system='-lutil -lrt -lpthread -lm -ldl -lc' static='-L${libdir} -l:libquorate.a' search=
+    system='-lutil -lrt -lpthread -lm -ldl -lc' search=
 fi
 put 644 include/quorate.h "$root/include/quorate.h"
 put 755 "$stage/$link" "$libraries/$file"
@@ -41,7 +41,7 @@ for place in pkgconfig/quorate.pc pkgconfig/quorate-static.pc cmake/quorate/quor
     case $place in *.pc) spaces='/^[a-z]*=/s/ /\\ /g' ;; *) spaces= ;; esac
     # The templates for pkg-config are Linux's.
     sed -e "s|@PREFIX@|$prefix|" -e "s|@LIBDIR@|$libdir|" -e "s|@VERSION@|$version|" -e "s|@FILE@|$file|" -e "s|@SYSTEM@|$system|" \
-        -e "s|-L\${libdir} -l:libquorate.a|$static|" -e "s|-lutil.*-lc\$|$system|" -e "s|-lquorate\$|&$search|" \
+        -e "s|-lutil.*-lc\$|$system|" -e "s|-lquorate\$|&$search|" \
         -e "$spaces" "scripts/${place##*/}.in" >"$filled"
     put 644 "$filled" "$libraries/$place"
 done
