@@ -188,7 +188,10 @@ fn a_process_and_embedded_databases_start_a_cluster_together() {
     let list = [0, 999, 2].map(|node| apps.address(node)).join(",");
     let open = |node, process| {
         let (data, address) = (apps.data(node), apps.address(node));
-        let options = format!("address={address}&initial_cluster={list}&node_process={process}");
+        // A member that outlived the test would stop the node of a later one, which may get the same addresses.
+        let options = format!(
+            "address={address}&initial_cluster={list}&node_process={process}&node_linger=0"
+        );
         Pool::open(&format!("dqlite://{}/test?{options}", data.display())).unwrap()
     };
     let pools = [open(999, "separate"), open(2, "caller")];
