@@ -76,7 +76,7 @@ from large import DATABASE, Large
 from network import Network
 from resources import Resources, grew
 from schedule import carry_out
-from servers import ACCOUNTS, AMOUNT, DATABASES, ROOT, Dqlite, Servers, fillings
+from servers import ACCOUNTS, AMOUNT, DATABASES, ROOT, Dqlite, Picodata, Servers, fillings
 
 DEBUG = ROOT / "target/debug"
 # How long a call may run past its time limit on a machine that is so busy, in seconds.
@@ -177,6 +177,8 @@ def campaign(arguments: argparse.Namespace, directory: Path) -> bool:
             for journal in directory.glob("journal-*"):
                 journal.write_text(re.sub(r"(?m)^(begin\tmany\t.*\nend\tunknown)=[\w-]+", r"\1", journal.read_text()))
         applied, not_applied = settle(url, directory, arguments)
+        if isinstance(servers, Picodata):
+            servers.route_to_masters()
         checker = Checker(read(servers), ACCOUNTS * AMOUNT, arguments.timeout + GRACE, servers.has_transactions)
         if large:
             large.finish()

@@ -277,6 +277,12 @@ class Picodata(Machines, RealPicodata):
         members = [other for other, place in enumerate(self.places) if place[:2] == self.places[index][:2]]
         self.make_master(members[(members.index(index) + (index in self.masters())) % len(members)])
 
+    def route_to_masters(self) -> None:
+        """After a switch in a synchronous tier, the instances ask the former master, which may hang (docs/picodata.md)."""
+        self.rows("UPDATE _pico_tier SET target_vshard_config_version = target_vshard_config_version + 1")
+        behind = "SELECT name FROM _pico_tier WHERE current_vshard_config_version <> target_vshard_config_version"
+        self.wait_for("the new routes", lambda: not self.rows(behind) or None)
+
 
 Servers = Dqlite | PicodataTables | Picodata
 DATABASES: dict[str, type[Servers]] = {
