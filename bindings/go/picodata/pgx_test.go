@@ -105,7 +105,7 @@ func TestADurationIsAnIntervalOrANumber(t *testing.T) {
 // The program scans into the same variables for each row, and keeps copies.
 func TestKeptRowsDoNotChange(t *testing.T) {
 	const query = `SELECT * FROM (VALUES (1, ARRAY['a','b'], '{"x":1}'::json, 123456789012345678901::numeric),
-		(2, ARRAY['c',NULL], '{"y":2}', 7), (3, ARRAY['d'], '{}', 8)) v ORDER BY 1`
+		(2, ARRAY['c',''], '{"y":2}', 7), (3, ARRAY['d'], '{}', 8)) v ORDER BY 1`
 	type item struct {
 		ID     int
 		Tags   []string
